@@ -14,10 +14,10 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test format build release clean sim chaos power fuzz model mutants bench bench-etcd screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-protected screenshots proto site site-preview npm docker
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 install: $(stamp) ## Install the pinned dependencies, when they are missing or outdated
 
@@ -106,6 +106,9 @@ bench: $(stamp) ## Measure three nodes beside a bare Fastify
 
 bench-etcd: $(stamp) ## Measure three nodes beside three of etcd: make bench-etcd ROUNDS=3
 	@node_modules/.bin/node bench/etcd/main.ts
+
+bench-protected: $(stamp) ## Measure what TLS and users cost, here and in etcd
+	@node_modules/.bin/node bench/etcd/protected.ts
 
 screenshots: $(stamp) ## Make the pictures in docs/images anew, with Chromium
 	@node_modules/.bin/node dev/screenshots.ts

@@ -18,8 +18,6 @@ export interface Kind {
   /** The program and its arguments for a node, which has the ports `port + at` and 5 more. */
   command(node: { readonly at: number; readonly port: number; readonly folder: string }): string[];
   isReady(url: string): Promise<boolean>;
-  /** Whether the node at this URL leads. */
-  isLeader(url: string): Promise<boolean>;
   /** Writes a key. Returns whether that was acknowledged, within about 200 ms. */
   write(url: string): Promise<boolean>;
 }
@@ -27,7 +25,7 @@ export interface Kind {
 const peersOf = (port: number) =>
   NODES.map((at) => `n${at}=http://127.0.0.1:${port + 5 + at}`).join(",");
 
-const flagsOf = (flags: Readonly<Record<string, string>>) =>
+export const flagsOf = (flags: Readonly<Record<string, string>>) =>
   Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
 
 export const QUORATE: Kind = {
@@ -44,10 +42,6 @@ export const QUORATE: Kind = {
     return [process.execPath, join(ROOT, "src/main.ts"), "serve", ...flagsOf(flags)];
   },
   isReady: async (url) => (await answer(`${url}/readyz`)) !== null,
-  isLeader: async (url) => {
-    const status = JSON.parse((await answer(`${url}/v1/status`)) ?? "{}") as { role?: unknown };
-    return status.role === "leader";
-  },
   write: async (url) => {
     const body = JSON.stringify({ value: "x" });
     return (await answer(`${url}/keys/bench/`, body)) !== null;
@@ -73,19 +67,16 @@ export const ETCD: Kind = {
     return [programOf("etcd"), ...flagsOf(flags)];
   },
   isReady: async (url) => (await answer(`${url}/health`)) !== null,
-  isLeader: async (url) => {
-    const text = (await answer(`${url}/v3/maintenance/status`, "{}")) ?? "{}";
-    const { leader, header } = JSON.parse(text) as {
-      readonly leader?: string;
-      readonly header?: { readonly member_id?: string };
-    };
-    return leader !== undefined && leader === header?.member_id;
-  },
   write: async (url) => {
     const body = JSON.stringify({ key: btoa("bench"), value: btoa("x") });
     return (await answer(`${url}/v3/kv/put`, body)) !== null;
   },
 };
+
+/** Metrics need no user, and both servers have this one. */
+async function isLeader(url: string): Promise<boolean> {
+  return /^etcd_server_is_leader 1$/m.test((await answer(`${url}/metrics`)) ?? "");
+}
 
 /** The answer to a request, by POST where it has a body. Null: an error, or none in time. */
 async function answer(url: string, body?: string): Promise<string | null> {
@@ -108,14 +99,16 @@ const STDERR = 2;
 export class ServerCluster {
   readonly kind: Kind;
   readonly urls: readonly string[];
+  /** The `Authorization` header of the loads by HTTP; empty: they send none. */
+  authorization = "";
   readonly #port: number;
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
   readonly #children: ChildProcess[] = [];
 
-  constructor(kind: Kind, port: number) {
+  constructor(kind: Kind, port: number, scheme: "http" | "https" = "http") {
     this.kind = kind;
     this.#port = port;
-    this.urls = NODES.map((at) => `http://127.0.0.1:${port + at}`);
+    this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
     for (const at of NODES) this.start(at);
   }
 
@@ -132,7 +125,7 @@ export class ServerCluster {
   /** The number of the node that leads. */
   async leader(): Promise<number> {
     for (const end = performance.now() + READY_MS; performance.now() < end; ) {
-      for (const [at, url] of this.urls.entries()) if (await this.kind.isLeader(url)) return at;
+      for (const [at, url] of this.urls.entries()) if (await isLeader(url)) return at;
       await sleep(POLL_MS);
     }
     throw new Error(`${this.kind.name} has no leader`);

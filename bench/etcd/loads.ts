@@ -8,7 +8,8 @@ import { programOf, wrkPath } from "./programs.ts";
 const run = promisify(execFile);
 
 export interface Load {
-  readonly work: "write" | "read";
+  /** `guess`: each client sends Quorate up to four wrong passwords a second. */
+  readonly work: "write" | "read" | "guess";
   readonly clients: number;
   /** Only the leader gets requests, or all nodes do. */
   readonly target: "leader" | "all";
@@ -32,7 +33,8 @@ export async function byHttp(cluster: ServerCluster, load: Load, seconds: number
     const urls = await urlsOf(cluster, load);
     const each = Math.ceil(load.clients / urls.length);
     const script = join(import.meta.dirname, "requests.lua");
-    const env = { ...process.env, SERVER: cluster.kind.name, WORK: load.work };
+    const { kind, authorization } = cluster;
+    const env = { ...process.env, SERVER: kind.name, WORK: load.work, AUTH: authorization };
     const outputs = await Promise.all(
       urls.map((url) =>
         run(wrkPath(), ["-t1", `-c${each}`, `-d${seconds}s`, "-s", script, url], { env }),

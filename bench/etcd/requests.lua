@@ -1,4 +1,5 @@
--- What wrk sends: SERVER=quorate|etcd, WORK=write|read. Keys have 10 bytes, and values 256.
+-- What wrk sends: SERVER=quorate|etcd, WORK=write|read|guess, AUTH=the Authorization header.
+-- Keys have 10 bytes, and values 256.
 local server, work = os.getenv("SERVER"), os.getenv("WORK")
 local value = string.rep("x", 256)
 local alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
@@ -18,10 +19,16 @@ local function base64(text)
 end
 
 local json = { ["Content-Type"] = "application/json" }
+if os.getenv("AUTH") ~= "" then
+  json["Authorization"] = os.getenv("AUTH")
+  wrk.headers["Authorization"] = os.getenv("AUTH")
+end
+
 local make = {
   quorate = {
     write = function(key) return wrk.format("POST", "/keys/" .. key .. "/", json, '{"value":"' .. value .. '"}') end,
     read = function(key) return wrk.format("GET", "/keys/" .. key .. "/") end,
+    guess = function(key) return wrk.format("GET", "/keys/a/", { Authorization = "Basic " .. base64("root:" .. key) }) end,
   },
   etcd = {
     write = function(key)
@@ -43,8 +50,14 @@ function request()
   return requests[at]
 end
 
+if work == "guess" then
+  function delay() return math.random(0, 500) end
+end
+
 function done(summary, latency)
   local errors = summary.errors.status + summary.errors.read + summary.errors.timeout
+  -- Guesses must be refused, and may wait for that.
+  if work == "guess" then errors = summary.requests - summary.errors.status end
   local format = '{"count":%d,"us":%d,"p50":%d,"p99":%d,"errors":%d}'
   print(string.format(format, summary.requests, summary.duration, latency:percentile(50), latency:percentile(99), errors))
 end
