@@ -49,7 +49,7 @@ async function exportKeys(
   const endpoints = access.endpoints.map((url) => endpointOf(url, access));
   const pages = pagesOf(new EtcdGateway(endpoints, access), prefix);
   const progress = new Progress(new Output(process.stderr));
-  let leases: ReadonlyMap<number, number> | null = null;
+  let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
   for await (const keys of pages) {
     signal.throwIfAborted();
@@ -87,23 +87,23 @@ async function* pagesOf(
   }
 }
 
-/** How many milliseconds each lease has left. */
-async function timesLeft(client: QuorateClient): Promise<ReadonlyMap<number, number>> {
-  const left = new Map<number, number>();
-  for await (const { id, leftMs } of client.leases.list()) left.set(id, leftMs);
+/** The milliseconds that each lease has left, by its id in digits: large ones come as text. */
+async function timesLeft(client: QuorateClient): Promise<ReadonlyMap<string, number>> {
+  const left = new Map<string, number>();
+  for await (const { id, leftMs } of client.leases.list()) left.set(String(id), leftMs);
   return left;
 }
 
 /** Empty: the lease of the key has ended since. */
 function lineOf(
   { key, value = "", lease }: GatewayKey,
-  leases: ReadonlyMap<number, number> | null,
+  leases: ReadonlyMap<string, number> | null,
 ): string {
   const name = valueData(Buffer.from(key, "base64"));
   const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
   const line = { key: name.value, ...encoding, ...valueData(Buffer.from(value, "base64")) };
   if (lease === undefined) return `${JSON.stringify(line)}\n`;
-  // Ids are signed here, and the client has the nearest number of large ones.
-  const ttlMs = leases?.get(Number(BigInt.asUintN(64, BigInt(lease))));
+  // Ids are signed in this API.
+  const ttlMs = leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
   return ttlMs === undefined ? "" : `${JSON.stringify({ ...line, ttl_ms: ttlMs })}\n`;
 }

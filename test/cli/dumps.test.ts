@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { temporaryFolder } from "../server/offline/data-dirs.ts";
+import { call } from "../integration/client.ts";
 import { documents, printed } from "./run.ts";
 import { Site } from "./site.ts";
 
@@ -36,7 +37,9 @@ const importOf = (format: string, input: string | Uint8Array) => {
 };
 
 test("what is exported can be imported, also what is not UTF-8 and what ends", async () => {
-  await site.run(["put", "out/text", "two\nlines"]);
+  // Some readers of lines take the second character for the end of one.
+  const lines = "three\n\u2028lines";
+  await site.run(["put", "out/text", lines]);
   await site.run(["put", "out/raw", "-"], { input: Buffer.of(0xff, 0) });
   await site.run(["put", "out/ends", "x", "--ttl", "1h"]);
   const odd = JSON.stringify({ key: "b3V0/w==", key_encoding: "base64", value: "odd" });
@@ -47,7 +50,7 @@ test("what is exported can be imported, also what is not UTF-8 and what ends", a
   const expected = [
     { key: "out/ends", value: "x", ttl_ms: expect.closeTo(3_600_000, -5) as number },
     { key: "out/raw", value: "/wA=", encoding: "base64" },
-    { key: "out/text", value: "two\nlines" },
+    { key: "out/text", value: lines },
     { key: "b3V0/w==", key_encoding: "base64", value: "odd" },
   ];
   expect(documents(exported)).toEqual(expected);
@@ -56,6 +59,18 @@ test("what is exported can be imported, also what is not UTF-8 and what ends", a
     expect(printed(await site.run(["import", "json", file]))).toEqual({ imported: 4, left_out: 0 });
   }
   expect(documents(await site.run(["export", "out"]))).toEqual(expected);
+});
+
+test("a key with a lease has the time that is left, however large the id", async () => {
+  const lease = "9223372036854775807";
+  const post = (path: string, body: object) => {
+    return call(`${site.endpoints}${path}`, { method: "POST", body });
+  };
+  expect(await post("/v3/lease/grant", { ID: lease, TTL: 3_600 })).toMatchObject({ status: 200 });
+  expect(await post("/v1/kv/leased", { value: "x", lease })).toMatchObject({ status: 201 });
+  expect(documents(await site.run(["export", "leased"]))).toEqual([
+    { key: "leased", value: "x", ttl_ms: expect.closeTo(3_600_000, -5) as number },
+  ]);
 });
 
 test("a line for each mistake, and the rest is there", async () => {

@@ -1,18 +1,30 @@
 /** Reads what `quorate export` writes: a key with its value on each line, as JSON. */
 import { Buffer } from "node:buffer";
-import { createInterface } from "node:readline";
-import { Readable } from "node:stream";
 import type { Found } from "./found.ts";
 
 export async function* keysOfLines(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Found> {
-  const input = Readable.from(bytes, { objectMode: false });
   let number = 0;
-  for await (const line of createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY })) {
+  for await (const line of linesOf(bytes)) {
     number++;
     if (line.trim() === "") continue;
     const found = keyOf(line);
     yield typeof found === "string" ? { leftOut: `line ${number}: ${found}` } : found;
   }
+}
+
+/** Not node:readline, which also ends a line at U+2028 and U+2029: JSON has these as they are. */
+async function* linesOf(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new TextDecoder();
+  let line = "";
+  for await (const piece of bytes) {
+    const [end = "", ...next] = decoder.decode(piece, { stream: true }).split("\n");
+    line += end;
+    for (const begin of next) {
+      yield line;
+      line = begin;
+    }
+  }
+  yield line;
 }
 
 /** The key, or what is wrong with the line. */
