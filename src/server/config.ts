@@ -50,6 +50,19 @@ export function addSettings(command: Command, shown = [...settingsByFlag.keys()]
 
 /** Reads the options that `addSettings` has added, and the file. Throws ConfigError. */
 export function resolveConfig(command: Command, file: ConfigFile | null = null): Config {
+  const config = readSettings(command, file);
+  checkRelations(config);
+  return config;
+}
+
+/** For commands that change a data directory: they open no port, so they need no certificates. */
+export function resolveOfflineConfig(command: Command): Config {
+  const config = readSettings(command, null);
+  if (config.initialCluster !== null) checkFounders(config, config.initialCluster);
+  return config;
+}
+
+function readSettings(command: Command, file: ConfigFile | null): Config {
   const inFile = file === null ? null : readFile(file);
   const given = (key: Key): Given | null => {
     const flag = flagOf(key);
@@ -61,9 +74,7 @@ export function resolveConfig(command: Command, file: ConfigFile | null = null):
     return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
   };
   const values = keys.map((key) => [key, valueOf(key, given(key))]);
-  const config = withDerived(Object.fromEntries(values) as Config);
-  checkRelations(config);
-  return config;
+  return withDerived(Object.fromEntries(values) as Config);
 }
 
 function valueOf(key: Key, given: Given | null): unknown {

@@ -164,6 +164,18 @@ describe("restore and recover", () => {
     expect(other.code).toBe(2);
   });
 
+  test("need no certificates for nodes with TLS, as they open no port", async () => {
+    const folder = temporaryFolder();
+    const file = join(folder, "b");
+    await site.run(["backup", file]);
+    const flags = ["--name", "n1", "--data-dir", join(folder, "n1")];
+    const cluster = ["--initial-cluster", "n1=https://127.0.0.1:5001"];
+    expect(printed(await quorate(["restore", file, ...flags, ...cluster]))["name"]).toBe("n1");
+    const env = { QUORATE_INITIAL_CLUSTER: "n1=https://127.0.0.1:5001" };
+    const accepted = ["recover", ...flags, "--i-accept-data-loss"];
+    expect((await quorate(accepted, { env })).code).toBe(0);
+  });
+
   test("recover does nothing without its flag, and says what would be lost", async () => {
     const { code, stderr } = await quorate(["recover", "--data-dir", "/nowhere"]);
     expect(stderr).toMatch(/^quorate: a recovery loses every write .* add --i-accept-data-loss\n$/);

@@ -1,7 +1,7 @@
 /** `quorate recover`: the last resort, if a majority of the nodes is lost permanently. */
 import type { Command } from "commander";
 import { CommandError, EXIT } from "../../cli/exit.ts";
-import { addSettings, type Config, resolveConfig } from "../config.ts";
+import { addSettings, type Config, resolveOfflineConfig } from "../config.ts";
 import { offline } from "./offline-command.ts";
 
 const NOTES = `
@@ -24,7 +24,7 @@ export function addRecoverCommand(program: Command): void {
     .option("--i-accept-data-loss", "acknowledged writes that this node did not get are lost")
     .addHelpText("after", NOTES)
     .action(({ iAcceptDataLoss }: { readonly iAcceptDataLoss?: true }, self: Command) => {
-      const config = resolveConfig(self);
+      const config = resolveOfflineConfig(self);
       if (!iAcceptDataLoss) throw new CommandError(REFUSED, EXIT.usage);
       return recoverAndPrint(config);
     });

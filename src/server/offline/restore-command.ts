@@ -1,6 +1,6 @@
 /** `quorate restore`: makes the members of a new cluster from a backup, one after the other. */
 import type { Command } from "commander";
-import { addSettings, type Config, resolveConfig } from "../config.ts";
+import { addSettings, type Config, resolveOfflineConfig } from "../config.ts";
 import { offline } from "./offline-command.ts";
 
 const NOTES = `
@@ -8,7 +8,8 @@ Of a folder or s3://bucket/prefix, as in --backup-to, the newest backup is taken
 Every member is restored from the same file, with the same --initial-cluster, and into a data
 directory of its own that is empty. Only then start them, with the same settings.
 
-Example:
+Examples:
+  zcat monday.backup.gz | quorate restore /dev/stdin --name n1 --data-dir n1
   quorate restore monday.backup --name n1 --data-dir n1 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
@@ -20,7 +21,7 @@ export function addRestoreCommand(program: Command): void {
   addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
     .addHelpText("after", NOTES)
     .action((from: string, _flags: unknown, self: Command) => {
-      return restoreAndPrint(from, resolveConfig(self));
+      return restoreAndPrint(from, resolveOfflineConfig(self));
     });
 }
 
