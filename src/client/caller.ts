@@ -253,14 +253,21 @@ export class Caller {
 }
 
 /**
+ * The cluster refuses requests with these before it looks for the idempotency key, so an earlier
+ * attempt may have been applied. They are about the user, its rights, the host name, and space.
+ */
+const UNSETTLING_STATUSES = new Set([401, 403, 421, 507]);
+
+/**
  * The error for all attempts together. If the last failure is transient, an earlier attempt with an
- * unknown outcome may have been applied. Any other failure settles the outcome: the cluster refuses
- * the same idempotency key permanently. Except NO_SPACE: an earlier attempt may have found space.
+ * unknown outcome may have been applied. Most others settle the outcome: the cluster refuses the
+ * same idempotency key permanently.
  */
 function summary(failures: readonly QuorateError[], { kind }: Call): QuorateError {
   const last = failures.at(-1);
   if (last === undefined) throw new TypeError("there was no failure");
-  const isOpen = isTransient(last) || last.code === "CLOSED" || last.code === "NO_SPACE";
+  const isOpen =
+    isTransient(last) || last.code === "CLOSED" || UNSETTLING_STATUSES.has(last.status);
   const isSettled = kind === "write" && !isOpen;
   const decisive = isSettled ? [last] : failures;
   const isUnknown = kind !== "read" && decisive.some(({ outcome }) => outcome === "unknown");

@@ -98,6 +98,18 @@ test("X3: where a node took a write and is silent, the outcome is unknown", asyn
   server.close();
 });
 
+test("X3: a right that is taken before the second attempt says nothing of the first", async () => {
+  const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
+  const denied = { code: "PERMISSION_DENIED", error: "no", outcome: "not_applied" };
+  const { url, server: refusing } = await answering(403, JSON.stringify(denied));
+  const client = clientOf({ endpoints: [await listen(server), url], timeoutMs: 2_000 });
+  const facts = { code: "PERMISSION_DENIED", status: 403 };
+  expect(await failureOf(client.put("a", "b"))).toMatchObject({ ...facts, outcome: "unknown" });
+  expect(await failureOf(client.put("a", "b"))).toMatchObject({ ...facts, outcome: "not_applied" });
+  server.close();
+  refusing.close();
+});
+
 test("X1: a write of which nobody knows is repeated only while it is remembered", async () => {
   const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
   let attempts = 0;
