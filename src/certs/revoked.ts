@@ -5,6 +5,8 @@ import type { X509Certificate as NodeCertificate } from "node:crypto";
 
 /** As OpenSSL writes it. A file may have certificates, too. */
 const LIST_LABEL = "X509 CRL";
+/** The operator gives the lists. By default, the parser refuses more than about 1,000 entries. */
+const ANY_SIZE = { berOptions: { maxNodes: Infinity, maxContentLength: Infinity } };
 
 /**
  * `pem` may have the lists of several authorities, also of some with the same name. The check does
@@ -12,7 +14,7 @@ const LIST_LABEL = "X509 CRL";
  */
 export function revokedBy(pem: string): (certificate: NodeCertificate) => boolean {
   const blocks = PemConverter.decodeWithHeaders(pem).filter(({ type }) => type === LIST_LABEL);
-  const lists = blocks.map(({ rawData }) => new X509Crl(rawData));
+  const lists = blocks.map(({ rawData }) => new X509Crl(rawData, ANY_SIZE));
   const revoked = new Set(
     lists.flatMap(({ issuer, entries }) =>
       entries.map(({ serialNumber }) => idOf(issuer, serialNumber)),

@@ -20,14 +20,23 @@ export class AdvisingCommand extends Command {
         const text = this.args.slice(last).join(" ");
         return isText ? ` Put quotes around the value: "${text}"` : ` Usage: ${this.#usage}`;
       }
-      // As etcdctl has it.
+      // As etcdctl has them.
       case "commander.unknownOption":
+        if (this.#hasInCommands(message)) return "; options come after the command";
         return message.includes("'--prefix'") ? "; use quorate list <prefix>" : "";
       case "commander.optionMissingArgument":
         return message.includes("--prefix") ? "; put it behind, as in --prefix app/" : "";
       default:
         return "";
     }
+  }
+
+  /** Whether one of its commands has the option that the message is about. */
+  #hasInCommands(message: string): boolean {
+    const options = this.commands.flatMap((command) => command.options);
+    return options.some(({ long, short }) => {
+      return message.includes(`'${long}'`) || message.includes(`'${short}'`);
+    });
   }
 
   get #usage(): string {

@@ -1,4 +1,5 @@
 /** `quorate certs …`: certificates for nodes and users, for those who have no authority. */
+import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
@@ -7,6 +8,8 @@ import type { CertsFolder } from "../certs/folder.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output } from "./output.ts";
 import { readMember, wholeNumber } from "./readers.ts";
+import { lockDirectory } from "../storage/node-lock.ts";
+import { StorageError } from "../storage/storage-error.ts";
 
 interface CertsFlags {
   readonly dir: string;
@@ -16,6 +19,8 @@ interface CertsFlags {
 type Work = (folder: CertsFolder, output: Output) => Promise<void>;
 
 const DAYS = 365;
+/** A hundred years. */
+const DAYS_MAX = 36_525;
 /** Every node is also reached from its own machine. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 
@@ -36,7 +41,7 @@ Examples:
     .description("Make certificates for nodes (name=host,host…) and for users (name).")
     .argument("<who...>", "n1=10.0.0.1 is a node with its host, and alice a user", readSubjects)
     .action((who: readonly Subject[], flags: CertsFlags) => {
-      return withFolder(flags, (folder, output) => create(folder, who, output));
+      return withFolder(flags, (folder, output) => create(folder, who, output), true);
     });
   withFlags(certs.command("renew"))
     .description("Make new certificates for the same names and hosts.")
@@ -50,8 +55,10 @@ Examples:
     .action((name: string, flags: CertsFlags) => {
       return withFolder(flags, async (folder, output) => {
         const list = await folder.revoke(name);
-        const flag = "--client-crl-file and --peer-crl-file";
-        output.say(`${name} is in ${list}: give that to the nodes, with ${flag}`, { list, name });
+        const text =
+          `${name} is in ${list}: copy that to every node. One without --client-crl-file and ` +
+          "--peer-crl-file has to be restarted with them";
+        output.say(text, { list, name });
       });
     });
 }
@@ -59,16 +66,24 @@ Examples:
 function withFlags(command: Command): Command {
   return command
     .option("--dir <path>", "where the files are", "certs")
-    .option("--days <n>", "how long new certificates are valid", wholeNumber(1), DAYS);
+    .option("--days <n>", "how long new certificates are valid", wholeNumber(1, DAYS_MAX), DAYS);
 }
 
-async function withFolder({ dir, days }: CertsFlags, work: Work): Promise<void> {
+async function withFolder({ dir, days }: CertsFlags, work: Work, mayMakeIt = false): Promise<void> {
   // Imported here, as other commands start faster without it.
   const folders = await import("../certs/folder.ts");
   try {
-    await work(new folders.CertsFolder(dir, days), new Output(process.stdout));
+    if (mayMakeIt) mkdirSync(dir, { recursive: true, mode: 0o700 });
+    // Of two commands at once, one would forget what the other has signed.
+    const lock = existsSync(dir) ? await lockDirectory(dir) : null;
+    try {
+      await work(new folders.CertsFolder(dir, days), new Output(process.stdout));
+    } finally {
+      await lock?.unlock();
+    }
   } catch (error) {
-    if (error instanceof folders.CertsError) throw new CommandError(error.message, EXIT.failed);
+    const isPlain = error instanceof folders.CertsError || error instanceof StorageError;
+    if (isPlain) throw new CommandError(error.message, EXIT.failed);
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === undefined) throw error;
     throw new CommandError(`${dir} cannot be used: ${message}`, EXIT.failed);
@@ -103,12 +118,13 @@ async function create(folder: CertsFolder, who: readonly Subject[], output: Outp
   if (!folder.hasAuthority) await folder.makeAuthority();
   for (const subject of who) await folder.certify(subject);
   const files = who.map(({ name }) => join(folder.path, `${name}.crt`));
-  output.say([`made ${files.join(", ")}`, ...nextSteps(folder.path, who)].join("\n"), { files });
+  output.say([`made ${files.join(", ")}`, ...nextSteps(folder, who)].join("\n"), { files });
 }
 
 /** What to do with the files. */
-function nextSteps(path: string, who: readonly Subject[]): readonly string[] {
-  const node = who.find(({ hosts }) => hosts.length > 0);
+function nextSteps({ path, subjects }: CertsFolder, who: readonly Subject[]): readonly string[] {
+  const isNode = ({ hosts }: Subject) => hosts.length > 0;
+  const node = who.find(isNode);
   const user = who.find(({ hosts }) => hosts.length === 0);
   const steps: string[] = [];
   if (node !== undefined) {
@@ -122,9 +138,10 @@ function nextSteps(path: string, who: readonly Subject[]): readonly string[] {
   }
   if (user !== undefined) {
     const file = join(path, user.name);
+    const host = subjects.find(isNode)?.hosts[0] ?? "n1";
     steps.push(
       `\nThe user ${user.name} asks the cluster so:`,
-      `  quorate status --endpoints https://${node?.hosts[0] ?? "n1"}:4001 \\`,
+      `  quorate status --endpoints https://${host}:4001 \\`,
       `    --cacert ${join(path, "ca.crt")} --cert ${file}.crt --key ${file}.key`,
     );
   }

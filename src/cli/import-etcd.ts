@@ -13,7 +13,7 @@ import {
   type WatchMessage,
 } from "./etcd-gateway.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
-import { readEndpoints } from "./readers.ts";
+import { readEndpoints, withScheme } from "./readers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface ImportFlags extends CommonOptions {
@@ -41,7 +41,11 @@ export function addEtcdImport(group: Command): void {
   const command = group
     .command("etcd")
     .description("Copy keys from an etcd, which goes on serving.")
-    .requiredOption("--from <url,…>", "client URLs of the etcd", readEndpoints)
+    .requiredOption(
+      "--from <url,…>",
+      "client URLs of the etcd, with https:// for TLS",
+      readEndpoints,
+    )
     .option("--prefix <text>", "only keys that begin with it", "")
     .option("--follow", "bring changes, too, until Ctrl-C");
   withCommonOptions(command)
@@ -66,7 +70,7 @@ async function importEtcd(
   signal: AbortSignal,
 ): Promise<void> {
   const { access } = session;
-  const old = flags.from.map((url) => endpointOf(url));
+  const old = flags.from.map((url) => endpointOf(withScheme(url, "http")));
   const own = access.endpoints.map((url) => endpointOf(url, access));
   const [from, to] = [new EtcdGateway(old, access), new EtcdGateway(own, access)];
   const sides = { from, to, range: rangeOf(flags.prefix) };

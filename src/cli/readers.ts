@@ -42,13 +42,14 @@ export function readUrl(text: string): string {
   throw new InvalidArgumentError("Use a URL such as http://10.0.0.4:5001.");
 }
 
-/** A whole number of at least `min`. */
-export function wholeNumber(min: number): (text: string) => number {
+/** A whole number from `min` to `max`. */
+export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const number = /^-?\d+$/.test(text) ? Number(text) : Number.NaN;
-    if (Number.isSafeInteger(number) && number >= min) return number;
-    const bound = min === Number.MIN_SAFE_INTEGER ? "" : ` from ${min}`;
-    throw new InvalidArgumentError(`Use a whole number${bound}.`);
+    if (Number.isSafeInteger(number) && number >= min && number <= max) return number;
+    const from = min === Number.MIN_SAFE_INTEGER ? "" : ` from ${min}`;
+    const to = max === Number.MAX_SAFE_INTEGER ? "" : ` to ${max}`;
+    throw new InvalidArgumentError(`Use a whole number${from}${to}.`);
   };
 }
 
@@ -90,7 +91,7 @@ export function keyArgument(about?: string): Argument {
 export function endpointsOption(): Option {
   return new Option("-e, --endpoints <url,…>", "the client URLs of nodes to ask, in order")
     .env("QUORATE_ENDPOINTS")
-    .default(["http://127.0.0.1:4001"], "http://127.0.0.1:4001")
+    .default(["127.0.0.1:4001"], "127.0.0.1:4001")
     .argParser(readEndpoints);
 }
 
@@ -100,11 +101,16 @@ export function timeoutOption(): Option {
     .argParser(duration({ minMs: 1, maxMs: 300_000 }));
 }
 
+/** As in other tools, the scheme of an endpoint can be left out. */
+export function withScheme(endpoint: string, scheme: "http" | "https"): string {
+  return endpoint.replace(HOST_AND_PORT, `${scheme}://$&`);
+}
+
+/** The endpoints as they were written: see `withScheme`. */
 export function readEndpoints(text: string): readonly string[] {
-  // As in other tools, `http://` can be left out.
-  const urls = text.split(",").map((part) => part.trim().replace(HOST_AND_PORT, "http://$&"));
+  const urls = text.split(",").map((part) => part.trim());
   try {
-    for (const url of urls) endpointOf(url);
+    for (const url of urls) endpointOf(withScheme(url, "http"));
     return urls;
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;

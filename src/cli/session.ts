@@ -6,7 +6,7 @@ import { isForeign } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { Output, oneLine } from "./output.ts";
-import { endpointsOption, timeoutOption } from "./readers.ts";
+import { endpointsOption, timeoutOption, withScheme } from "./readers.ts";
 import { type IdentityFlags, identityEnvironment, identityOf, userOption } from "./identity.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment, tlsOptions } from "./tls-flags.ts";
 
@@ -89,7 +89,7 @@ export function withExamples(command: Command, ...examples: readonly string[]): 
  * is done. Rejects with CommandError if the cluster refuses it, or does not answer.
  */
 export async function withSession(
-  { endpoints, timeout: timeoutMs, ...flags }: CommonOptions,
+  { timeout: timeoutMs, ...flags }: CommonOptions,
   purpose: Purpose,
   work: (session: Session) => Promise<number | void>,
 ): Promise<void> {
@@ -97,6 +97,9 @@ export async function withSession(
   const { QuorateClient } = await import("../client/index.ts");
   process.stdout.on("error", (error) => endWithoutOutput(error, purpose));
   const tls = readTlsFiles(flags);
+  // As in etcdctl, a user who names certificates expects TLS.
+  const scheme = flags.cacert || flags.cert ? "https" : "http";
+  const endpoints = flags.endpoints.map((endpoint) => withScheme(endpoint, scheme));
   const access = { endpoints, timeoutMs, ...tls, ...(await identityOf(flags)) };
   const client = new QuorateClient(access);
   const environment = {
@@ -117,9 +120,14 @@ export async function withSession(
 /** The error in one line, with what to do about it. */
 function commandError(error: QuorateError, purpose: Purpose): CommandError {
   const isUnknown = error.outcome === "unknown" && purpose in UNKNOWN;
-  const advice = isUnknown ? UNKNOWN[purpose] : adviceOn(error);
-  const text = advice === undefined ? error.message : `${error.message}; ${advice}`;
+  const text = isUnknown ? `${error.message}; ${UNKNOWN[purpose]}` : withAdvice(error);
   return new CommandError(oneLine(text), exitCodeFor(error, isUnknown));
+}
+
+/** What is wrong, and what to do about it. */
+export function withAdvice(error: QuorateError): string {
+  const advice = adviceOn(error);
+  return advice === undefined ? error.message : `${error.message}; ${advice}`;
 }
 
 function adviceOn({ code, details }: QuorateError): string | undefined {

@@ -3,7 +3,13 @@ import type { Command } from "commander";
 import type { EndpointStatus, NodeStatus } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Row } from "./output.ts";
-import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import {
+  type CommonOptions,
+  type Session,
+  withAdvice,
+  withCommonOptions,
+  withSession,
+} from "./session.ts";
 
 export function addStatusCommand(program: Command): void {
   const command = program.command("status").description("Show the status of each endpoint.");
@@ -27,7 +33,7 @@ async function status({ client, output, warn }: Session): Promise<number> {
   // The nodes answer, and all say what is wrong with the request.
   if (refusals[0] !== undefined && refusals.length === all.length) throw refusals[0];
   output.table(all.map(rowOf));
-  for (const { error } of all) if (error !== null) warn(error.message);
+  for (const { error } of all) if (error !== null) warn(withAdvice(error));
   const silent = all.filter(({ error }) => error !== null).length;
   if (silent === 0) return EXIT.done;
   if (silent < all.length) return EXIT.partly;

@@ -26,6 +26,11 @@ export function isForeign(code: unknown): boolean {
   return typeof code === "string" && FOREIGN.has(code);
 }
 
+/** Whether the other end speaks no TLS. */
+export function isPlainAnswer({ code = "" }: NodeJS.ErrnoException): boolean {
+  return PLAIN.has(code);
+}
+
 /** What is wrong with a certificate, by the code of OpenSSL. */
 export function certificateProblem(code: string): string {
   if (FOREIGN.has(code)) return "was signed by another authority than those that are trusted here";
@@ -35,7 +40,7 @@ export function certificateProblem(code: string): string {
 /** Why a connection was given up before any request was sent; null: for no reason of TLS. */
 export function tlsProblem(error: Error): string | null {
   const { code = "" } = error as NodeJS.ErrnoException;
-  if (PLAIN.has(code)) return "the server there speaks no TLS: use http://";
+  if (isPlainAnswer(error)) return "the server there speaks no TLS: use http://";
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
     const { host = "this name" } = error as { readonly host?: string };
     return `the server's certificate is not for ${host}: use a name that is in it`;

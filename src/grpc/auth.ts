@@ -2,6 +2,7 @@
 import type { AuthChange } from "../kv/auth/change.ts";
 import { type Permission, RIGHTS, ROOT } from "../kv/auth/users.ts";
 import { byteName, textOfName } from "../service/auth/names.ts";
+import { newToken } from "../service/auth/node-secrets.ts";
 import type { Call } from "../service/call.ts";
 import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";
@@ -44,10 +45,9 @@ export function authHandlers(backend: Backend): Handlers<typeof Auth> {
       return { header: backend.header(), enabled, authRevision: BigInt(revision) };
     },
 
-    async authenticate({ name: user, password }, { call, client }) {
+    async authenticate({ name: user, password }, { call }) {
       const { users } = backend.service;
-      const login = users.login({ user, password }, client, call);
-      const token = await login.catch((error: unknown) => {
+      const token = await users.login({ user, password }, call).catch((error: unknown) => {
         throw users.hasNoPassword(user) ? noPassword() : error;
       });
       return { header: backend.header(), token };
@@ -75,7 +75,9 @@ function userHandlers(backend: Backend, change: Change) {
 
     userDelete: ({ name }, { call }) => change({ type: "deleteUser", user: byteName(name) }, call),
 
-    async userChangePassword({ name: user, password }, { call }) {
+    /** As in etcd, nobody can log in after a change to an empty password. */
+    async userChangePassword({ name: user, password: wanted }, { call }) {
+      const password = wanted === "" ? newToken() : wanted;
       await backend.service.users.setPassword({ user, password }, call);
       return { header: backend.header() };
     },

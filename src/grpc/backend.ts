@@ -35,12 +35,19 @@ export class Backend {
     return this.#options.gate;
   }
 
+  /** Also while this node stops, as requests that it has carried out still get their answers. */
+  get #answering(): KvService {
+    const { service } = this.gate;
+    if (service === null) throw this.gate.notStarted();
+    return service;
+  }
+
   get name(): string {
     return this.#options.name;
   }
 
   /** `revision`: that of the store, unless the answer is about another one. */
-  header(revision = this.service.revision): Header {
+  header(revision = this.#answering.revision): Header {
     return { ...this.headerWithoutRevision(), revision: BigInt(revision) };
   }
 
@@ -48,7 +55,7 @@ export class Backend {
     return {
       clusterId: this.#idOf(""),
       memberId: this.#idOf(this.#options.name),
-      raftTerm: BigInt(this.service.leadership.term),
+      raftTerm: BigInt(this.#answering.leadership.term),
     };
   }
 
@@ -65,7 +72,7 @@ export class Backend {
   }
 
   members(): MessageInitShape<typeof MemberSchema>[] {
-    return this.service.members.view().members.map((member) => this.member(member));
+    return this.#answering.members.view().members.map((member) => this.member(member));
   }
 
   /** The name of the member with this id; null: no member has it. */

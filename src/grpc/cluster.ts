@@ -22,9 +22,8 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
   };
   return {
     async memberList({ linearizable }, { call }) {
-      if (linearizable) {
-        await backend.service.reads.reached(readCallOf(call, false));
-      }
+      const { reads } = backend.service;
+      if (linearizable) await reads.reached(readCallOf(call, false));
       return { header: backend.headerWithoutRevision(), members: backend.members() };
     },
 

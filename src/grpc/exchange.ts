@@ -17,8 +17,6 @@ export interface CallContext {
   readonly call: Call;
   /** The client wants to be told when this node knows no leader. */
   readonly needsLeader: boolean;
-  /** The address of the client. */
-  readonly client: string;
   /** Throws RpcError if there is no memory for so large an answer. Call it before that is made. */
   checkRoom(bytes: number): void;
   /** Calls `run` once when the call is over, however that came. */

@@ -19,16 +19,27 @@ export function headOf(parts: readonly Uint8Array[]): Buffer {
   return head;
 }
 
+/** Throws RpcError if the message is damaged, or decompresses to more than `bytesMax` bytes. */
+export type Decompress = (message: Uint8Array, bytesMax: number) => Uint8Array;
+
+interface FrameOptions {
+  /** Larger messages are refused. */
+  readonly bytesMax?: number;
+  /** Without it, compressed messages are refused. */
+  readonly decompress?: Decompress | undefined;
+}
+
 /** Finds the messages in what a stream delivers. */
 export class FrameReader {
   readonly #bytesMax: number;
+  readonly #decompress: Decompress;
   /** Has the beginning of a message. A copy, as tiny chunks would take much more than they have. */
   #buffer = EMPTY;
   #bytes = 0;
 
-  /** Refuses larger messages. */
-  constructor(bytesMax = REQUEST_BYTES_MAX) {
+  constructor({ bytesMax = REQUEST_BYTES_MAX, decompress = refuseCompressed }: FrameOptions = {}) {
     this.#bytesMax = bytesMax;
+    this.#decompress = decompress;
   }
 
   /** The memory for a message that is not complete; 0: all messages are. */
@@ -42,14 +53,14 @@ export class FrameReader {
     while (rest.length >= HEAD_BYTES) {
       const end = HEAD_BYTES + rest.readUInt32BE(1);
       if (end - HEAD_BYTES > this.#bytesMax) throw tooLarge(end - HEAD_BYTES, this.#bytesMax);
-      if (rest[0] !== 0) throw compressed();
+      const isCompressed = rest[0] !== 0;
       if (rest.length < end) break;
       const message = rest.subarray(HEAD_BYTES, end);
       rest = rest.subarray(end);
       // The message keeps its bytes, so what follows goes elsewhere.
       this.#buffer = EMPTY;
       this.#bytes = 0;
-      yield message;
+      yield isCompressed ? this.#decompress(message, this.#bytesMax) : message;
     }
     if (this.#bytes === 0 && rest.length > 0) this.#append(rest);
   }
@@ -72,7 +83,7 @@ function tooLarge(length: number, bytesMax: number): RpcError {
   return new RpcError(Code.resourceExhausted, text);
 }
 
-function compressed(): RpcError {
+function refuseCompressed(): never {
   const text = "grpc: compressed flag set with identity or empty encoding";
-  return new RpcError(Code.internal, text);
+  throw new RpcError(Code.internal, text);
 }

@@ -16,7 +16,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { endOfString, excessOf, QUOTE } from "../lib/json-outline.ts";
 import { networkOf } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
-import { type Credentials, credentialsIn } from "../service/auth/credentials.ts";
+import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
 import { callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
 import { type ClientMemory, UNCOUNTED_BYTES } from "../service/client-memory.ts";
 import type { Gate } from "../service/gate.ts";
@@ -161,12 +161,14 @@ async function handle(
 ): Promise<FastifyReply> {
   const { method, unary, stream } = served;
   const { memory } = options;
-  const context = contextOf(request, reply, options);
+  const { socket } = request.raw;
+  const credentials = credentialsIn(request.headers.authorization, commonNameOf(socket));
+  const client = networkOf(socket.remoteAddress ?? "");
+  const context = contextOf(reply, { credentials, client }, { served, options });
   try {
-    const { client } = context;
-    await options.access.admit(method, { credentials: credentialsOf(request), client });
+    await options.access.admit(method, { credentials, client });
     const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0;
-    options.access.take(context, bytes);
+    options.access.take(method, { credentials, client, bytes }, context);
     const messages = messagesIn(request.body, method.input);
     if (unary !== null) {
       const response = (await unary(messages[0], context)) as Record<string, unknown>;
@@ -180,7 +182,7 @@ async function handle(
       raw.end();
       return reply;
     }
-    stream?.(new JsonExchange(reply, context, { messages, output: method.output, memory }));
+    stream?.(new JsonExchange(reply, context, { messages, output: method.output, memory, client }));
     return reply;
   } catch (error) {
     const known = asRpcError(error);
@@ -196,25 +198,23 @@ function bodyOf(code: Code, message: string): string {
 }
 
 function contextOf(
-  request: FastifyRequest,
   reply: FastifyReply,
-  { memory, access }: GatewayOptions,
+  { credentials, client }: AuthRequest,
+  { served, options: { memory, access } }: Target,
 ): CallContext {
-  const client = networkOf(request.raw.socket.remoteAddress ?? "");
   return {
     get call() {
-      const author = access.authorOf(credentialsOf(request));
+      const author = access.authorOf(served.method, { credentials, client });
       return { ...callWithin(TIMEOUT_DEFAULT_MS), author, client };
     },
     needsLeader: false,
-    client,
     checkRoom: (bytes) => checkRoom(memory, client, bytes),
-    onClose: (run) => void reply.raw.once("close", run),
+    onClose(run) {
+      // The client may have gone while its request waited.
+      if (reply.raw.destroyed) queueMicrotask(run);
+      else reply.raw.once("close", run);
+    },
   };
-}
-
-function credentialsOf({ headers, raw }: FastifyRequest): Credentials {
-  return credentialsIn(headers.authorization, commonNameOf(raw.socket));
 }
 
 /**
@@ -262,6 +262,7 @@ interface JsonStream {
   readonly messages: readonly unknown[];
   readonly output: DescMessage;
   readonly memory: ClientMemory;
+  readonly client: string;
 }
 
 /** A stream whose requests have all come with the body. */
@@ -273,8 +274,7 @@ class JsonExchange implements Exchange<DescMessage> {
   #hasBegun = false;
 
   constructor(reply: FastifyReply, context: CallContext, about: JsonStream) {
-    const { memory } = about;
-    const { client } = context;
+    const { memory, client } = about;
     this.#reply = reply.hijack();
     this.#context = context;
     this.#about = about;
@@ -287,10 +287,6 @@ class JsonExchange implements Exchange<DescMessage> {
 
   get needsLeader(): boolean {
     return false;
-  }
-
-  get client(): string {
-    return this.#context.client;
   }
 
   receive(onMessage: (message: never) => unknown, onEnd = () => {}): void {

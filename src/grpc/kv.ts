@@ -159,7 +159,9 @@ function checkStreamed(request: RangeRequest): void {
     throw new RpcError(Code.unimplemented, "RangeStream does not support custom sort orders");
   }
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = request;
-  if ([minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some((r) => r > 0n)) {
+  if (
+    [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some((r) => r !== 0n)
+  ) {
     throw new RpcError(Code.unimplemented, "RangeStream does not support revision filters");
   }
 }

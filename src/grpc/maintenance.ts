@@ -19,6 +19,8 @@ import { failure } from "./status.ts";
 
 /** The compaction revision that etcd names before the first compaction. */
 const NEVER = -1n;
+/** The format of etcd's data that such a version has. */
+const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
 
 export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenance> {
   return {
@@ -27,7 +29,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
       const alarms = alarmsOf(backend);
       if (action === Action.GET) return { header: backend.header(), alarms };
       const { permissions, spaceAlarm } = backend.service;
-      permissions.mustMay(call, "operator");
+      permissions.authorize(call, "operator");
       const isMeant = (each: Alarm) => each.memberID === memberID && each.alarm === alarm;
       const disarmed = action === Action.DEACTIVATE ? alarms.filter(isMeant) : [];
       if (disarmed.length > 0) spaceAlarm.disarm();
@@ -38,7 +40,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
 
     /** There is nothing to do: memory of old revisions is freed by itself. */
     async defragment(_request, { call }) {
-      backend.service.permissions.mustMay(call, "operator");
+      backend.service.permissions.authorize(call, "operator");
       return {};
     },
 
@@ -75,7 +77,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
     },
 
     async downgrade({ action }, { call }) {
-      backend.service.permissions.mustMay(call, "operator");
+      backend.service.permissions.authorize(call, "operator");
       throw failure(action === DowngradeAction.CANCEL ? "noDowngrade" : "badDowngradeVersion");
     },
   };
@@ -97,7 +99,7 @@ function statusOf(backend: Backend) {
   return {
     header: backend.header(),
     version: ETCD_VERSION,
-    storageVersion: ETCD_VERSION.replace(/\d+$/, "0"),
+    storageVersion: STORAGE_VERSION,
     // etcdctl divides by it, also where there is no key yet.
     dbSize: BigInt(Math.max(1, usedBytes)),
     dbSizeInUse: BigInt(Math.max(1, keyBytes)),
@@ -134,7 +136,7 @@ async function sendSnapshot(
   const timer = setInterval(look, LOOK_MS);
   try {
     const call = readCallOf(exchange.call, true);
-    backup = await backend.service.backups.begin(call, exchange.client);
+    backup = await backend.service.backups.begin(call);
     await sendChunks(backup, exchange);
     exchange.end(null);
   } catch (error) {
@@ -154,7 +156,7 @@ async function sendChunks(
   const hash = createHash("sha256");
   let bytes = 0;
   const send = async (blob: Uint8Array) => {
-    const response = encoded(SnapshotResponseSchema, { blob, version: ETCD_VERSION });
+    const response = encoded(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
     const takesMore = exchange.send(response);
     if (!takesMore || !exchange.unread.hasRoom()) await exchange.unread.drained();
   };

@@ -61,7 +61,8 @@ export function queryOf(request: RangeRequest): Query {
   const { key, rangeEnd, sortOrder, sortTarget, revision } = request;
   if (key.length === 0) throw failure("emptyKey");
   const by = TARGETS[sortTarget];
-  if (by === undefined || sortOrder > SortOrder.DESCEND) throw failure("invalidSortOption");
+  const isKnown = sortOrder >= SortOrder.NONE && sortOrder <= SortOrder.DESCEND;
+  if (by === undefined || !isKnown) throw failure("invalidSortOption");
   const isOrdered = sortOrder === SortOrder.DESCEND || by !== "key";
   const bounds = {
     minModRevision: countOf(request.minModRevision),

@@ -10,7 +10,8 @@ import type { Watch } from "../watch/hub.ts";
 import type { Selection } from "../watch/selection.ts";
 import type { WatchFailure } from "../watch/watcher.ts";
 import { must } from "../lib/assert.ts";
-import type { Call } from "../service/call.ts";
+import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
+import { removalOf } from "../service/lock-queues.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
@@ -28,6 +29,10 @@ export interface Place {
   readonly key: Key;
   readonly createRevision: number;
   readonly lease: LeaseId;
+  /** Of the key, which may be older than the call. */
+  readonly value: Uint8Array;
+  /** Deletes the key, unless it was there before. */
+  leave(): Promise<unknown>;
 }
 
 /** Puts a key into the queue, or finds the one that this lease has there. */
@@ -53,33 +58,57 @@ export async function enter(
     call,
   );
   const [result] = must(done.txn, "a transaction has a result").results;
-  if (result?.type === "put") return { name, key, createRevision: done.revision, lease: id };
-  const found = result?.type === "get" ? result.items[0] : undefined;
-  const { createRevision } = must(found, "the key is there");
-  return { name, key, createRevision, lease: id };
+  const place = { name, key, lease: id };
+  if (result?.type === "put") {
+    const { author, client } = call;
+    // By then the node may be about to stop, and the token of the client may have ended.
+    const leave = () =>
+      service.write(
+        { ...removalOf(key), conditions: [] },
+        { ...callWithin(TIMEOUT_DEFAULT_MS), author, client },
+      );
+    return { ...place, createRevision: done.revision, value, leave };
+  }
+  const found = must(result?.type === "get" ? result.items[0] : undefined, "the key is there");
+  const { createRevision, value: earlier } = found;
+  return { ...place, createRevision, value: earlier, leave: async () => {} };
+}
+
+/** Resolves when it is the turn of this key. If the wait fails, the client leaves the queue. */
+export async function waitForTurn(
+  backend: Backend,
+  place: Place,
+  context: CallContext,
+): Promise<void> {
+  try {
+    await untilOldest(backend, place, context);
+  } catch (error) {
+    await place.leave();
+    throw error;
+  }
 }
 
 /** Resolves when no older key is in the queue. Rejects if the key is gone, or the client. */
-export async function waitForTurn(
+async function untilOldest(
   backend: Backend,
   { name, key, createRevision }: Place,
   context: CallContext,
 ): Promise<void> {
   for (;;) {
-    const keys = await oldestFirst(backend, name, context.call);
+    const { keys, revision } = await oldestFirst(backend, name, context.call);
     if (!keys.some((each) => each.key === key)) throw failure("leaseNotFound");
     const before = keys.findLast((each) => each.createRevision < createRevision);
     if (before === undefined) return;
-    await whenGone(backend, before, context);
+    await whenGone(backend, { key: before.key, since: revision }, context);
   }
 }
 
-/** The keys in the queue. The first one holds. */
+/** The keys in the queue at this revision. The first one holds. */
 export async function oldestFirst(
   backend: Backend,
   name: Uint8Array,
   call: Call,
-): Promise<readonly KeyValue[]> {
+): Promise<{ readonly keys: readonly KeyValue[]; readonly revision: number }> {
   const query = {
     ...prefixRange(prefixOf(name)),
     limit: 0,
@@ -88,8 +117,9 @@ export async function oldestFirst(
     order: { by: "createRevision", isReverse: false },
   } as const;
   const { reads } = backend.service;
-  const { found } = await reads.query(query, Number.POSITIVE_INFINITY, readCallOf(call, false));
-  return found.items;
+  const wanted = readCallOf(call, false);
+  const { found, revision } = await reads.query(query, Number.POSITIVE_INFINITY, wanted);
+  return { keys: found.items, revision };
 }
 
 export function prefixOf(name: Uint8Array): Key {
@@ -101,16 +131,16 @@ async function grant(backend: Backend, call: Call): Promise<LeaseId> {
   return must(done.leases?.[0], "a lease that was granted").id;
 }
 
-/** Resolves when the key is deleted. */
+/** Resolves when the key is deleted. The history since its own revision may be compacted. */
 function whenGone(
   backend: Backend,
-  { key, modRevision }: KeyValue,
+  { key, since }: { readonly key: Key; readonly since: number },
   context: CallContext,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const watch = watchChanges(backend, context, {
       selection: { key, kinds: ANY_END, withPrevious: false },
-      since: modRevision,
+      since,
       onChange: () => {
         resolve();
         watch.close();
@@ -148,9 +178,8 @@ export function watchChanges(
     },
     abort: () => onEnd(failure("stopped")),
   };
-  const { client, call } = context;
   const progressMs = Number.POSITIVE_INFINITY;
-  const watch = backend.service.watch({ client, selection, since, progressMs, sink }, call);
+  const watch = backend.service.watch({ selection, since, progressMs, sink }, context.call);
   context.onClose(() => watch.close());
   return watch;
 }

@@ -1,18 +1,25 @@
 /** Finds the requests of a call in what its stream delivers, and checks how many there are. */
 import { type DescMethod, fromBinary } from "@bufbuild/protobuf";
-import { FrameReader } from "./frames.ts";
+import { checkFieldCount } from "./field-count.ts";
+import { type Decompress, FrameReader } from "./frames.ts";
 import { Code, RpcError } from "./status.ts";
 
 export class Requests {
   readonly #method: DescMethod;
   readonly #onMessage: (message: never, bytes: number) => unknown;
-  readonly #frames = new FrameReader();
+  readonly #frames: FrameReader;
   /** The only request of a call that may have one. It waits until it is certain that it is. */
   #only: { readonly message: never; readonly bytes: number } | null = null;
 
-  constructor(method: DescMethod, onMessage: (message: never, bytes: number) => unknown) {
+  /** Without `decompress`, compressed messages are refused. */
+  constructor(
+    method: DescMethod,
+    onMessage: (message: never, bytes: number) => unknown,
+    decompress?: Decompress,
+  ) {
     this.#method = method;
     this.#onMessage = onMessage;
+    this.#frames = new FrameReader({ decompress });
   }
 
   /** What waits for more to come. */
@@ -45,7 +52,8 @@ export class Requests {
 
 function decoded({ input }: DescMethod, bytes: Uint8Array): never {
   try {
-    // A million unknown fields would take a second, and a hundred times their size.
+    checkFieldCount(input, bytes);
+    // Unknown fields would take a hundred times their size.
     return fromBinary(input, bytes, { readUnknownFields: false }) as never;
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);

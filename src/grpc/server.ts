@@ -12,12 +12,13 @@ import type { DescMessage } from "@bufbuild/protobuf";
 import { networkOf } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { Shares } from "../lib/shares.ts";
-import { type Credentials, credentialsIn } from "../service/auth/credentials.ts";
+import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
 import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
 import { type ClientMemory, Holding, UNCOUNTED_BYTES } from "../service/client-memory.ts";
 import type { CallAccess } from "./access.ts";
+import { Decompressor } from "./decompressor.ts";
 import type { Exchange, Served } from "./exchange.ts";
-import { frameOf, headOf } from "./frames.ts";
+import { type Decompress, frameOf, headOf } from "./frames.ts";
 import { encoded } from "./messages.ts";
 import { Requests } from "./requests.ts";
 import { asRpcError, Code, failure, RpcError } from "./status.ts";
@@ -36,6 +37,7 @@ export interface GrpcOptions {
 
 const MIB = 1024 * 1024;
 const HEADERS = { ":status": 200, "content-type": "application/grpc" } as const;
+const ENCODINGS: ReadonlySet<string> = new Set(["identity", "gzip"]);
 const OK = { "grpc-status": "0" } as const;
 /** All watches, each with a call of its own, and as many others. A call takes about 5 KB. */
 const CALLS_MAX = 22_000;
@@ -53,6 +55,7 @@ export class GrpcServer {
   readonly #server: Http2Server;
   readonly #connections = new Map<ServerHttp2Session, Socket>();
   readonly #calls = new Shares(CALLS_MAX);
+  readonly #decompressor = new Decompressor();
   /** Of connections that are closed. */
   readonly #past = { received: 0, sent: 0 };
   readonly #options: GrpcOptions;
@@ -74,9 +77,11 @@ export class GrpcServer {
     socket.allowHalfOpen = false;
     const client = networkOf(socket.remoteAddress ?? "");
     const certificate = commonNameOf(socket);
+    const decompress: Decompress = (message, bytesMax) =>
+      this.#decompressor.decompress(message, bytesMax, client);
     const begin = (session: ServerHttp2Session) => {
       session.on("stream", (stream, headers) => {
-        this.#begin(stream as ServerHttp2Stream, { headers, client, certificate });
+        this.#begin(stream as ServerHttp2Stream, { headers, client, certificate, decompress });
       });
       session.setLocalWindowSize(4 * MIB);
       this.#connections.set(session, socket);
@@ -110,6 +115,11 @@ export class GrpcServer {
     return { received, sent };
   }
 
+  /** Closes all connections at once: running calls get no response. */
+  cut(): void {
+    for (const socket of this.#connections.values()) socket.destroy();
+  }
+
   /** Tells all clients to go elsewhere. Their running calls may end within `timeoutMs`. */
   close(timeoutMs: number): void {
     for (const [session, socket] of this.#connections) {
@@ -127,13 +137,15 @@ interface Caller {
   readonly client: string;
   /** The common name of its certificate. */
   readonly certificate: string | undefined;
+  readonly decompress: Decompress;
 }
 
 class GrpcCall implements Exchange<DescMessage> {
-  readonly client: string;
+  readonly #client: string;
   readonly #stream: ServerHttp2Stream;
   readonly #headers: IncomingHttpHeaders;
-  readonly #certificate: string | undefined;
+  readonly #decompress: Decompress;
+  readonly #sender: AuthRequest;
   readonly #options: GrpcOptions;
   readonly #served: Served | undefined;
   readonly #onClose: (() => void)[] = [];
@@ -145,30 +157,35 @@ class GrpcCall implements Exchange<DescMessage> {
 
   constructor(
     stream: ServerHttp2Stream,
-    { headers, client, certificate }: Caller,
+    { headers, client, certificate, decompress }: Caller,
     options: GrpcOptions,
   ) {
-    this.client = client;
-    this.#certificate = certificate;
+    const { token, authorization } = headers;
+    this.#client = client;
     this.#stream = stream;
     this.#headers = headers;
+    this.#decompress = decompress;
+    const credentials =
+      typeof token === "string" ? { token } : credentialsIn(authorization, certificate);
+    this.#sender = { credentials, client };
     this.#options = options;
     this.#served = options.methods.get(String(headers[":path"]));
   }
 
   get call(): Call {
     const call = callWithin(timeoutOf(this.#headers["grpc-timeout"]) ?? TIMEOUT_DEFAULT_MS);
-    const author = this.#options.access.authorOf(this.#credentials);
-    return { ...call, author, client: this.client };
-  }
-
-  get #credentials(): Credentials {
-    const { token, authorization } = this.#headers;
-    return typeof token === "string" ? { token } : credentialsIn(authorization, this.#certificate);
+    const { method } = this.#served as Served;
+    const author = this.#options.access.authorOf(method, this.#sender);
+    return { ...call, author, client: this.#client };
   }
 
   get needsLeader(): boolean {
     return this.#headers["hasleader"] === "true";
+  }
+
+  /** Of requests. Responses are never compressed. */
+  get #encoding(): string {
+    return String(this.#headers["grpc-encoding"] ?? "identity");
   }
 
   get isOver(): boolean {
@@ -178,7 +195,7 @@ class GrpcCall implements Exchange<DescMessage> {
   get unread(): Unread {
     const { memory } = this.#options;
     const giveUp = () => this.abort();
-    this.#unread ??= new Unread(this.#stream, { memory, client: this.client, giveUp });
+    this.#unread ??= new Unread(this.#stream, { memory, client: this.#client, giveUp });
     return this.#unread;
   }
 
@@ -192,13 +209,9 @@ class GrpcCall implements Exchange<DescMessage> {
     });
     const refusal = this.#refusal();
     if (refusal !== null) return this.end(refusal);
-    const { access } = this.#options;
-    if (!access.isNeeded) return this.#handle();
-    const request = { credentials: this.#credentials, client: this.client };
-    access.admit((this.#served as Served).method, request).then(
-      () => this.#handle(),
-      (error: unknown) => this.fail(error),
-    );
+    const { method } = this.#served as Served;
+    const admitted = this.#options.access.admit(method, this.#sender);
+    admitted.then(() => this.#handle()).catch((error: unknown) => this.fail(error));
   }
 
   #handle(): void {
@@ -209,12 +222,15 @@ class GrpcCall implements Exchange<DescMessage> {
 
   receive(onMessage: (message: never) => unknown, onEnd = () => {}): void {
     const { access } = this.#options;
-    const requests = new Requests((this.#served as Served).method, (message, bytes) => {
-      access.take(this, bytes);
+    const { method } = this.#served as Served;
+    const onRequest = (message: never, bytes: number) => {
+      access.take(method, { ...this.#sender, bytes }, this);
       return onMessage(message);
-    });
+    };
+    const decompress = this.#encoding === "gzip" ? this.#decompress : undefined;
+    const requests = new Requests(method, onRequest, decompress);
     const refuse = () => this.end(failure("tooManyRequests"));
-    const waiting = new Holding(this.#options.memory, { address: this.client }, refuse);
+    const waiting = new Holding(this.#options.memory, { address: this.#client }, refuse);
     this.onClose(() => waiting.end());
     const what = `a call of ${String(this.#headers[":path"])}`;
     this.#stream.on("data", (chunk: Buffer) => {
@@ -253,7 +269,7 @@ class GrpcCall implements Exchange<DescMessage> {
   }
 
   checkRoom(bytes: number): void {
-    checkRoom(this.#options.memory, this.client, bytes);
+    checkRoom(this.#options.memory, this.#client, bytes);
   }
 
   onClose(run: () => void): void {
@@ -320,7 +336,7 @@ class GrpcCall implements Exchange<DescMessage> {
       const response = (await unary(request, this)) as Record<string, unknown>;
       if (this.isOver) return;
       const bytes = encoded(output, response);
-      const hasRoom = this.#options.memory.hasRoomFor({ address: this.client }, bytes.length);
+      const hasRoom = this.#options.memory.hasRoomFor({ address: this.#client }, bytes.length);
       // A write is applied already, so its error must not say that it was refused.
       if (!hasRoom) return this.end(failure("timeout"));
       this.send(bytes);
@@ -344,9 +360,8 @@ class GrpcCall implements Exchange<DescMessage> {
         : `unknown service ${service}`;
       return new RpcError(Code.unimplemented, text);
     }
-    const encoding = this.#headers["grpc-encoding"];
-    if (encoding === undefined || encoding === "identity") return null;
-    const text = `grpc: Decompressor is not installed for grpc-encoding "${String(encoding)}"`;
+    if (ENCODINGS.has(this.#encoding)) return null;
+    const text = `grpc: Decompressor is not installed for grpc-encoding "${this.#encoding}"`;
     return new RpcError(Code.unimplemented, text);
   }
 }

@@ -1,8 +1,9 @@
 /** Transactions: etcd's rules for what a client may send, and its form of the results. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Compare, CompareTarget, Relation } from "../kv/compare.ts";
-import { validateTxn } from "../kv/txn.ts";
+import { validateTxn, WRITTEN_TWICE } from "../kv/txn.ts";
 import type { Operation, Txn } from "../kv/operation.ts";
+import type { KeyRange } from "../kv/query.ts";
 import type { OperationResult, TxnResult } from "../kv/result.ts";
 import { deleteOf, keyRangeOf, keyValueOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
 import {
@@ -17,6 +18,10 @@ import { failure } from "./status.ts";
 
 /** In each list. A transaction within another one may have what the longest list there leaves. */
 const OPERATIONS_MAX = 128;
+
+/** No key was changed so often. */
+const NO_VERSION = Number.MAX_SAFE_INTEGER;
+const NO_VALUE = new Uint8Array(0);
 
 const RELATIONS: Readonly<Record<number, Relation>> = {
   [Result.EQUAL]: "=",
@@ -36,8 +41,9 @@ const TARGETS: Readonly<Record<number, CompareTarget>> = {
 export function txnOf(request: TxnRequest): Txn {
   checkLength(request, OPERATIONS_MAX);
   const txn = convert(request);
-  if (validateTxn(txn) !== null) throw failure("duplicateKey");
-  return txn;
+  const problem = validateTxn(txn);
+  if (problem === null) return txn;
+  throw failure(problem === WRITTEN_TWICE ? "duplicateKey" : "tooManyOps");
 }
 
 function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: number): void {
@@ -50,26 +56,36 @@ function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: 
 
 function convert({ compare, success, failure: otherwise }: TxnRequest): Txn {
   return {
-    compares: compare.flatMap(compareOf),
+    compares: compare.map(compareOf),
     success: success.map(operationOf),
     failure: otherwise.map(operationOf),
   };
 }
 
-/** A comparison that etcd does not know holds. */
-function compareOf(message: CompareMessage): Compare[] {
+function compareOf(message: CompareMessage): Compare {
   const { key, rangeEnd, targetUnion } = message;
   if (key.length === 0) throw failure("emptyKey");
-  const [relation, target] = [RELATIONS[message.result], TARGETS[message.target]];
-  if (relation === undefined || target === undefined) return [];
   const range = keyRangeOf(key, rangeEnd);
-  if (target === "value") {
-    const value = targetUnion.case === "value" ? targetUnion.value : new Uint8Array(0);
-    return [{ ...range, relation, target, value }];
+  const [relation, target] = [RELATIONS[message.result], TARGETS[message.target]];
+  // In etcd, an unknown target is equal to any value, and an unknown relation always holds.
+  if (relation === undefined || target === undefined) {
+    return constant(range, relation === undefined || relation === "=");
   }
-  const { value = 0n } = targetUnion;
+  // A value for another target counts as none.
+  const value = targetUnion.case === target ? targetUnion.value : undefined;
+  if (target === "value") {
+    return { ...range, relation, target, value: value instanceof Uint8Array ? value : NO_VALUE };
+  }
   const number = typeof value === "bigint" ? value : 0n;
-  return [{ ...range, relation, target, number: leaseIdOf(number) }];
+  // Only ids of leases can be negative, so all else is greater.
+  if (number < 0n && target !== "lease")
+    return constant(range, relation !== "=" && relation !== "<");
+  return { ...range, relation, target, number: leaseIdOf(number) };
+}
+
+/** Holds always, or never. It still needs the right to read the keys. */
+function constant(range: KeyRange, holds: boolean): Compare {
+  return { ...range, target: "version", relation: holds ? "!=" : "=", number: NO_VERSION };
 }
 
 function operationOf({ request }: RequestOp): Operation {

@@ -1,7 +1,7 @@
 /** The service Watch: many watches on one stream. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
-import { compareKeys } from "../kv/tree.ts";
+import { BOUND_BYTES_MAX } from "../kv/key.ts";
 import { keyValueOf as found, isLive } from "../kv/version.ts";
 import type { Fragment } from "../watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";
@@ -154,9 +154,9 @@ class WatchStream {
 
   #create(request: WatchCreateRequest): void {
     const { rangeEnd, startRevision, watchId } = request;
-    const range = keyRangeOf(request.key.length === 0 ? FIRST_KEY : request.key, rangeEnd);
-    const { key, end } = range;
-    if (typeof end === "string" && compareKeys(key, end) >= 0) {
+    const key = request.key.length === 0 ? FIRST_KEY : request.key;
+    const range = keyRangeOf(shortened(key), shortened(rangeEnd));
+    if (typeof range.end === "string" && Buffer.compare(key, rangeEnd) >= 0) {
       return this.#refuse("mvcc: watcher range is empty");
     }
     if (this.#watches.has(watchId) && watchId !== 0n) {
@@ -166,7 +166,6 @@ class WatchStream {
     const { service } = this.backend;
     const watch = new StreamWatch(this, watchId === 0n ? this.#freeId() : watchId, request);
     const opened = this.#open({
-      client: this.#exchange.client,
       selection: { ...range, kinds: kindsOf(request.filters), withPrevious: request.prevKv },
       since: startRevision === 0n ? service.revision : Number(startRevision) - 1,
       sink: watch,
@@ -241,7 +240,8 @@ class StreamWatch implements Sink {
   readonly id: bigint;
   readonly #stream: WatchStream;
   readonly #encodedId: Uint8Array;
-  readonly #request: WatchCreateRequest;
+  /** The request itself is not kept, as it may have megabytes. */
+  readonly #wantsFragments: boolean;
   /** The events so far of a revision that is larger than a message. */
   #parts: Uint8Array[] = [];
   /** The first progress only says that the watch has begun. */
@@ -252,7 +252,7 @@ class StreamWatch implements Sink {
     this.#stream = stream;
     this.id = id;
     this.#encodedId = encoded(WatchResponseSchema, { watchId: id });
-    this.#request = request;
+    this.#wantsFragments = request.fragment;
   }
 
   drained(): void {
@@ -279,7 +279,7 @@ class StreamWatch implements Sink {
     const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
     // Encoded messages, one after the other, are the message with the fields of all.
     const about = Buffer.concat([header, this.#encodedId]);
-    if (!this.#request.fragment) return this.#stream.sendEncoded(about, ...parts);
+    if (!this.#wantsFragments) return this.#stream.sendEncoded(about, ...parts);
     // The client would lose a response that came between two of these, even of another watch.
     const fragments = parts.flatMap(fragmentsOf);
     let takesMore = true;
@@ -310,6 +310,11 @@ class StreamWatch implements Sink {
   abort(): void {
     this.#stream.abort();
   }
+}
+
+/** A watch keeps its bounds, which may have megabytes. */
+function shortened(bound: Uint8Array): Uint8Array {
+  return bound.subarray(0, BOUND_BYTES_MAX);
 }
 
 function kindsOf(filters: readonly Filter[]): ReadonlySet<EventKind> {

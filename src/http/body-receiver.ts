@@ -90,13 +90,13 @@ function joined(chunks: readonly Buffer[]): Buffer {
 }
 
 /**
- * Adds a chunk, and joins it with those before it that are not longer. So there are few chunks even
- * if a client sends single bytes: each chunk takes some hundred bytes of memory.
+ * Adds a chunk, and joins it with the small ones before it that are not longer. So there are few
+ * chunks even if a client sends single bytes: each chunk takes some hundred bytes of memory.
  */
 function append(chunks: Buffer[], chunk: Buffer): void {
   let joined = chunk;
   for (let last = chunks.at(-1); last !== undefined; last = chunks.at(-1)) {
-    if (last.length > joined.length) break;
+    if (last.length > joined.length || last.length >= SMALL_BYTES) break;
     chunks.pop();
     joined = Buffer.concat([last, joined]);
   }

@@ -46,7 +46,7 @@ export function keyFromPath(path: string, prefix: string): Key {
   if (!path.startsWith(prefix)) throw noRoute();
   const end = path.endsWith("/") && path.length > prefix.length ? path.length - 1 : path.length;
   const text = path.slice(prefix.length, end);
-  const key = PLAIN.test(text) ? (text as Key) : keyOf(decoded(text));
+  const key = PLAIN.test(text) ? (text as Key) : keyOf(unescaped(text));
   if (key.length === 0)
     throw new ServiceError("INVALID_KEY", "the key is empty: GET /v1/kv lists keys");
   if (key.length > PATH_KEY_BYTES_MAX) {
@@ -57,7 +57,7 @@ export function keyFromPath(path: string, prefix: string): Key {
 }
 
 /** The bytes of a text with escapes. All other characters of a URL are ASCII. */
-function decoded(text: string): Uint8Array {
+function unescaped(text: string): Uint8Array {
   const bytes = new Uint8Array(text.length);
   let length = 0;
   for (let at = 0; at < text.length; at++) {
@@ -121,17 +121,21 @@ function decode(text: string): string {
   }
 }
 
-/** Who sends the request. Throws ServiceError if that is no user of this cluster. */
+/**
+ * Who sends the request; null: this cluster needs no users. Rejects with a ServiceError if that is
+ * no user.
+ */
 export async function authorOf(
   { authenticator, permissions }: Pick<KvService, "authenticator" | "permissions">,
   { raw, headers }: FastifyRequest,
 ): Promise<Author | null> {
+  if (!authenticator.isEnabled) return null;
   const client = Client.of(raw.socket).address;
   const author = await authenticator.identify({
     credentials: credentialsIn(headers.authorization, commonNameOf(raw.socket)),
     client,
   });
-  permissions.mustMay({ author, client }, "user");
+  permissions.authorize({ author, client }, "user");
   return author;
 }
 
@@ -203,8 +207,6 @@ function readTag(name: string, text: string | undefined): Tag {
   throw invalid(`${name} must be * or one ETag of this server, such as "812", in quotes`);
 }
 
-const NONE: readonly Condition[] = [];
-
 /**
  * The conditions of a write. They are part of its command, and are checked when it is applied.
  * `version` 0: the key must not exist.
@@ -214,7 +216,6 @@ export function writeConditions(
   version: number | undefined,
 ): readonly Condition[] {
   const { match, noneMatch } = tagsOf(headers);
-  if (match === undefined && noneMatch === undefined && version === undefined) return NONE;
   const conditions: Condition[] = [];
   if (match === "*") conditions.push(EXISTS);
   else if (match !== undefined) {

@@ -6,7 +6,7 @@ import type { Metadata } from "../kv/version.ts";
 import { type ClientMemory, UNCOUNTED_BYTES } from "../service/client-memory.ts";
 import { NotLeaderError, ServiceError } from "../service/errors.ts";
 import type { Gate } from "../service/gate.ts";
-import type { Life, Living, Reading } from "../service/reads.ts";
+import type { Expiry, Reading, WithExpiry } from "../service/reads.ts";
 import { Client } from "./client.ts";
 import { CountedWrites } from "./counted-writes.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
@@ -265,8 +265,8 @@ export function keyHeaders(key: Metadata | null): Headers {
 }
 
 /** The remaining time of a key that expires. */
-export function lifeHeaders({ life }: { readonly life?: Life }): Headers {
-  return life === undefined ? {} : { "quorate-ttl-ms": String(Math.ceil(life.ttlMs)) };
+export function expiryHeaders({ expiry }: { readonly expiry?: Expiry }): Headers {
+  return expiry === undefined ? {} : { "quorate-ttl-ms": String(Math.ceil(expiry.ttlMs)) };
 }
 
 /** The headers about the state that a read was answered from. */
@@ -287,7 +287,7 @@ export function replayHeaders({ isReplay }: { readonly isReplay: boolean }): Hea
 }
 
 /** The headers about an applied write. */
-export function writeHeaders(done: Living<Done>): Headers {
+export function writeHeaders(done: WithExpiry<Done>): Headers {
   const revision = String(done.revision);
   const headers: Record<string, string> = {
     "quorate-revision": revision,
@@ -297,5 +297,5 @@ export function writeHeaders(done: Living<Done>): Headers {
   // Every write calls this, and most have neither of the last two.
   Object.assign(headers, keyHeaders(done.current));
   if (done.isReplay === true) Object.assign(headers, replayHeaders({ isReplay: true }));
-  return done.life === undefined ? headers : Object.assign(headers, lifeHeaders(done));
+  return done.expiry === undefined ? headers : Object.assign(headers, expiryHeaders(done));
 }

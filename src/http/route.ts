@@ -1,6 +1,7 @@
 /** Routes: each is one declaration, which both the server and `docs/openapi.json` are made from. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { z } from "zod";
+import { must } from "../lib/assert.ts";
 import type { Call } from "../service/call.ts";
 import { ServiceError } from "../service/errors.ts";
 import type { Gate } from "../service/gate.ts";
@@ -158,16 +159,15 @@ export function addServiceRoutes(
     const choices = group
       .map(({ each }) => ({ end: endOf(each), serve: serverOf(deps, each) }))
       .toSorted((a, b) => b.end.length - a.end.length);
-    const serve: Serve = (request, reply) => {
-      const path = pathOf(urlOf(request)).replace(/\/$/, "");
-      const fitting = choices.find(({ end }) => path.endsWith(end)) ?? choices[0];
-      return (fitting as (typeof choices)[number]).serve(request, reply);
-    };
     app.route({
       method: method.toUpperCase(),
       url,
       exposeHeadRoute: method === "get" && first.isStream === undefined,
-      handler: choices.length === 1 ? (choices[0]?.serve ?? serve) : serve,
+      handler(request, reply) {
+        const path = pathOf(urlOf(request)).replace(/\/$/, "");
+        const fitting = choices.find(({ end }) => path.endsWith(end)) ?? choices[0];
+        return must(fitting, "a group has a route").serve(request, reply);
+      },
     });
   }
 }
@@ -183,25 +183,23 @@ function endOf({ path }: Description): string {
 
 /** Reads a request as the route declares it, and sends what its handler answers. */
 function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route): Serve {
-  const { query: schema, watch, headers, errors } = declared;
+  const { watch, headers, errors } = declared;
   const isAboutKey = headers.includes("If-Match");
   const isTimed = headers.includes("Quorate-Timeout-Ms");
   const refusesEvents = errors.includes("NOT_ACCEPTABLE");
-  const withoutQuery = schema.parse({});
   // Answers to writes of single keys and leases are small, and what a stream tells waits for room.
   const { methods, isLarge = methods[0] === "get", isStream = false } = declared;
   const needsRoom = isLarge && !isStream;
   return async (request, reply) => {
-    if (gate.catchingUp !== null) await gate.catchingUp;
+    if (gate.catchingUp !== null) await gate.catchingUp();
     const service = gate.open();
-    const author = service.authenticator.isEnabled ? await authorOf(service, request) : null;
+    const author = await authorOf(service, request);
     const url = urlOf(request);
     const wantsEvents = refusesEvents && acceptsEvents(request.headers);
-    const chosen = wantsEvents && request.method === "GET" ? watch : declared;
-    if (chosen === undefined || (wantsEvents && chosen === declared)) throw noEvents();
-    if (chosen === declared && needsRoom) responder.checkRoom(request);
-    const hasQuery = chosen !== declared || url.includes("?");
-    const query = hasQuery ? queryOf(url, chosen.query) : withoutQuery;
+    const wanted = wantsEvents ? watch : declared;
+    if (wanted === undefined || (wantsEvents && request.method !== "GET")) throw noEvents();
+    if (needsRoom && !wantsEvents) responder.checkRoom(request);
+    const query = queryOf(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
     const call = callOf(request, author, query["timeout"] as number | undefined);
     service.requestLimit?.take(call, bytesOf(request.body));
@@ -218,12 +216,12 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
       reply,
       responder,
     };
-    const answer = await answerOf(chosen.handle, context);
+    const answer = await answerOf(wanted.handle, context);
     if (answer !== SENT) responder.send(request, reply, answer);
   };
 }
 
-/** Users may be switched on while a request of one is under way: then it begins again as a user. */
+/** If authentication is enabled while a request is in progress, it begins again with its user. */
 async function answerOf(handle: Handler, context: RouteContext): ReturnType<Handler> {
   const { service, call, request } = context;
   try {
@@ -308,8 +306,7 @@ export function addNodeRoutes(
 ): void {
   for (const { query, answer, isPublic = false, ...about } of routes) {
     app.get(patternOf(about), async (request, reply) => {
-      const { service } = gate;
-      if (!isPublic && service?.authenticator.isEnabled) await authorOf(service, request);
+      if (!isPublic && gate.service !== null) await authorOf(gate.service, request);
       responder.send(request, reply, await answer(request, queryOf(urlOf(request), query)));
     });
   }

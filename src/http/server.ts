@@ -129,7 +129,7 @@ export function createClientServer(options: ClientServerOptions): FastifyInstanc
     throw noRoute();
   });
   checkRequests(app, responder, isRefused);
-  receiveBodies(app, new BodyReceiver(memory, largeWork, limitReading(app.server)));
+  receiveBodies(app, options, largeWork);
   if (options.secure) {
     const closePending = options.secure(app.server);
     app.addHook("preClose", async () => closePending());
@@ -179,7 +179,10 @@ function bounds(limits: ClientServerLimits) {
     // While the server closes, the routes respond in JSON.
     return503OnClosing: false,
     routerOptions: { maxParamLength: URL_CHARS_MAX },
-    rewriteUrl: ({ url = "/" }: IncomingMessage) => url.replace(/^\/(docs|ui)\/$/, "/$1"),
+    rewriteUrl: ({ url = "/" }: IncomingMessage) => {
+      // Old clients of etcd know its gateway by the name that it had before version 3.4.
+      return url.replace(/^\/(docs|ui)\/$/, "/$1").replace(/^\/v3beta\//, "/v3/");
+    },
     http: {
       keepAlive: true,
       keepAliveInitialDelay: PROBE_MS,
@@ -198,7 +201,16 @@ function bounds(limits: ClientServerLimits) {
  * Receives bodies instead of Fastify. Its parsers cost more than the rest of a small request, and
  * close connections while clients still send.
  */
-function receiveBodies(app: FastifyInstance, bodies: BodyReceiver): void {
+function receiveBodies(
+  app: FastifyInstance,
+  { memory, turns }: Pick<ClientServerOptions, "memory" | "turns">,
+  largeWork: LargeWork,
+): void {
+  const onRead = limitReading(app.server);
+  const bodies = new BodyReceiver(memory, largeWork, () => {
+    turns.begin("the body of a request");
+    onRead();
+  });
   for (const method of ["PUT", "POST", "PATCH", "DELETE"]) {
     app.addHttpMethod(method, { hasBody: false, overrideExisting: true });
   }

@@ -10,6 +10,8 @@ export type Key = Brand<string, "Key">;
 
 /** The longest key: longer ones are data, and every comparison reads them. */
 export const KEY_BYTES_MAX = 4096;
+/** A bound of a range may be longer, but its further bytes do not change which keys are in it. */
+export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 /**
  * The largest value that commands and snapshots take: one is copied, hashed and sent whole. What
  * serves clients sets smaller bounds.

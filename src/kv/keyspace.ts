@@ -73,6 +73,11 @@ export class Keyspace {
     return this.history.bytesTotal - this.compactedBytes;
   }
 
+  /** The part of `historyBytes` that stays until there is another revision: see `purge`. */
+  get lastDeletedBytes(): number {
+    return this.history.bytesTotal - this.history.bytesBefore(this.revision);
+  }
+
   /** What has been replaced and deleted so far, compacted or not. Only grows. */
   get replacedBytes(): number {
     return this.history.bytesTotal;

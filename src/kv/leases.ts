@@ -105,6 +105,12 @@ export class Leases {
     return { first: first.value, last, count: this.keys.count(id) };
   }
 
+  /** Returns the first key of the lease that is not before `start`, or null if there is none. */
+  keyFrom(id: LeaseId, start: Key): Key | null {
+    const [key = null] = this.keys.from(id, start);
+    return key;
+  }
+
   keysOf(id: LeaseId): readonly Key[] {
     return [...this.keys.from(id, FIRST_KEY)];
   }

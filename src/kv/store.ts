@@ -149,6 +149,10 @@ export class KvStore {
     return this.liveBytes + this.historyBytes;
   }
 
+  get lastDeletedBytes(): number {
+    return this.keyspace.lastDeletedBytes;
+  }
+
   get quota(): Quota {
     return this.state.quota;
   }
@@ -217,7 +221,7 @@ export class KvStore {
   /** To read only. */
   get leases(): Pick<
     Leases,
-    "size" | "get" | "any" | "from" | "keysIn" | "keysOf" | "spanOf" | "due"
+    "size" | "get" | "any" | "from" | "keysIn" | "keyFrom" | "spanOf" | "due"
   > {
     return this.state.leases;
   }

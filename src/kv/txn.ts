@@ -157,6 +157,8 @@ function incremented(
   return Number.isSafeInteger(value) && Number.isSafeInteger(Number(text)) ? value : null;
 }
 
+export const WRITTEN_TWICE = "a key is written twice in one transaction";
+
 /**
  * What is wrong with a transaction as such, in one sentence; null: nothing. A key that is written
  * twice under one revision would have no definite value.
@@ -169,7 +171,7 @@ export function validateTxn(txn: Txn): string | null {
     return `a transaction has at most ${TXN_LENGTH_MAX} compares, and as many operations`;
   }
   for (const list of [txn.success, txn.failure]) {
-    if (touched(list) === null) return "a key is written twice in one transaction";
+    if (touched(list) === null) return WRITTEN_TWICE;
   }
   return null;
 }

@@ -1,13 +1,15 @@
 /** Limits how often each client may do something (the generic cell rate algorithm, ITU-T I.371). */
 
-/** Clients that have done nothing for long are forgotten when there are more. */
-const CLIENTS_MAX = 10_000;
+/** With fewer clients, none is forgotten. */
+const CLIENTS_MIN = 10_000;
 
 export class RateLimit {
   readonly #intervalMs: number;
   readonly #burstMs: number;
   /** When each client has no more debts. */
   readonly #paidAt = new Map<string, number>();
+  /** With so many clients, those without debts are forgotten. */
+  #full = CLIENTS_MIN;
 
   /** `burst`: so many at once, after a pause. */
   constructor({ perSecond, burst }: { readonly perSecond: number; readonly burst: number }) {
@@ -22,12 +24,14 @@ export class RateLimit {
 
   /** The client does it, `count` times. */
   take(client: string, now: number, count = 1): void {
-    if (this.#paidAt.size >= CLIENTS_MAX) this.#forget(now);
+    if (this.#paidAt.size >= this.#full) this.#forget(now);
     const from = Math.max(this.#paidAt.get(client) ?? now, now);
     this.#paidAt.set(client, from + count * this.#intervalMs);
   }
 
   #forget(now: number): void {
     for (const [client, paidAt] of this.#paidAt) if (paidAt <= now) this.#paidAt.delete(client);
+    // All may have debts, and looking at each of them again would take long.
+    this.#full = Math.max(CLIENTS_MIN, 2 * this.#paidAt.size);
   }
 }

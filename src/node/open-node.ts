@@ -71,9 +71,11 @@ export function openNode<Result>(
       const { wal, snapshots } = storage;
       const { logBytesMax } = options.raft;
       const headroom = new Headroom({ disk, wal, snapshots, state: machine, logBytesMax });
-      // On a full disk this may free the space for the first write.
-      headroom.look();
-      wal.write(NOTHING, () => done(assemble(options, { ...storage, headroom })));
+      headroom.fitReserve(() => {
+        // On a full disk this may free the space for the first write.
+        headroom.look();
+        wal.write(NOTHING, () => done(assemble(options, { ...storage, headroom })));
+      });
     });
   const { snapshotName } = storage;
   if (snapshotName === null) return finish();
@@ -110,7 +112,11 @@ function assemble<Result>(
     transport,
     limits: options.snapshots,
     now: () => runtime.now(),
-    defer: (run) => runtime.defer(run),
+    defer: (run) =>
+      runtime.defer(() => {
+        runtime.doing("a received snapshot");
+        run();
+      }),
     wal,
     onEvent: options.onSnapshot,
     onNotTaken: (name) => scrub.suspect(name),

@@ -33,6 +33,8 @@ export interface StateMachine<Result> {
   resultBytes(result: Result): number;
   /** About how many bytes of memory the state uses; a snapshot is no larger. */
   readonly heldBytes: number;
+  /** The part of `heldBytes` that the last change has deleted, and that only the next one frees. */
+  readonly lastDeletedBytes: number;
   /** An immutable view of the present state. */
   freeze(): FrozenState;
   /** Begins to read a snapshot. The present state stays in use until `commit`. */

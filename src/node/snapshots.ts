@@ -223,7 +223,7 @@ export class Snapshots {
     const isOld = term < core.term || (term === core.term && (core.leader ?? from) !== from);
     if (isOld) return answer({ type: "refused", reason: "stale_term" });
     if (this.incoming === null || !this.incoming.isOf(chunk)) {
-      if (this.deps.disk.space().free < chunk.bytes) return answer(NO_SPACE);
+      if (this.deps.disk.space().freeOnDisk < chunk.bytes) return answer(NO_SPACE);
       this.beginReceiving(chunk);
     }
     const { incoming } = this;

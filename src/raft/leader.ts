@@ -15,6 +15,8 @@ import { asIndex, type ClusterTime, type Index, type NodeId, type Position } fro
 const NO_DATA = new Uint8Array(0);
 /** How long the commit index waits for an append that carries it. */
 const COMMIT_DELAY_MS = 20;
+/** What a new leader may append to a full log: many deletes, and a write of the usual limit. */
+const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 
 export function becomeLeader(core: Core): void {
   assert(core.termIsDurable, "leading a term that is not on disk");
@@ -33,6 +35,7 @@ export function becomeLeader(core: Core): void {
     mayLease: core.options.leaseMs > 0,
     leaveJointBy: null,
     diskKeptUpAt: core.now,
+    proposedBytes: 0,
   };
   // Entries of earlier terms are committed only together with one of this term (§5.4.2), and reads
   // have to wait for that (§6.4 of the thesis). So a leader appends an entry at once.
@@ -43,16 +46,28 @@ export function becomeLeader(core: Core): void {
 export function propose(core: Core, data: readonly Uint8Array[]): Position | Refusal {
   // During a transfer of leadership the log must not grow, so that the target can catch up.
   if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
-  if (isBusy(core, data)) return "busy";
+  if (isBusy(core, core.role, data)) return "busy";
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
-  for (const item of data) core.appendNew("command", item);
+  for (const item of data) {
+    core.appendNew("command", item);
+    core.role.proposedBytes += item.length;
+  }
   return first;
 }
 
-function isBusy(core: Core, data: readonly Uint8Array[]): boolean {
+/**
+ * A follower takes all entries, so a new leader's log can be over the limit. If its disk has no
+ * space for a snapshot, only deletes help, and they are entries too. So it may append a few.
+ */
+function isLogFull({ log, options }: Core, leader: Leader, bytes: number): boolean {
+  if (log.bytes + bytes <= options.logBytesMax) return false;
+  return leader.proposedBytes + bytes > Math.min(SPARE_BYTES_MAX, options.logBytesMax / 4);
+}
+
+function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolean {
   const { log, options } = core;
   const bytes = data.reduce((sum, item) => sum + item.length, 0);
-  if (log.bytes + bytes > options.logBytesMax) return true;
+  if (isLogFull(core, leader, bytes)) return true;
   if (log.unappliedBytes + bytes > options.unappliedBytesMax) return true;
   return log.lastIndex - log.applied + data.length > options.unappliedEntriesMax;
 }

@@ -41,6 +41,8 @@ export interface Leader {
   leaveJointBy: Millis | null;
   /** When this node's disk was last as fast as the disks of a quorum. */
   diskKeptUpAt: Millis;
+  /** The size of the commands that this leader has appended in its term. */
+  proposedBytes: number;
 }
 
 /**

@@ -188,12 +188,14 @@ async function openDisk({
   config,
   log,
   monitoring,
+  turns,
 }: AssembleOptions): Promise<{ readonly disk: NodeDisk; readonly config: Config }> {
   const slowDisk = new SlowDisk(log, config.electionMs);
   const disk = await openNodeDisk({
     path: config.dataDir,
     fail: (_error, what) => failStop(log, new StorageError(what)),
     onSync: (ms) => {
+      turns.begin("the work after a write to the disk");
       slowDisk.onSync(ms);
       monitoring.fsyncs.observe(performance.now(), ms);
     },
@@ -230,7 +232,7 @@ function connect(
     onUnreachable: (peer) => nodeOf()?.enqueue({ type: "unreachable", peer }),
     onRefused: (peer, code, text) => {
       const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;
-      // A cluster that is started with TLS for the first time knows its members by http://, too.
+      // A node with --allow-plain may still try the http:// of a member that has moved to TLS.
       const hasMoved = code === "TLS_REQUIRED" && (peers.get(peer)?.candidates.length ?? 0) > 1;
       // The other code is normal when two nodes meet for the first time.
       const isExpected = hasMoved || code === "INCARNATION_PENDING";

@@ -2,8 +2,10 @@
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { describeKeys } from "../http/routes/describe.ts";
+import { BOUND_BYTES_MAX } from "../kv/key.ts";
 import type { KeyRange } from "../kv/query.ts";
-import type { AuditLog, AuditRecord } from "../service/audit.ts";
+import { RateLimit } from "../lib/rate-limit.ts";
+import type { Action, AuditLog, AuditRecord } from "../service/audit.ts";
 import { textOfName } from "../service/auth/names.ts";
 import { ServiceError } from "../service/errors.ts";
 import { StartError } from "./lifetime.ts";
@@ -22,10 +24,20 @@ export interface AuditOptions {
 }
 
 const STDOUT = 1;
+/** The usual length of a line without its keys. */
+const LINE_CHARS = 150;
 /** How often it looks whether the file was moved away. */
 const LOOK_MS = 1_000;
 /** Only the user of this process may read who reads what. */
 const FILE_MODE = 0o600;
+/** Results of requests for which nobody has to know a password or a token. */
+const OF_STRANGERS: readonly AuditRecord["result"][] = [
+  "AUTH_REQUIRED",
+  "INVALID_TOKEN",
+  "WRONG_PASSWORD",
+];
+/** So many lines of those at once for each address, so that strangers cannot fill the disk. */
+const LIMIT = { perSecond: 1, burst: 100 } as const;
 
 /** Throws StartError if the file cannot be written. */
 export function openAuditLog({ node, path, isStrict, log }: AuditOptions): AuditLog {
@@ -34,13 +46,38 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
     log.error(`the audit log has lost ${lines} lines, as ${path} could not be written`);
   });
   if (path !== "-") follow(path, { fd, sink, log });
+  const limit = new RateLimit(LIMIT);
+  let omitted = 0;
+  let reservedChars = 0;
   return {
     get lostLines() {
       return sink.lostLines;
     },
-    record: (record) => sink.write(`${JSON.stringify(lineOf(node, record))}\n`),
+    record(record) {
+      if (OF_STRANGERS.includes(record.result)) {
+        const now = performance.now();
+        if (limit.waitMs(record.client, now) > 0) {
+          omitted += 1;
+          return;
+        }
+        limit.take(record.client, now);
+      }
+      const line = { ...lineOf(node, record), ...(omitted > 0 && { omitted }) };
+      omitted = 0;
+      const text = `${JSON.stringify(line)}\n`;
+      // Sign-ins are recorded without `mustWork`, so nothing else would limit their lines.
+      if (isStrict && record.action !== "sign in") sink.writeAlways(text);
+      else sink.write(text);
+    },
+    reserve(actions) {
+      const chars = actions.reduce((sum, action) => sum + charsOf(action), 0);
+      reservedChars += chars;
+      return () => {
+        reservedChars -= chars;
+      };
+    },
     mustWork() {
-      if (!isStrict || !sink.hasTrouble) return;
+      if (!isStrict || (!sink.hasFailed && sink.hasRoom(reservedChars))) return;
       const text = "this node cannot write its audit log, and may do nothing without it";
       throw new ServiceError("NOT_READY", `${text}: look at ${path} there`);
     },
@@ -88,6 +125,11 @@ function follow(path: string, { fd, sink, log }: Followed): void {
   lookLater();
 }
 
+/** About the length of its line. Escapes can make that six times as long. */
+function charsOf({ range }: Action): number {
+  return LINE_CHARS + (range === undefined ? 0 : boundsOf(range).join("").length);
+}
+
 function lineOf(node: string, record: AuditRecord) {
   const { user, client, action, range, lease, about, result, revision } = record;
   return {
@@ -96,7 +138,8 @@ function lineOf(node: string, record: AuditRecord) {
     user: user && textOfName(user),
     client,
     action,
-    ...(range !== undefined && describeRange(range)),
+    // Strangers must not choose how long their lines are.
+    ...(range !== undefined && !OF_STRANGERS.includes(result) && describeRange(range)),
     ...(lease !== undefined && { lease: String(lease) }),
     ...(about !== undefined && { about: textOfName(about) }),
     result,
@@ -105,8 +148,13 @@ function lineOf(node: string, record: AuditRecord) {
 }
 
 /** `end` is the first key after the range; null: the range has no end. */
-function describeRange({ key, end }: KeyRange) {
-  const { texts, encoding } = describeKeys([key, end ?? ""]);
+function describeRange(range: KeyRange) {
+  const { end } = range;
+  const { texts, encoding } = describeKeys(boundsOf(range));
   const [from, to] = texts;
   return { key: from, ...(end !== undefined && { end: end === null ? null : to }), ...encoding };
+}
+
+function boundsOf({ key, end }: KeyRange): string[] {
+  return [key, end ?? ""].map((bound) => bound.slice(0, BOUND_BYTES_MAX));
 }

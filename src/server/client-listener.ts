@@ -79,7 +79,7 @@ export class ClientListener {
 
   /** Closes all connections at once. */
   cut(): void {
-    this.#grpc.close(0);
+    this.#grpc.cut();
     this.#app.server.closeAllConnections();
   }
 

@@ -25,6 +25,11 @@ const IDLE_BYTES = 40 * MIB;
  * need memory too.
  */
 const QUOTA_SHARE = 0.25;
+/**
+ * The share of the disk for data, which is there in two snapshots and the log. Free space is
+ * checked only once a second, and clients can fill a small disk faster than that.
+ */
+const QUOTA_DISK_SHARE = 1 / 4;
 const QUOTA_BYTES_MIN = 4 * MIB;
 /** The share of the memory for requests and responses, but enough for some of the largest. */
 const CLIENTS_SHARE = 1 / 16;
@@ -54,16 +59,20 @@ export function clientMemoryBytes(): number {
 }
 
 /** How much data this node can hold, as `src/kv/quota.ts` counts it. */
-export function quotaBytes(config: Pick<Config, "quotaBytes">): number {
-  const usual = Math.floor((availableBytes() - IDLE_BYTES) * QUOTA_SHARE);
-  return config.quotaBytes ?? Math.max(usual, QUOTA_BYTES_MIN);
+export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">): number {
+  const ofDisk = Math.floor((config.diskQuotaBytes ?? UNLIMITED) * QUOTA_DISK_SHARE);
+  return config.quotaBytes ?? Math.min(memoryQuotaBytes(), ofDisk);
+}
+
+function memoryQuotaBytes(): number {
+  return Math.max(Math.floor((availableBytes() - IDLE_BYTES) * QUOTA_SHARE), QUOTA_BYTES_MIN);
 }
 
 /** A warning if the quota may need more memory than this node has. */
 export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | null {
-  const bytes = quotaBytes(config);
-  const usual = quotaBytes({ quotaBytes: null });
-  if (bytes <= usual) return null;
+  const bytes = config.quotaBytes;
+  const usual = memoryQuotaBytes();
+  if (bytes === null || bytes <= usual) return null;
   const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE) / MIB);
   const available = Math.floor(availableBytes() / MIB);
   return (

@@ -29,8 +29,8 @@ export class LogSink {
   #threadWrite: { readonly since: number; readonly size: number } | null = null;
   #dropped = 0;
   #lost = 0;
-  /** Whether the last write has failed, or lines were dropped since. */
-  hasTrouble = false;
+  /** Whether the last write has failed. */
+  hasFailed = false;
 
   /** A pipe or socket must be non-blocking. `onDropped` is called when lines are written again. */
   constructor(fd: number, onDropped: (lines: number) => void) {
@@ -53,13 +53,20 @@ export class LogSink {
     this.#next = fd;
   }
 
+  /** Whether so many more characters may wait. */
+  hasRoom(chars: number): boolean {
+    return this.#waiting.length + chars <= WAITING_CHARS_MAX;
+  }
+
+  /** Drops the line if there is no room. */
   write(line: string): void {
-    if (this.#waiting.length + line.length > WAITING_CHARS_MAX) {
-      this.#dropped += 1;
-      this.#lost += 1;
-      this.hasTrouble = true;
-      return;
-    }
+    if (this.hasRoom(line.length)) return this.writeAlways(line);
+    this.#dropped += 1;
+    this.#lost += 1;
+  }
+
+  /** The caller must limit the lines, by `hasRoom`. */
+  writeAlways(line: string): void {
     this.#waiting += line;
     if (this.#isBusy) return;
     this.#isBusy = true;
@@ -102,7 +109,7 @@ export class LogSink {
     if (!this.#isBusy) return this.#tellDropped();
     this.#put(this.#rest, (error, count) => {
       this.#rest = this.#rest.subarray(count);
-      this.hasTrouble = error !== null;
+      this.hasFailed = error !== null;
       // Any error can pass: a full disk gets space, and a named pipe gets another reader.
       if (error === null) setImmediate(() => this.#writeNext());
       else setTimeout(() => this.#writeNext(), RETRY_MS);

@@ -71,7 +71,7 @@ function stalemateLine(answers: readonly Answered[]): string {
 
 /** Also requests and watches that are waiting get no data any more, as it may be wrong. */
 function quarantine({ parts, gate, cutClients }: Quarantined, line: string): void {
-  gate.quarantine(line);
+  gate.quarantined = line;
   parts.service.consistencyCheck.retire();
   parts.service.watches.close();
   cutClients();

@@ -45,7 +45,7 @@ import { statusLine, throttled } from "./report.ts";
 import { openSignedTokens } from "./signed-tokens.ts";
 import { openSecurity, type Security } from "./tls/security.ts";
 import { watchSpace } from "./space-watch.ts";
-import { openGate } from "./users-ahead.ts";
+import { openGate } from "./open-gate.ts";
 
 export interface ServeOptions {
   readonly config: Config;
@@ -95,10 +95,10 @@ export async function serve(given: ServeOptions): Promise<Running> {
   // It answers clients at once, also while it waits for a cluster to join.
   await clients.listen();
   const release = await reserve(config.peerListen, "--peer-listen");
-  const onJoining = () => gate.waitFor("a member to let this node join");
+  const onJoining = () => void (gate.waitsFor = "a member to let this node join");
   const onRemoved = (why: string) => depart({ parts, gate }, why, log);
   parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining });
-  gate.waitFor(null);
+  gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
   let isRunning = false;
   const { self, opened, transport, service } = parts;
@@ -128,6 +128,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
       await resignLeadership(parts, log);
       gate.stop();
       service.watches.close();
+      service.locks.close();
       await clients.close(DRAIN_MS);
       for (const stop of stops) stop();
       await peerListener.close();

@@ -180,7 +180,7 @@ export const settings = {
   quotaBytes: {
     value: "bytes",
     help: "limit the memory for keys and leases: beyond this, writes that need more are refused",
-    byDefault: "a quarter of the memory",
+    byDefault: "a quarter of the memory, or of a smaller disk",
     parse: wholeNumber(4 * 1024, 1024 ** 4),
     unset: null,
   },

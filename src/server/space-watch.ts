@@ -29,7 +29,10 @@ export function watchSpace(
 ): () => void {
   const { headroom } = opened;
   const { eventLog } = monitoring;
-  const warn = throttled((line: string) => log.warn(line), PAUSE_MS);
+  const warn = (line: string) => log.warn(line);
+  // Throttled apart: that this node's disk is low must be said at once, whatever came before.
+  const warnOfNode = throttled(warn, PAUSE_MS);
+  const warnOfCluster = throttled(warn, PAUSE_MS);
   let wasLow = false;
   return nodeClock.every(HEADROOM_STEP_MS, () => {
     headroom.look();
@@ -38,8 +41,9 @@ export function watchSpace(
       eventLog.add(isLow ? "the disk is nearly full: writes are refused" : "the disk has room");
     }
     wasLow = isLow;
-    const line = isLow ? lowDiskLine(headroom) : shortage(service.storeStatus());
-    if (line !== null) warn(line);
+    if (isLow) return warnOfNode(lowDiskLine(headroom));
+    const line = shortage(service.storeStatus());
+    if (line !== null) warnOfCluster(line);
   });
 }
 

@@ -4,7 +4,7 @@ import type { Permission } from "../kv/auth/users.ts";
 import type { PlainCommand } from "../kv/command.ts";
 import type { Operation, Txn } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
-import type { TxnResult } from "../kv/result.ts";
+import type { OperationResult, TxnResult } from "../kv/result.ts";
 import type { KvResult } from "../kv/store.ts";
 import type { LeaseId } from "../kv/version.ts";
 import { unreachable } from "../lib/assert.ts";
@@ -35,6 +35,8 @@ export interface AuditLog {
   /** How many records could not be written. */
   readonly lostLines: number;
   record(record: AuditRecord): void;
+  /** Keeps room for the records of a write in progress, until the returned function is called. */
+  reserve(actions: readonly Action[]): () => void;
   /** Throws a ServiceError if nothing may be done now, as it could not be recorded. */
   mustWork(): void;
 }
@@ -116,14 +118,13 @@ function actionsInTxn(
   const compared = compares.map((range): Action => ({ action: "read", range }));
   const chosen = result?.succeeded ? success : failure;
   const done = result === null ? [...success, ...failure] : chosen;
-  const inner = (at: number) => {
-    const found = result?.results[at];
-    return found?.type === "txn" ? found : null;
-  };
-  return [...compared, ...done.flatMap((operation, at) => actionsOfOne(operation, inner(at)))];
+  const actions = done.flatMap((operation, at) => actionsOfOne(operation, result?.results[at]));
+  return [...compared, ...actions];
 }
 
-function actionsOfOne(operation: Operation, result: TxnResult | null): readonly Action[] {
-  if (operation.type === "txn") return actionsInTxn(operation, result);
+function actionsOfOne(operation: Operation, result?: OperationResult): readonly Action[] {
+  if (operation.type === "txn") {
+    return actionsInTxn(operation, result?.type === "txn" ? result : null);
+  }
   return [{ action: operation.type === "get" ? "read" : operation.type, range: operation }];
 }

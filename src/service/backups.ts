@@ -53,7 +53,8 @@ export class Backups {
    * Begins a backup, which must be released. Rejects with OVERLOADED if there are too many backups,
    * of this client or in all, and with NOT_READY if nothing was ever written.
    */
-  async begin(call: ReadCall, client = ""): Promise<Backup> {
+  async begin(call: ReadCall): Promise<Backup> {
+    const { client } = call;
     const { store, clock, freshness, permissions } = this.#deps;
     if (!this.#shares.hasRoom(client)) {
       const count = this.#shares.taken;
@@ -66,7 +67,7 @@ export class Backups {
       // `freeze` would do all postponed work of the store at once.
       while (!store.settle()) await new Promise<void>((resolve) => clock.defer(resolve));
       return await permissions.operate(call, ["back up"], async () => {
-        permissions.mustMay(call, { key: FIRST_KEY, end: null, right: "read" });
+        permissions.authorize(call, { key: FIRST_KEY, end: null, right: "read" });
         return this.#freeze(client, how);
       });
     } catch (error) {

@@ -7,14 +7,17 @@ import type { Check, KvService } from "./kv-service.ts";
  * stopped, and then respond with the error that `open` throws.
  */
 export class Gate {
-  /** Requests of HTTP wait for it before `open`. Null: there is nothing that ends soon. */
-  catchingUp: Promise<void> | null = null;
+  /** Requests wait for it before `open`, each by a call. Null: there is nothing that ends soon. */
+  catchingUp: (() => Promise<void>) | null = null;
+  /** What the start waits for, as a noun. Null: nothing in particular. */
+  waitsFor: string | null = null;
+  /** Why all requests are refused: the state is corrupt. Null: it is not known to be. */
+  quarantined: string | null = null;
+  /** Why all requests are refused: the cluster has removed this node. Null: it has not. */
+  removed: string | null = null;
   #service: KvService | null = null;
-  #waitsFor: string | null = null;
   #untilStarted: (() => void)[] = [];
   #isStopping = false;
-  #wrong: string | null = null;
-  #removed: string | null = null;
 
   /** The node runs, so requests are served from now on. */
   serve(service: KvService): void {
@@ -28,40 +31,10 @@ export class Gate {
     else run();
   }
 
-  /** Says what the start waits for, as a noun; null: nothing in particular. */
-  waitFor(what: string | null): void {
-    this.#waitsFor = what;
-  }
-
   /** Refuses new requests, except those for the node's status. */
   stop(): void {
     this.#isStopping = true;
     this.#endStart();
-  }
-
-  /** The state is corrupt, so all requests are refused. `why` says what to do. */
-  quarantine(why: string): void {
-    this.#wrong = why;
-  }
-
-  /** The node was removed from the cluster, so all requests are refused. `why` says what to do. */
-  remove(why: string): void {
-    this.#removed = why;
-  }
-
-  /** Null: the node was not removed. */
-  get removed(): string | null {
-    return this.#removed;
-  }
-
-  /** Null: the state is not known to be corrupt. */
-  get wrong(): string | null {
-    return this.#wrong;
-  }
-
-  /** What the start waits for; null: nothing in particular. */
-  get waiting(): string | null {
-    return this.#waitsFor === null ? null : `waiting for ${this.#waitsFor}`;
   }
 
   /** Null: the node is starting. */
@@ -72,8 +45,8 @@ export class Gate {
   /** Returns the service for a request. Throws a ServiceError if this node cannot serve it now. */
   open(): KvService {
     if (this.#isStopping) throw new ServiceError("SHUTTING_DOWN", "this node is shutting down");
-    if (this.#wrong !== null) throw new ServiceError("CORRUPT", this.#wrong);
-    if (this.#removed !== null) throw new ServiceError("MEMBER_REMOVED", this.#removed);
+    if (this.quarantined !== null) throw new ServiceError("CORRUPT", this.quarantined);
+    if (this.removed !== null) throw new ServiceError("MEMBER_REMOVED", this.removed);
     if (this.#service !== null) return this.#service;
     throw this.notStarted();
   }
@@ -81,11 +54,11 @@ export class Gate {
   /** The node is ready if all of these are ok. */
   checks(): readonly Check[] {
     return [
-      { name: "started", ok: this.#service !== null, why: this.waiting },
+      { name: "started", ok: this.#service !== null, why: this.#waiting },
       ...(this.#service?.checks() ?? []),
       { name: "not-stopping", ok: !this.#isStopping },
-      { name: "same-state", ok: this.#wrong === null, why: this.#wrong },
-      { name: "member", ok: this.#removed === null, why: this.#removed },
+      { name: "same-state", ok: this.quarantined === null, why: this.quarantined },
+      { name: "member", ok: this.removed === null, why: this.removed },
     ];
   }
 
@@ -93,12 +66,15 @@ export class Gate {
     return this.checks().every(({ ok }) => ok);
   }
 
-  #endStart(): void {
-    for (const run of this.#untilStarted.splice(0)) run();
+  notStarted(): ServiceError {
+    return new ServiceError("NOT_READY", this.#waiting ?? "this node is starting");
   }
 
-  notStarted(): ServiceError {
-    const text = this.waiting ?? "this node is starting";
-    return new ServiceError("NOT_READY", text);
+  get #waiting(): string | null {
+    return this.waitsFor === null ? null : `waiting for ${this.waitsFor}`;
+  }
+
+  #endStart(): void {
+    for (const run of this.#untilStarted.splice(0)) run();
   }
 }

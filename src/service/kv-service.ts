@@ -30,7 +30,7 @@ import { Load } from "./load.ts";
 import { Locks } from "./locks.ts";
 import { Members, type MembersDeps } from "./members.ts";
 import { QuotaKeeper } from "./quota-keeper.ts";
-import { type Living, Reads } from "./reads.ts";
+import { Reads, type WithExpiry } from "./reads.ts";
 import { refusalError, watchRefused } from "./refusals.ts";
 import { shortage, SpaceAlarm } from "./space.ts";
 import { RequestLimit } from "./request-limit.ts";
@@ -150,10 +150,13 @@ export class KvService {
     this.#renewals = new Renewals({ writer, clock });
     const permissions = new Permissions({ store, writer, audit });
     this.permissions = permissions;
-    this.reads = new Reads({ node, store, freshness, clock, permissions });
-    this.locks = new Locks({ node, store, freshness, clock, permissions });
+    const shared = { node, store, freshness, clock, permissions, signedTokens };
+    this.reads = new Reads(shared);
+    this.locks = new Locks(shared);
     this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });
-    this.backups = new Backups({ node, store, freshness, clock, permissions });
+    this.backups = new Backups(shared);
+    this.authenticator = new Authenticator(shared);
+    this.users = new UserAdmin({ ...shared, authenticator: this.authenticator });
     this.consistencyCheck = new ConsistencyCheck({
       store,
       clock,
@@ -163,10 +166,6 @@ export class KvService {
     this.quota = new QuotaKeeper({ node, store, clock, formatOf });
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestLimit(requestsPerSecond, clock);
-    const write = (command: PlainCommand, call: Call) => this.write(command, call);
-    const shared = { node, store, freshness, permissions, write, signedTokens };
-    this.authenticator = new Authenticator({ ...shared, clock });
-    this.users = new UserAdmin({ ...shared, authenticator: this.authenticator });
   }
 
   /** Starts compaction and the expiry of leases. Returns how to stop them. */
@@ -194,23 +193,24 @@ export class KvService {
   /** Must be called when the cluster has removed this node. Ends the requests that wait. */
   depart(): void {
     this.#deps.leaders.remove();
+    this.locks.close();
   }
 
   /**
    * Resolves when the command is applied. Commands with the same idempotency key are applied once.
    * Rejects with a ServiceError also if the store refused the command.
    */
-  async write(command: PlainCommand, call: Call): Promise<Living<Done>> {
-    if (!call.mayForward) await this.#freshness.admit(call);
+  async write(command: PlainCommand, call: Call): Promise<WithExpiry<Done>> {
+    // Nodes compact without an author, so this state must know whether clients need one.
+    if (command.type === "compact") await this.#freshness.catchUp(call);
+    else if (!call.mayForward) await this.#freshness.admit(call);
     mustFit(command, this.#deps.limits.valueBytesMax);
     const { idempotencyKey: key, deadline } = call;
-    // Changes of users have no stored results: to make one again does no harm.
-    const isPlain = key === null || command.type === "auth";
-    const whole = isPlain ? command : ({ type: "once", key, command } as const);
+    const whole = key === null ? command : ({ type: "once", key, command } as const);
     const result = await this.permissions.write(whole, call, deadline);
     if (!result.ok) throw refusalError(result);
     const lease = result.current?.lease;
-    return lease === undefined ? result : { ...result, ...this.reads.lifeOf(lease) };
+    return lease === undefined ? result : { ...result, ...this.reads.expiryOf(lease) };
   }
 
   /** Resolves when this node has freed all compacted history. */
@@ -222,7 +222,7 @@ export class KvService {
   async renew(id: LeaseId, call: Call): Promise<Lease | null> {
     // Renewals of many clients are one command, which is not judged when it is applied.
     await this.#freshness.catchUp(call);
-    this.permissions.mustMay(call, "user", ...needsOfKeys(this.#deps.store, id));
+    this.permissions.authorize(call, "user", ...needsOfKeys(this.#deps.store, id));
     return this.#renewals.renew(id, call.deadline);
   }
 
@@ -240,9 +240,10 @@ export class KvService {
   openWatch(options: WatchOptions, call: Call): Watch | WatchRefusal {
     const { permissions } = this;
     const need = needFor(options.selection, "read");
-    permissions.mustMay(call, need);
+    permissions.authorize(call, need);
     return this.watches.open({
       ...options,
+      client: call.client,
       isPermitted: () => permissions.refusalOf(call, need) === null,
       endsAt: this.#endOf(call),
     });

@@ -88,6 +88,12 @@ export class LockQueues {
     };
   }
 
+  wakeAll(): void {
+    for (const [prefix, waiting] of this.#waiting) {
+      for (const key of waiting.keys()) this.#wake(prefix, key);
+    }
+  }
+
   #watch(): void {
     if (this.#isWatching || this.#waiting.size === 0) return;
     this.#isWatching = true;
@@ -104,11 +110,11 @@ export class LockQueues {
     const from = this.#seen + 1;
     this.#seen = store.revision;
     // A snapshot may have replaced the state, without the changes in between.
-    if (from < store.compactRevision) return this.#wakeAll();
+    if (from < store.compactRevision) return this.wakeAll();
     const shorter = new Set<Key>();
     for (const version of store.changesFrom(from)) {
       if (version instanceof DeletedRange) {
-        if (version.countIn(ALL, prefixEnd(ALL)) > 0) return this.#wakeAll();
+        if (version.countIn(ALL, prefixEnd(ALL)) > 0) return this.wakeAll();
         continue;
       }
       // A new key is the last in its queue, and wakes nobody.
@@ -122,12 +128,6 @@ export class LockQueues {
       // A queue that is too long is read again when another key is deleted.
       const first = this.at(prefix)?.oldest ?? null;
       if (first !== null) this.#wake(prefix, first.key);
-    }
-  }
-
-  #wakeAll(): void {
-    for (const [prefix, waiting] of this.#waiting) {
-      for (const key of waiting.keys()) this.#wake(prefix, key);
     }
   }
 
@@ -271,8 +271,8 @@ export function putOf(key: Key, owner: string, lease: LeaseChoice): Operation {
   return { type: "put", key, value: Buffer.from(owner, "utf8"), lease, returnPrevious: false };
 }
 
-export function removalOf(key: Key): Operation {
-  return { type: "delete", key, returnPrevious: false };
+export function removalOf(key: Key) {
+  return { type: "delete", key, returnPrevious: false } as const;
 }
 
 /** Holds while this key exists and was not deleted in between. */

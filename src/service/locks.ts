@@ -110,6 +110,7 @@ interface Entry {
 export class Locks {
   readonly #deps: LocksDeps;
   readonly #queues: LockQueues;
+  #isClosed = false;
 
   constructor(deps: LocksDeps) {
     this.#deps = deps;
@@ -136,6 +137,12 @@ export class Locks {
     }
   }
 
+  /** Ends all waits, as the node stops: keys that nobody waits for would hold up the others. */
+  close(): void {
+    this.#isClosed = true;
+    this.#queues.wakeAll();
+  }
+
   async #waitInQueue(
     first: Entry,
     wanted: Acquisition,
@@ -154,6 +161,7 @@ export class Locks {
         if (held !== null) return held;
         continue;
       }
+      if (this.#isClosed) return this.#giveUp(entry, wanted);
       // The key has never been the oldest, so no request has got the lock with it.
       if (own?.modRevision === entry.revision) entry = { ...entry, isUnused: true };
       // The key has expired during the wait, so the request goes to the end of the queue.
@@ -211,7 +219,7 @@ export class Locks {
     await this.#deps.freshness.catchUp(call);
     // A client can make up a place before all locks, and would learn which keys are there.
     const key = from ?? ALL_LOCKS.key;
-    this.#deps.permissions.mustMay(call, { ...ALL_LOCKS, key, right: "read" });
+    this.#deps.permissions.authorize(call, { ...ALL_LOCKS, key, right: "read" });
     const { queues, next } = locksFrom(this.#deps.store, from, limit);
     return { locks: queues.map(({ name, ...queue }) => ({ name, ...stateOf(queue) })), next };
   }
@@ -272,6 +280,7 @@ export class Locks {
       const isSame = compareOf(entry.key, "modRevision", entry.revision);
       await this.#guarded(isSame, removalOf(entry.key), wanted);
     }
+    if (this.#isClosed) throw new ServiceError("SHUTTING_DOWN", "this node is shutting down");
     // The right may have been taken during the wait.
     this.#mustRead(name, wanted);
     const holder = this.#queueNow(name)?.oldest ?? null;
@@ -328,7 +337,7 @@ export class Locks {
 
   /** Who wants a lock learns who holds it. */
   #mustRead(name: string, actor: Actor): void {
-    this.#deps.permissions.mustMay(actor, { ...prefixRange(prefixOf(name)), right: "read" });
+    this.#deps.permissions.authorize(actor, { ...prefixRange(prefixOf(name)), right: "read" });
   }
 
   /** With the time that the call has left. */
@@ -375,7 +384,8 @@ function lockOf(entry: KeyValue): HeldLock {
 /** The key stays in the queue until it expires, and may get the lock before that. */
 function afterEntering(error: unknown): unknown {
   if (!(error instanceof ServiceError)) return error;
-  if (error.code === "LOCK_HELD" || error.outcome === "unknown") return error;
+  const isOver = error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN";
+  if (isOver || error.outcome === "unknown") return error;
   const text = `the request for the lock stays in its queue: ${error.message}`;
   return new ServiceError("COMMIT_TIMEOUT", text, { cause: error });
 }

@@ -49,17 +49,17 @@ export interface Listing<Found> extends Reading<Found> {
 }
 
 /** The lease and the remaining time of a key that expires. */
-export interface Life {
+export interface Expiry {
   /** Null: the key was put with a TTL, and has no lease that clients can use. */
   readonly lease: LeaseId | null;
   readonly ttlMs: number;
 }
 
-/** A key with its `life`. Without one, the key does not expire. */
-export type Living<Found> = Found & { readonly life?: Life };
+/** A key with its `expiry`. Without one, the key does not expire. */
+export type WithExpiry<Found> = Found & { readonly expiry?: Expiry };
 
-export interface LivingPage extends Page {
-  readonly items: readonly Living<Item>[];
+export interface PageWithExpiry extends Page {
+  readonly items: readonly WithExpiry<Item>[];
 }
 
 /** A lease, and some of the keys that are attached to it. */
@@ -92,7 +92,7 @@ export class Reads {
   async reached(call: ReadCall, ...needs: readonly Need[]): Promise<Reading<null>> {
     const { freshness, store, permissions } = this.#deps;
     const how = await freshness.reach(call);
-    permissions.mustMay(call, "user", ...needs);
+    permissions.authorize(call, "user", ...needs);
     return { found: null, storeRevision: store.revision, ...how };
   }
 
@@ -101,36 +101,33 @@ export class Reads {
     key: Key,
     revision: number | null,
     call: ReadCall,
-  ): Promise<Reading<Living<KeyValue> | null>> {
+  ): Promise<Reading<WithExpiry<KeyValue> | null>> {
     const how = await this.#deps.freshness.reach(call);
-    this.#deps.permissions.mustMay(call, needFor({ key }, "read"));
+    this.#deps.permissions.authorize(call, needFor({ key }, "read"));
     const { store } = this.#deps;
     if (revision !== null) mustHave(store, revision);
     const found = revision === null ? store.get(key) : store.getAt(key, revision);
-    return { found: found && this.living(found), storeRevision: store.revision, ...how };
+    return { found: found && this.withExpiry(found), storeRevision: store.revision, ...how };
   }
 
   async list(
     wanted: RangeAt & { readonly limits: PageLimits },
     call: ReadCall,
-  ): Promise<Listing<LivingPage>> {
+  ): Promise<Listing<PageWithExpiry>> {
     const need = toReadAll(wanted.range);
     const { found: page, ...listing } = await this.#read(
       { call, revision: wanted.revision, needs: [need] },
-      (revision) => {
-        return this.#deps.store.readPage({ ...wanted, revision });
-      },
+      (revision) => this.#deps.store.readPage({ ...wanted, revision }),
     );
-    return { ...listing, found: { ...page, items: page.items.map((item) => this.living(item)) } };
+    const items = page.items.map((item) => this.withExpiry(item));
+    return { ...listing, found: { ...page, items } };
   }
 
   /** Counts the keys of a range; if it is grouped, its entries. */
   count(wanted: RangeAt, call: ReadCall): Promise<Listing<number>> {
     return this.#read(
       { call, revision: wanted.revision, needs: [toReadAll(wanted.range)] },
-      (revision) => {
-        return this.#deps.store.countRange({ ...wanted, revision });
-      },
+      (revision) => this.#deps.store.countRange({ ...wanted, revision }),
     );
   }
 
@@ -140,9 +137,7 @@ export class Reads {
     const { revision: at = null } = query;
     const { found, ...listing } = await this.#read(
       { call, revision: at, needs: [needFor(query, "read")] },
-      (revision) => {
-        return this.#deps.store.answer(query, revision, bytesMax);
-      },
+      (revision) => this.#deps.store.answer(query, revision, bytesMax),
     );
     if (found === null) throw tooLarge(bytesMax);
     return { ...listing, found };
@@ -159,16 +154,14 @@ export class Reads {
   async getMany(
     wanted: KeysAt,
     call: ReadCall,
-  ): Promise<Listing<readonly (Living<KeyValue> | null)[]>> {
+  ): Promise<Listing<readonly (WithExpiry<KeyValue> | null)[]>> {
     const needs = wanted.keys.map((key) => needFor({ key }, "read"));
     const { found, ...listing } = await this.#read(
       { call, revision: wanted.revision, needs },
-      (revision) => {
-        return this.#deps.store.readKeys({ ...wanted, revision });
-      },
+      (revision) => this.#deps.store.readKeys({ ...wanted, revision }),
     );
     if (found === null) throw tooLarge(wanted.bytesMax);
-    return { ...listing, found: found.map((each) => each && this.living(each)) };
+    return { ...listing, found: found.map((each) => each && this.withExpiry(each)) };
   }
 
   /** A hash of all keys with values and metadata, which is the same on every node. */
@@ -182,8 +175,11 @@ export class Reads {
 
   /** Runs a transaction that has no writes in either branch. */
   async txn(txn: Txn, call: Call): Promise<Done> {
-    await this.#deps.freshness.catchUp(call);
-    const result = this.#deps.store.readTxn(txn, userOf(call));
+    const { freshness, store, permissions } = this.#deps;
+    await freshness.catchUp(call);
+    permissions.authorize(call, "user");
+    const result = store.readTxn(txn, userOf(call));
+    permissions.recordResult(call, { type: "txn", ...txn }, result);
     if (!result.ok) throw refusalError(result);
     return result;
   }
@@ -192,18 +188,18 @@ export class Reads {
   async lease(id: LeaseId, keys: KeyPageLimits | null, call: Call): Promise<LeaseReading | null> {
     await this.#deps.freshness.catchUp(call);
     const { store, permissions } = this.#deps;
-    permissions.mustMay(call, "user");
+    permissions.authorize(call, "user");
     const lease = store.leases.get(id);
     if (lease === null) return null;
     if (keys === null) return { lease, keys: [], more: false };
-    permissions.mustMay(call, ...needsOfKeys(store, id, "read"));
+    permissions.authorize(call, ...needsOfKeys(store, id, "read"));
     return { lease, ...store.leases.keysIn(id, keys) };
   }
 
   /** Lists leases from an id on, sorted by id. */
   async leases(from: LeaseId, limit: number, call: Call): Promise<readonly Lease[]> {
     await this.#deps.freshness.catchUp(call);
-    this.#deps.permissions.mustMay(call, "user");
+    this.#deps.permissions.authorize(call, "user");
     return this.#turns.run(this.#leasesFrom(from, limit, call), call.deadline);
   }
 
@@ -215,7 +211,8 @@ export class Reads {
       const slice = store.leases.from(next, Math.min(LEASES_AT_ONCE, limit - found.length));
       // A user who may read all keys may see all leases.
       const unchecked = permissions.refusalOf(call, all) === null ? [] : slice;
-      for (const { id } of unchecked) permissions.mustMay(call, ...needsOfKeys(store, id, "read"));
+      for (const { id } of unchecked)
+        permissions.authorize(call, ...needsOfKeys(store, id, "read"));
       for (const lease of slice) found.push(lease);
       const last = slice.at(-1);
       if (last === undefined || found.length >= limit) return found;
@@ -224,18 +221,18 @@ export class Reads {
     }
   }
 
-  /** Adds the `life` of a key that expires. */
-  living<Found extends Metadata>(found: Found): Living<Found> {
-    return found.lease === undefined ? found : { ...found, ...this.lifeOf(found.lease) };
+  /** Adds the `expiry` of a key that expires. */
+  withExpiry<Found extends Metadata>(found: Found): WithExpiry<Found> {
+    return found.lease === undefined ? found : { ...found, ...this.expiryOf(found.lease) };
   }
 
-  /** The `life` of keys that are attached to this lease. */
-  lifeOf(id: LeaseId): Living<object> {
+  /** The `expiry` of keys that are attached to this lease. */
+  expiryOf(id: LeaseId): WithExpiry<object> {
     const { store, node } = this.#deps;
     const lease = store.leases.any(id);
     if (lease === null) return {};
     const ttlMs = Math.max(0, lease.deadline - node.clusterTime());
-    return { life: { lease: store.leases.get(id) === null ? null : id, ttlMs } };
+    return { expiry: { lease: store.leases.get(id) === null ? null : id, ttlMs } };
   }
 
   async #read<Found>(
@@ -246,7 +243,7 @@ export class Reads {
     const { store, permissions } = this.#deps;
     const slices = function* () {
       // Other reads come first, and the right may be taken until then.
-      permissions.mustMay(call, ...needs);
+      permissions.authorize(call, ...needs);
       return yield* readAt(store, revision, read);
     };
     return { ...how, ...(await this.#turns.run(slices(), call.deadline)) };

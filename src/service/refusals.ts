@@ -113,7 +113,7 @@ export function watchRefused(refusal: WatchRefusal, store: KvStore): ServiceErro
     case "TOO_MANY":
       return new ServiceError("TOO_MANY_WATCHERS", "this node has as many watchers as it can");
     case "COMPACTED": {
-      const text = "the changes after this revision are compacted";
+      const text = `the changes before revision ${store.compactRevision} are compacted`;
       return new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
     }
   }
@@ -125,9 +125,11 @@ export function mustHave(store: KvStore, revision: number): void {
     case "ok":
       return;
     case "compacted":
-      throw new ServiceError("REVISION_COMPACTED", `revision ${revision} is forgotten`, {
-        details: detailsOf(store),
-      });
+      throw new ServiceError(
+        "REVISION_COMPACTED",
+        `revision ${revision} is compacted: the oldest is ${store.compactRevision}`,
+        { details: detailsOf(store) },
+      );
     case "future":
       throw inFuture(store, revision);
   }

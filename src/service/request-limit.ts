@@ -1,4 +1,4 @@
-/** How many requests one user or address may make, so that nobody takes a node from the others. */
+/** Limits how often each user or address may ask, so that none of them can occupy a node. */
 import type { Clock } from "../lib/clock.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { Actor } from "./auth/permissions.ts";

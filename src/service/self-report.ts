@@ -5,6 +5,7 @@ import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
 import type { LastBackup } from "./backups.ts";
 import type { KvService } from "./kv-service.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
+import { isQuotaShort } from "./space.ts";
 
 /** What only the process knows. */
 export interface ProcessStatus
@@ -57,6 +58,7 @@ export class SelfReport {
       p99Ms: p99s.length === 0 ? null : Math.max(...p99s),
       watchers: watches.count,
       lastBackup: last === null ? null : new Date(last.at).toISOString(),
+      members: service.members.view().members.map(({ name, peerUrl }) => ({ name, peerUrl })),
     };
   }
 
@@ -68,11 +70,17 @@ export class SelfReport {
   }
 
   #trouble({ isRecovering, diskHangs }: RaftStatus): string | null {
-    const { consistencyCheck } = this.#deps.service;
+    const { service } = this.#deps;
+    const { consistencyCheck } = service;
     if (consistencyCheck.isWrong) return "its state differs from the majority's";
     if (isRecovering) return "it has lost data, and gets that from the others";
     if (diskHangs) return "its disk hangs";
-    return consistencyCheck.capacity.isDiskLow ? "its disk is nearly full" : null;
+    const { bytes, isDiskLow } = consistencyCheck.capacity;
+    if (isDiskLow) return "its disk is nearly full";
+    const usage = service.storeStatus();
+    // The smallest quota of all members counts.
+    const isLimit = bytes <= usage.quota.bytes && isQuotaShort(usage);
+    return isLimit ? "its quota for keys is nearly used up" : null;
   }
 }
 

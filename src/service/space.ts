@@ -32,19 +32,25 @@ export class SpaceAlarm {
   }
 }
 
+/** Whether nearly all of the quota for keys and leases is used. */
+export function isQuotaShort({ usedBytes, quota }: Usage): boolean {
+  return usedBytes >= quota.bytes * WARNING_SHARE;
+}
+
 /** Says in one line what is short and what to do; null: there is enough space. */
-export function shortage({ usedBytes, quota }: Usage): string | null {
+export function shortage(usage: Usage): string | null {
+  const { usedBytes, quota } = usage;
   if (quota.isDiskLow) {
     return (
       "the disk of a member is nearly full, and writes that need more are refused: delete keys, " +
-      "or free space on that disk (the log of its node says how much is left)"
+      "or free space on that disk (quorate top names its node)"
     );
   }
-  const share = usedBytes / quota.bytes;
-  if (share < WARNING_SHARE) return null;
+  if (!isQuotaShort(usage)) return null;
+  const percent = Math.floor((100 * usedBytes) / quota.bytes);
   return (
-    `${Math.floor(100 * share)} % of the quota of ${quota.bytes} bytes is used, and writes that ` +
-    "need more than the rest are refused: delete keys, or raise --quota-bytes and the memory of " +
-    "every member"
+    `${percent} % of the quota of ${quota.bytes} bytes is used, and writes that need more than ` +
+    "the rest are refused: delete keys, or raise --quota-bytes and the memory or disk of the " +
+    "members with this quota (quorate top names them)"
   );
 }

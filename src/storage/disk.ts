@@ -18,6 +18,11 @@ export interface FileEnd {
 /** The free and the total disk space of a data directory, in bytes. */
 export interface DiskSpace {
   readonly free: number;
+  /**
+   * What the file system has free, whatever the quota of the directory. New snapshots may use it
+   * for a while, as they replace more than they need.
+   */
+  readonly freeOnDisk: number;
   readonly total: number;
 }
 

@@ -5,7 +5,7 @@
  * Other programs may fill the disk, too. So a file is kept in reserve, and removed when the disk is
  * full: then there is space for elections, deletes and compaction.
  */
-import { type Disk, RESERVE, type DiskSpace } from "./disk.ts";
+import { type Disk, type DiskSpace, type Done, RESERVE } from "./disk.ts";
 import type { SnapshotStore } from "./snapshots.ts";
 import type { Wal } from "./wal.ts";
 
@@ -14,7 +14,11 @@ export interface HeadroomDeps {
   readonly wal: Pick<Wal, "counters" | "release">;
   readonly snapshots: Pick<SnapshotStore, "newest" | "releasable" | "keep">;
   /** A snapshot of the present state takes no more than this. */
-  readonly state: { readonly heldBytes: number };
+  readonly state: {
+    readonly heldBytes: number;
+    /** How much less it takes after the next change. */
+    readonly lastDeletedBytes: number;
+  };
   /** The log never grows by more than this before there is a new snapshot. */
   readonly logBytesMax: number;
 }
@@ -37,7 +41,7 @@ export class Headroom {
   private low = false;
   private fitsSnapshot = true;
   private wasteful = false;
-  private last: DiskSpace = { free: 0, total: 0 };
+  private last: DiskSpace = { free: 0, freeOnDisk: 0, total: 0 };
   private neededBytes = 0;
   private filesBytes = 0;
 
@@ -75,21 +79,33 @@ export class Headroom {
     return this.wasteful && this.fitsSnapshot;
   }
 
+  /** Truncates the reserve of an earlier start if that had a larger quota: it counts as used. */
+  fitReserve(done: Done): void {
+    const { disk } = this.deps;
+    const offset = reserveBytes(disk.space());
+    const hasReserve = disk.list().includes(RESERVE);
+    const isTooLarge = hasReserve && disk.read(RESERVE, { offset, length: 1 }).length > 0;
+    if (isTooLarge) disk.replaceEnd(RESERVE, { offset, bytes: new Uint8Array() }, done);
+    else done();
+  }
+
   /** Checks the disk space, and removes what the node can do without if it becomes scarce. */
   look(): void {
     const { disk, wal, snapshots, state, logBytesMax } = this.deps;
     this.last = disk.space();
-    const { free, total } = this.last;
-    const reserve = Math.floor(Math.min(RESERVE_BYTES_MAX, total * RESERVE_SHARE));
+    const { free, freeOnDisk } = this.last;
+    const reserve = reserveBytes(this.last);
     const replaced = (snapshots.newest?.bytes ?? 0) + wal.counters().bytesOnDisk;
     this.filesBytes = replaced;
     const snapshot = Math.min(state.heldBytes, replaced);
     const hasReserve = disk.list().includes(RESERVE);
-    const needed = snapshot + logBytesMax + (hasReserve ? 0 : reserve);
+    // What the last change has deleted is freed by the next one, which must not be refused for it.
+    const next = Math.min(state.heldBytes - state.lastDeletedBytes, replaced);
+    const needed = next + logBytesMax + (hasReserve ? 0 : reserve);
     const fills = free < 2 * needed;
     this.low = free < needed * (this.low ? HYSTERESIS : 1);
     this.neededBytes = needed * HYSTERESIS;
-    this.fitsSnapshot = free >= snapshot;
+    this.fitsSnapshot = freeOnDisk >= snapshot;
     this.wasteful = fills && replaced > 2 * snapshot + logBytesMax / 2;
     // The older snapshot, and the log since then, are needed only if the newer one is damaged.
     snapshots.keep(fills ? 1 : 2);
@@ -115,6 +131,10 @@ export class Headroom {
     };
     write(bytes);
   }
+}
+
+function reserveBytes({ total }: DiskSpace): number {
+  return Math.floor(Math.min(RESERVE_BYTES_MAX, total * RESERVE_SHARE));
 }
 
 /** Some file systems compress, and zeros would reserve nothing. */

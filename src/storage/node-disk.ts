@@ -169,7 +169,7 @@ export class NodeDisk extends NodeFolder implements Disk {
         done(isThere);
       };
       const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-      if (this.space().free < bytes) return void setImmediate(finish, false);
+      if (this.space().freeOnDisk < bytes) return void setImmediate(finish, false);
       this.#write({ name, what, chunks }, (error) => finish(error === null));
     });
   }

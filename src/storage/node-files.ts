@@ -1,7 +1,9 @@
 /** Helpers for node:fs: complete reads and writes, private directories, disk space, and errors. */
 import {
+  accessSync,
   chmodSync,
   closeSync,
+  constants,
   fsyncSync,
   mkdirSync,
   openSync,
@@ -20,7 +22,8 @@ type Failure = Error | null;
 
 /**
  * Creates the directory durably if it does not exist, and lets only its owner use it. If it belongs
- * to another user, its mode stays, as container platforms give access to a group.
+ * to another user, its mode stays, as container platforms give access to a group. Throws if this
+ * process cannot use the directory.
  */
 export function makePrivate(path: string): void {
   const first = mkdirSync(path, { recursive: true, mode: 0o700 });
@@ -29,6 +32,7 @@ export function makePrivate(path: string): void {
   }
   const { mode, uid } = statSync(path);
   if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);
+  accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
 }
 
 function syncNow(directory: string): void {
@@ -144,9 +148,9 @@ export function spaceIn(path: string, bytesMax: number | null): DiskSpace {
   // Some file systems report 0, as they do not limit the number of files.
   const free = files > 0 && ffree < FILES_MIN ? 0 : bavail * bsize;
   const total = blocks * bsize;
-  if (bytesMax === null) return { free, total };
+  if (bytesMax === null) return { free, freeOnDisk: free, total };
   const left = Math.max(0, bytesMax - bytesIn(path));
-  return { free: Math.min(free, left), total: Math.min(total, bytesMax) };
+  return { free: Math.min(free, left), freeOnDisk: free, total: Math.min(total, bytesMax) };
 }
 
 function bytesIn(path: string): number {

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { MalformedError } from "../lib/bytes.ts";
+import { isNodeId } from "../raft/types.ts";
 import { seal, unseal } from "./msgpack.ts";
 
 const number = z.number().nonnegative();
@@ -23,6 +24,8 @@ const follower = z.object({
   /** Since its last response. */
   heardMs: number,
 });
+
+const member = z.object({ name: z.string().refine(isNodeId), peerUrl: z.string() });
 
 const nodeReport = z.object({
   version: z.string(),
@@ -51,6 +54,8 @@ const nodeReport = z.object({
   lastBackup: z.iso.datetime().nullable(),
   /** The newest first. */
   events: z.array(event).readonly(),
+  /** Where all members are, as far as the node knows. Older versions do not say it. */
+  members: z.array(member).readonly().default([]),
 });
 
 export type NodeEvent = z.output<typeof event>;

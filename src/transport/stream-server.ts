@@ -38,8 +38,10 @@ const NOTHING = new Uint8Array(0);
 export function addStreams(app: FastifyInstance, options: StreamServerOptions): void {
   const open = new Set<Socket>();
   // From here on, the HTTP server does not know the connection any more.
-  app.server.on("upgrade", (request, _socket, head) => {
+  app.server.on("upgrade", (request, stream, head) => {
     const { socket } = request;
+    // Node wraps the socket while a body is on its way. No member sends one.
+    if (stream !== socket) return void stream.destroy();
     open.add(socket);
     socket.once("close", () => open.delete(socket));
     socket.on("error", () => socket.destroy());
@@ -49,7 +51,13 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     response.shouldKeepAlive = false;
     // Of a request that was refused.
     response.once("finish", () => socket.end());
-    response.assignSocket(socket);
+    try {
+      response.assignSocket(socket);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "ERR_HTTP_SOCKET_ASSIGNED") throw error;
+      // An earlier request is still being answered. A member would have waited for that.
+      return void socket.destroy();
+    }
     app.routing(request, response);
   });
   app.get(PATHS.stream, (request, reply) => {

@@ -1,11 +1,14 @@
 /** `quorate certs`: what it makes, renews and revokes. */
-import { X509Certificate } from "node:crypto";
+import "reflect-metadata"; // First, since the next module needs it.
+import { Extension, X509CrlGenerator, X509CrlReason } from "@peculiar/x509";
+import { webcrypto, X509Certificate } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { CertsFolder } from "../../src/certs/folder.ts";
 import { revokedBy } from "../../src/certs/revoked.ts";
+import { lockDirectory } from "../../src/storage/node-lock.ts";
 import { printed, quorate } from "./run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-certs-"));
@@ -52,6 +55,11 @@ test("one command makes all that a cluster of three needs", async () => {
   for (const file of secrets) expect(statSync(join(dir, file)).mode & 0o777).toBe(0o600);
 });
 
+test("who gets a certificate later is told the address of a node, too", async () => {
+  const { stdout } = await quorate(["certs", "create", "bob", "--dir", dir], { terminal: true });
+  expect(stdout).toContain("quorate status --endpoints https://10.0.0.1:4001 ");
+});
+
 test("a renewal keeps names and hosts, and a revocation stops the old ones, too", async () => {
   const old = certificateOf("alice");
   await certs("renew", "alice", "--days", "9");
@@ -90,6 +98,29 @@ test("a list counts beside certificates, and beside one of another authority", a
   }
 });
 
+test("a list may be as long as one of thousands of certificates", async () => {
+  const signingAlgorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
+  const { privateKey } = await webcrypto.subtle.generateKey(signingAlgorithm, false, ["sign"]);
+  const { issuer, serialNumber } = certificateOf("n1");
+  // The library would take many seconds to write so many entries.
+  const extensions = Array<Extension>(4_000).fill(
+    new Extension("1.2.3", false, Uint8Array.of(5, 0)),
+  );
+  const content = {
+    issuer,
+    nextUpdate: new Date(),
+    entries: [{ serialNumber, reason: X509CrlReason.keyCompromise }],
+    extensions,
+  };
+  const list = await X509CrlGenerator.create({
+    ...content,
+    signingAlgorithm,
+    signingKey: privateKey,
+  });
+  const isRevoked = revokedBy(list.toString("pem").replaceAll(" CRL-----", " X509 CRL-----"));
+  expect([certificateOf("n1"), certificateOf("n2")].map(isRevoked)).toEqual([true, false]);
+});
+
 test("an authority that would end too soon is renewed, and the old one stays good", async () => {
   const old = certificateOf("ca");
   const later = new CertsFolder(dir, 365, Date.parse(old.validTo) - 86_400_000);
@@ -103,6 +134,14 @@ test("an authority that would end too soon is renewed, and the old one stays goo
   }
 });
 
+test("one command at a time, as another would forget what it signs", async () => {
+  const lock = await lockDirectory(dir);
+  const refused = await certs("create", "dan");
+  await lock.unlock();
+  expect([refused.code, refused.stderr]).toEqual([3, expect.stringMatching(/is in use by/)]);
+  expect((await certs("create", "dan")).code).toBe(0);
+});
+
 test("mistakes are told in one line", async () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
@@ -114,6 +153,7 @@ test("mistakes are told in one line", async () => {
     ],
     [await certs("create", "ca"), 3, /ca is the name of the authority itself/],
     [await certs("create", "n5=10.0.0.5:4001"), 2, /without ports/],
+    [await certs("create", "bea", "--days", "999999999"), 2, /whole number from 1 to 36525/],
     [await certs("revoke", "nobody"), 3, /has no certificate of nobody/],
     [await certs("revoke", "constructor"), 3, /has no certificate of constructor/],
     [await quorate(["certs", "renew", "--dir", join(folder, "none")]), 1, /quorate certs create/],

@@ -197,7 +197,9 @@ test("status, a row for each endpoint, and why one does not answer", async () =>
   const [alive, dead] = rows.map((line) => JSON.parse(line) as object);
   expect(alive).toMatchObject({ endpoint: url, name: "n1", role: "leader", leader: "n1" });
   expect(dead).toMatchObject({ endpoint: NOBODY, role: null });
-  expect(stderr).toMatch(/^quorate: http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED.*\n$/);
+  expect(stderr).toMatch(
+    /^quorate: http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED.*; start a node there, .*\n$/,
+  );
   expect(code).toBe(6);
   expect((await quorate(["status", "-e", url])).code).toBe(0);
   expect((await quorate(["status", "-e", NOBODY])).code).toBe(3);

@@ -84,6 +84,7 @@ test.each([
   [["get", "a", "b"], "but got 2: a, b. Usage: quorate get [options] <key>"],
   [["lease", "grant"], "'ttl'; usage: quorate lease grant [options] <ttl>"],
   [["get", "--prefix", "app/"], "unknown option '--prefix'; use quorate list <prefix>"],
+  [["--user", "ann", "get", "a"], "unknown option '--user'; options come after the command"],
   [["role", "set", "app"], "give it rights: --read, --write, --read-write or --operator"],
   [["watch", "app/", "--prefix"], "argument missing; put it behind, as in --prefix app/"],
 ])("%j is told what to type instead", async (args, advice) => {

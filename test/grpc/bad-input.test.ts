@@ -1,9 +1,10 @@
 /** Requests that no good client sends: each gets a status, and changes nothing. */
+import { gzipSync } from "node:zlib";
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { frameOf } from "../../src/grpc/frames.ts";
 import { Election } from "../../src/grpc/proto/election_pb.ts";
-import { KV, Lease, Maintenance } from "../../src/grpc/proto/etcd_pb.ts";
+import { KV, Lease, Maintenance, RangeRequestSchema } from "../../src/grpc/proto/etcd_pb.ts";
 import { Requests } from "../../src/grpc/requests.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { Mutator } from "../fuzz/mutator.ts";
@@ -64,12 +65,47 @@ test.each([
   expect(await revision()).toBe(before);
 });
 
+test("a request may be compressed, if it is not too large then", async () => {
+  const send = async (bytes: Buffer, flag = 1) => {
+    const call = client.open(KV.method.range, { "grpc-encoding": "gzip" });
+    call.stream.end(Buffer.concat([Buffer.of(flag), frameOf(bytes).subarray(1)]));
+    return call.ended();
+  };
+  const message = toBinary(RangeRequestSchema, create(RangeRequestSchema, { key: bytes("a") }));
+  expect(await send(gzipSync(message))).toMatchObject({ code: Code.ok });
+  expect(await send(Buffer.from(message), 0)).toMatchObject({ code: Code.ok });
+  expect(await send(Buffer.from(message))).toMatchObject({ code: Code.internal });
+  const bomb = gzipSync(Buffer.alloc(100_000_000));
+  expect(await send(bomb)).toMatchObject({ code: Code.resourceExhausted });
+});
+
 test("fields that nobody knows are not kept, as there may be a million", () => {
   const found: unknown[] = [];
   const requests = new Requests(KV.method.range, (message) => found.push(message));
   requests.read(frameOf(Buffer.of(0x78, 0, 0x78, 0)));
   requests.end();
   expect(found).toEqual([expect.not.objectContaining({ $unknown: expect.anything() })]);
+});
+
+/** The tag of a field, then the length 2^17, and that many bytes. */
+const largeField = (tag: number, ...content: number[]) =>
+  Buffer.concat([Buffer.of(tag, 0x80, 0x80, 8), Buffer.alloc(2 ** 17, Buffer.from(content))]);
+
+test.each([
+  ["in a list", KV.method.txn, Buffer.alloc(2 ** 17, Buffer.of(0x12, 0)), "more than"],
+  ["in another message", KV.method.txn, largeField(0x12, 0x0a, 0), "more than"],
+  ["behind a wrong wire type", KV.method.range, largeField(0x1a, 0x0a, 0), "wire type"],
+])("very many fields %s are not decoded, which takes long", (_, method, message, why) => {
+  expect(() => new Requests(method, () => {}).read(frameOf(message))).toThrow(why);
+});
+
+test("transactions with too many others in them are refused for just that", async () => {
+  const success = Array.from({ length: 65 }, (_, at) => {
+    const request = { case: "requestPut" as const, value: { key: bytes(`${at}`) } };
+    return { request: { case: "requestTxn" as const, value: { success: [{ request }] } } };
+  });
+  const message = "etcdserver: too many operations in txn request";
+  expect(await client.call(KV.method.txn, { success })).toMatchObject({ message });
 });
 
 test("a client may wait for longer than a timer can", async () => {
@@ -82,7 +118,7 @@ test.each([-1n, 0n, 2n ** 63n - 1n])("nobody leads since revision %d", async (re
   const leader = { name: bytes("e"), key: bytes("e/1"), rev };
   const { proclaim, resign } = Election.method;
   expect(await client.call(proclaim, { leader })).toMatchObject({ code: Code.unknown });
-  expect(await client.call(resign, { leader })).toMatchObject({ code: Code.unknown });
+  expect(await client.call(resign, { leader })).toHaveProperty("header");
   expect(cluster.members[0]?.process.exit).toBeNull();
 });
 

@@ -3,7 +3,10 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { Etcd3 } from "etcd3";
+import { Election } from "../../src/grpc/proto/election_pb.ts";
 import { KV, Lease, Maintenance, Watch } from "../../src/grpc/proto/etcd_pb.ts";
+import { Lock } from "../../src/grpc/proto/lock_pb.ts";
+import { must } from "../../src/lib/assert.ts";
 import { call } from "../integration/client.ts";
 import { Cluster } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
@@ -166,6 +169,23 @@ describe("a watch", () => {
   });
 });
 
+test("only the campaign that has won an election leads, and may change its value", async () => {
+  const { campaign, leader, proclaim, resign } = Election.method;
+  const name = bytes("election");
+  await client.call(Lease.method.leaseGrant, { ID: 78n, TTL: 60n });
+  const won = await client.call(campaign, { name, lease: 78n, value: bytes("a") });
+  const own = must("leader" in won ? won.leader : null, "it has won");
+  const again = await client.call(campaign, { name, lease: 78n, value: bytes("b") });
+  expect(again).toMatchObject({ leader: { rev: own.rev } });
+  const older = { ...own, rev: own.rev - 1n };
+  const proclaimed = await client.call(proclaim, { leader: older, value: bytes("c") });
+  expect(proclaimed).toMatchObject({ message: "election: not leader" });
+  await client.call(resign, { leader: older });
+  expect(await client.call(leader, { name })).toMatchObject({ kv: { value: bytes("b") } });
+  await client.call(resign, { leader: own });
+  expect(await client.call(leader, { name })).toMatchObject({ message: "election: no leader" });
+});
+
 describe("a watch of the past", () => {
   const past = { key: bytes("past/"), rangeEnd: bytes("past0") };
   let first: bigint;
@@ -250,10 +270,27 @@ describe("a call is refused", () => {
     const broken = client.open(KV.method.put);
     broken.stream.write(Uint8Array.of(0, 0, 0, 0, 2, 0xff, 0xff));
     expect(await broken.ended()).toMatchObject({ code: INTERNAL });
-    const zipped = client.open(KV.method.put, { "grpc-encoding": "gzip" });
+    const zipped = client.open(KV.method.put, { "grpc-encoding": "snappy" });
     expect(await zipped.ended()).toMatchObject({ code: UNIMPLEMENTED });
     expect(await client.call(KV.method.range, ALL)).toHaveProperty("count");
   });
+});
+
+test("a lock that was taken before the last compaction can be waited for", async () => {
+  const name = bytes("old");
+  const held = await client.call(Lock.method.lock, { name });
+  await client.call(KV.method.put, { key: bytes("later") });
+  const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("later") }));
+  await client.call(KV.method.compact, { revision });
+  const next = client.open(Lock.method.lock).send({ name });
+  next.stream.end();
+  const queue = { key: bytes("old/"), rangeEnd: bytes("old0") };
+  await until("the next one waits, or has failed", async () => {
+    const { count } = (await client.call(KV.method.range, queue)) as { count: bigint };
+    return count === 2n || next.status !== null;
+  });
+  await client.call(Lock.method.unlock, { key: (held as { key: Uint8Array }).key });
+  expect(await next.ended()).toMatchObject({ code: 0 });
 });
 
 test("a large range comes in parts, also to a client that reads slowly", async () => {
@@ -276,7 +313,14 @@ test("a snapshot ends with its checksum, as clients expect", async () => {
   expect(await snapshot.ended()).toMatchObject({ code: 0 });
   const length = snapshot.received.reduce((sum, { blob }) => sum + blob.length, 0);
   expect(length % 512).toBe(32);
+  expect(snapshot.received[0]).toMatchObject({ version: "3.7.0" });
   expect(warnings()).toBe("");
+});
+
+test("old clients find the gateway by its old name", async () => {
+  const body = JSON.stringify({ key: "eA==" });
+  const reply = await fetch(`${url}/v3beta/kv/range`, { method: "POST", body });
+  expect(await reply.json()).toHaveProperty("header");
 });
 
 test("the client etcd3 of npm reads, writes, watches and locks", async () => {

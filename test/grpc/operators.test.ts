@@ -22,7 +22,7 @@ const LONG_MS = 3_600_000;
 const nothing = () => {};
 const context = (): CallContext => {
   const call = within(15_000);
-  return { call, client: "", needsLeader: false, checkRoom: nothing, onClose: nothing };
+  return { call, needsLeader: false, checkRoom: nothing, onClose: nothing };
 };
 const added = create(MemberAddRequestSchema, { peerURLs: ["http://n9.test:5001"] });
 

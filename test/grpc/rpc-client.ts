@@ -59,7 +59,7 @@ export class RpcStream<In extends DescMessage, Out extends DescMessage> {
       te: "trailers",
       ...headers,
     });
-    const frames = new FrameReader(RESPONSE_BYTES_MAX);
+    const frames = new FrameReader({ bytesMax: RESPONSE_BYTES_MAX });
     this.stream.on("data", (chunk: Buffer) => {
       for (const bytes of frames.read(chunk)) this.received.push(fromBinary(method.output, bytes));
     });

@@ -100,6 +100,12 @@ export const steps: readonly Step[] = [
   step("lease/timetolive", { ID: "1234" }),
   step("lease/keepalive", { ID: "1234" }),
   range("leased"),
+  range("a", "z", { sort_order: -1 }),
+  ...["EQUAL", "NOT_EQUAL", "GREATER", "LESS"].flatMap((result) => [
+    step("kv/txn", { compare: [compare("b", "VERSION", { result, version: "-1" })] }),
+    step("kv/txn", { compare: [compare("b", "MOD", { result, version: "9" })] }),
+    step("kv/txn", { compare: [compare("b", "VERSION", { result, target: 9 })] }),
+  ]),
   step("auth/authenticate", { name: "root", password: "x" }),
   step("election/leader", { name: base64("e") }),
 ];

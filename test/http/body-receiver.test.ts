@@ -1,7 +1,7 @@
 /** Bodies as they come in: what they take of the memory, and who gives way. */
 import type { IncomingMessage } from "node:http";
 import { PassThrough } from "node:stream";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { BodyReceiver, type Received } from "../../src/http/body-receiver.ts";
 import { ClientMemory } from "../../src/service/client-memory.ts";
 import { LargeWork } from "../../src/http/large-work.ts";
@@ -89,4 +89,14 @@ test("a body in thousands of tiny chunks is refused, and one in larger ones is n
   for (const { request } of [tiny, small]) request.emit("end");
   expect(await small.received).toHaveLength(320_000);
   expect(await tiny.received).toMatchObject({ code: "INVALID_REQUEST" });
+});
+
+test("a body in large chunks is copied only once", async () => {
+  const { request, received } = upload(receiver(2 * LIMIT));
+  const concat = vi.spyOn(Buffer, "concat");
+  onTestFinished(() => concat.mockRestore());
+  for (let i = 0; i < 16; i++) request.emit("data", Buffer.alloc(LIMIT / 16));
+  request.emit("end");
+  expect(await received).toHaveLength(LIMIT);
+  expect(concat.mock.calls.map(([chunks]) => chunks.length)).toEqual([16]);
 });

@@ -310,7 +310,7 @@ describe("/v1/cluster/leader", () => {
 test("410 at a node that was removed, whatever is asked", async () => {
   const gone = new Site(follower.id);
   gone.gate.serve(follower.service);
-  gone.gate.remove("this node was removed from the cluster: stop it");
+  gone.gate.removed = "this node was removed from the cluster: stop it";
   for (const url of ["/keys/k/", "/v1/cluster", MEMBERS, "/v1/cluster/leader"]) {
     const reply = await gone.ask(url);
     expect(failureIn(reply)).toMatchObject({ status: 410, code: "MEMBER_REMOVED" });

@@ -58,7 +58,7 @@ describe("before the node runs", () => {
   });
 
   test("what it waits for, it tells everybody who asks", async () => {
-    site.gate.waitFor("the others");
+    site.gate.waitsFor = "the others";
     for (const path of ["/keys/k/", "/v1/status"]) {
       const { text } = await site.ask(path);
       expect(JSON.parse(text)).toMatchObject({
@@ -67,7 +67,7 @@ describe("before the node runs", () => {
       });
     }
     expect((await ready()).text).toContain("[-] started: waiting for the others\n");
-    site.gate.waitFor(null);
+    site.gate.waitsFor = null;
     expect(JSON.parse((await site.ask("/v1/status")).text)).toMatchObject({
       error: "this node is starting",
     });
@@ -182,7 +182,7 @@ describe("a node whose state is wrong (D4)", () => {
 
   test.each(dataRequests)("$method $url is refused, with what to do", async ({ url, ...about }) => {
     site.gate.serve(node.service);
-    site.gate.quarantine(why);
+    site.gate.quarantined = why;
     const reply = await site.ask(url, about);
     expect(failureIn(reply)).toEqual({ status: 503, code: "CORRUPT", outcome: "not_applied" });
     expect(JSON.parse(reply.text)).toMatchObject({ error: why, retryable: true });
@@ -191,7 +191,7 @@ describe("a node whose state is wrong (D4)", () => {
 
   test("is not ready, says why, and still tells how it is doing", async () => {
     site.gate.serve(node.service);
-    site.gate.quarantine(why);
+    site.gate.quarantined = why;
     const { status, text } = await ready();
     expect(status).toBe(503);
     expect(text).toContain(`[-] same-state: ${why}\n`);
@@ -206,7 +206,7 @@ describe("a node whose state is wrong (D4)", () => {
 
 test("a node that was removed tells so, as its role alone does not", async () => {
   site.gate.serve(node.service);
-  site.gate.remove("it was removed");
+  site.gate.removed = "it was removed";
   expect(JSON.parse((await site.ask("/v1/status")).text)).toMatchObject({
     ready: false,
     quarantined: false,

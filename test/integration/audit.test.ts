@@ -2,6 +2,8 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
+import { Watch } from "../../src/grpc/proto/etcd_pb.ts";
+import { RpcClient } from "../grpc/rpc-client.ts";
 import { basic, call, put } from "./client.ts";
 import { Cluster, type Settings, temporaryDirectory } from "./cluster.ts";
 import { until } from "./until.ts";
@@ -35,6 +37,10 @@ test("the audit log has who did what, with result and revision, and no secret", 
   await asRoot("/keys/app/color/", "PUT", { value: "canary-value" });
   await call(`${node.url}/keys/app/color/`, { headers: ann });
   await call(`${node.url}/keys/secret/`, { headers: ann });
+  for (const key of ["app/color", "secret"]) {
+    const body = { success: [{ get: { key } }] };
+    await call(`${node.url}/v1/txn`, { method: "POST", headers: ann, body });
+  }
   await call(`${node.url}/keys/secret/`, { headers: basic("ann", "canary-wrong") });
   await call(`${node.url}/keys/secret/`, { headers: basic("u".repeat(5_000), "canary-wrong") });
   await call(`${node.url}/keys/secret/`, { headers: { authorization: "Bearer canary-token" } });
@@ -65,6 +71,8 @@ test("the audit log has who did what, with result and revision, and no secret", 
     "ann sign in ok",
     "ann read app/color ok",
     "ann read secret PERMISSION_DENIED",
+    "ann read app/color ok",
+    "ann read secret PERMISSION_DENIED",
     "ann sign in WRONG_PASSWORD",
     `${"u".repeat(257)} sign in WRONG_PASSWORD`,
     " sign in INVALID_TOKEN",
@@ -75,6 +83,71 @@ test("the audit log has who did what, with result and revision, and no secret", 
   ]);
   expect(lines[0]).toMatchObject({ node: "n1", client: "127.0.0.1", revision: 2 });
   expect(readFileSync(path, "utf8")).not.toContain("canary");
+});
+
+test("strangers cannot fill the disk with lines, and what is left out is counted", async () => {
+  const folder = temporaryDirectory();
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, "audit.jsonl");
+  const node = await nodeWith({ "audit-log": path });
+  await call(`${node.url}/v1/auth`, { method: "PUT", body: { enabled: true, password: "root" } });
+  const ask = (headers = {}) => call(`${node.url}/keys/secret/`, { headers });
+  for (let i = 0; i < 20; i += 1) await Promise.all(Array.from({ length: 10 }, () => ask()));
+  await ask(basic("root", "root"));
+  type Line = { readonly user: string | null; readonly omitted?: number };
+  const lines = await until("the line of a user is there", () => {
+    const all = readFileSync(path, "utf8").trim().split("\n").slice(1);
+    const found = all.map((line) => JSON.parse(line) as Line);
+    return found.at(-1)?.user === "root" ? found : null;
+  });
+  const ofStrangers = lines.filter(({ user }) => user === null).length;
+  expect(lines.reduce((sum, { omitted = 0 }) => sum + omitted, ofStrangers)).toBe(200);
+  expect(lines.length).toBeLessThan(200);
+});
+
+test("long keys neither fill the audit log, nor stop a node that must record", async () => {
+  const folder = temporaryDirectory();
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, "audit.jsonl");
+  const node = await nodeWith({ "audit-log": path, "audit-failure": "refuse" });
+  await call(`${node.url}/v1/auth`, { method: "PUT", body: { enabled: true, password: "root" } });
+  const root = basic("root", "root");
+  const read = () => call(`${node.url}/keys/a/`, { headers: root });
+  await read();
+  const client = new RpcClient(node.url);
+  onTestFinished(() => client.close());
+  // Each of these bytes takes six in JSON.
+  const key = Buffer.alloc(1_000_000, 1);
+  const watch = client.open(Watch.method.watch);
+  await watch.send({ requestUnion: { case: "createRequest", value: { key } } }).response(0);
+  expect((await read()).status).toBe(200);
+  const body = { key: btoa("b"), range_end: btoa(`c${key.toString()}`) };
+  await call(`${node.url}/v3/kv/range`, { method: "POST", headers: root, body });
+  expect((await read()).status).toBe(200);
+  const lines = await until("the range is recorded", () => {
+    const text = readFileSync(path, "utf8");
+    return text.includes('"key":"b"') ? text.split("\n") : null;
+  });
+  expect(lines.find((line) => line.includes("AUTH_REQUIRED"))?.length).toBeLessThan(200);
+  expect(lines.find((line) => line.includes('"key":"b"'))?.length).toBeLessThan(30_000);
+});
+
+test("a node that must record loses no write among megabytes of other lines", async () => {
+  const folder = temporaryDirectory();
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const path = join(folder, "audit.jsonl");
+  const node = await nodeWith({ "audit-log": path, "audit-failure": "refuse" });
+  // Each of these bytes takes six in JSON.
+  const long = "\x01".repeat(4_000);
+  const range = { key: btoa(`a${long}`), range_end: btoa(`b${long}`) };
+  const compare = Array.from({ length: 120 }, () => range);
+  const success = [1, 2, 3].map((at) => ({ request_put: { key: btoa(`hidden${at}${long}`) } }));
+  const txn = () => call(`${node.url}/v3/kv/txn`, { method: "POST", body: { compare, success } });
+  // More often than there is room for at once.
+  for (let at = 0; at < 6; at++) await until("it is done", async () => (await txn()).status < 300);
+  await until("all is written", async () => (await call(`${node.url}/keys/end/`)).status === 200);
+  await until("the last line", () => readFileSync(path, "utf8").includes('"key":"end"'));
+  expect(readFileSync(path, "utf8").match(/hidden/g)).toHaveLength(18);
 });
 
 test("no line is lost when the file is moved away, or when the node stops", async () => {

@@ -1,5 +1,5 @@
 /** The disks of all nodes fill: nothing is lost, and a delete makes room (docs/adr/019). */
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { call, keyUrl, put } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";
 import { canMount, SmallDisk } from "./small-disk.ts";
@@ -9,6 +9,24 @@ const MIB = 1024 * 1024;
 const DISK_MIB = 60;
 const WRITERS = 8;
 const LARGE = "x".repeat(MIB);
+
+test("a node with more data than its new quota has room again after deletes", async () => {
+  const cluster = await Cluster.start({ size: 1 });
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  const [node] = cluster.members as [Member];
+  for (let i = 0; i < 20; i++) await put(node, `key${i}`, LARGE);
+  await node.stop();
+  node.start({ "disk-quota-bytes": 16 * MIB });
+  await cluster.ready();
+  const add = () => call(keyUrl(node, "new"), { method: "POST", body: { value: "v" } });
+  await until("what adds is refused", async () => (await add()).status === 507);
+  for (let i = 0; i < 20; i++) await call(keyUrl(node, `key${i}`), { method: "DELETE" });
+  const { body } = await call(`${node.url}/v1/status`);
+  const { revision } = body;
+  // What was deleted stays on disk for some minutes otherwise.
+  await call(`${node.url}/v1/admin/compact`, { method: "POST", body: { revision } });
+  await until("there is room again", async () => (await add()).status < 300);
+});
 
 describe.skipIf(!canMount())("three nodes with small disks, which only root can mount", () => {
   let cluster: Cluster;
@@ -43,9 +61,9 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
     return acknowledged;
   }
 
-  async function remove(key: string): Promise<void> {
+  async function remove(url: string): Promise<void> {
     const reply = async () => {
-      const { status, body } = await call(keyUrl(anyMember(0), key), { method: "DELETE" });
+      const { status, body } = await call(url, { method: "DELETE" });
       return status < 300 || status === 404 ? "deleted" : body;
     };
     await expect.poll(reply, { timeout: 120_000 }).toBe("deleted");
@@ -61,6 +79,8 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
   test("full of keys, they refuse what adds, start again, and have room by deletes", async () => {
     const keys = await fillWithKeys();
     expect(keys.length).toBeGreaterThan(DISK_MIB / 6);
+    // However fast they were written: with more, there may be no space for the next snapshot.
+    expect(keys.length).toBeLessThanOrEqual(DISK_MIB / 4);
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const member of cluster.members) member.start();
     await cluster.ready();
@@ -68,7 +88,8 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
       const { status, body } = await call(keyUrl(anyMember(at), key));
       expect([status, String(body["value"]).length]).toEqual([200, MIB]);
     }
-    for (const key of keys.slice(0, keys.length / 2)) await remove(key);
+    // By one request: of several, each frees what the one before has deleted.
+    await remove(`${anyMember(0).url}/v1/kv?prefix=large/`);
     await canWrite();
   });
 
@@ -76,11 +97,11 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
     for (let i = 0; i < 5; i++) await put(anyMember(i), `key${i}`, LARGE);
     await until("all have a reserve", () => disks.every((disk) => disk.freeBytes < 55 * MIB));
     for (const disk of disks) disk.fill();
-    await remove("key0");
+    await remove(keyUrl(anyMember(0), "key0"));
     await Promise.all(cluster.members.map((member) => member.kill()));
     for (const member of cluster.members) member.start();
     await cluster.ready();
-    await remove("key1");
+    await remove(keyUrl(anyMember(0), "key1"));
     await until("what adds is refused", async () => {
       const reply = await call(keyUrl(anyMember(1), "new"), {
         method: "POST",
@@ -102,7 +123,7 @@ describe.skipIf(!canMount())("three nodes with small disks, which only root can 
         const url = keyUrl(anyMember(at), "new");
         return (await call(url, { method: "POST", body: { value: "v" } })).status === 507;
       });
-      await remove(`key${at}`);
+      await remove(keyUrl(anyMember(0), `key${at}`));
     }
     expect(cluster.members.every((member) => member.isRunning)).toBe(true);
     disk?.clear();

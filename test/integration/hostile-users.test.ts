@@ -1,7 +1,15 @@
 /** Requests about users that no good client sends: each is refused, and the node goes on. */
+import { once } from "node:events";
+import { constants } from "node:http2";
+import { connect } from "node:net";
+import { gzipSync } from "node:zlib";
 import { cpuSeconds } from "../../bench/child.ts";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { residentMiB } from "../../bench/cluster.ts";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { frameOf } from "../../src/grpc/frames.ts";
 import { Election } from "../../src/grpc/proto/election_pb.ts";
+import { Auth, Watch } from "../../src/grpc/proto/etcd_pb.ts";
+import { Code } from "../../src/grpc/status.ts";
 import { RpcClient } from "../grpc/rpc-client.ts";
 import { basic, call, type CallOptions } from "./client.ts";
 import { Cluster } from "./cluster.ts";
@@ -21,7 +29,8 @@ const post = (path: string, body: unknown, headers = ROOT) => {
 };
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ size: 1 });
+  // Requests that nobody may make are counted, too.
+  cluster = await Cluster.start({ size: 1, settings: { "client-requests": 1_000_000 } });
   await ask("/v1/auth", { method: "PUT", body: { enabled: true, password: "of root" } });
   const body = { password: "of nobody" };
   expect((await ask("/v1/users/nobody", { method: "PUT", body, headers: ROOT })).status).toBe(200);
@@ -81,6 +90,21 @@ test("who has lost the right to an election is told so, and nothing else", async
   client.close();
 });
 
+test("who observes an election and reads nothing has no values piled up", async () => {
+  const client = new RpcClient(cluster.members[0]?.url ?? "");
+  onTestFinished(() => client.close());
+  const observed = client.open(Election.method.observe, ROOT).send({ name: Buffer.from("slow") });
+  observed.stream.end();
+  const proclaim = () => post("/v3/kv/put", { key: btoa("slow/a"), value: "v".repeat(400_000) });
+  await proclaim();
+  await observed.response(0);
+  observed.stream.pause();
+  for (let at = 0; at < 20; at++) await proclaim();
+  observed.stream.resume();
+  await until("the last value is told", () => observed.received.at(-1)?.kv?.version === 21n);
+  expect(observed.received.length).toBeLessThan(10);
+});
+
 test("root is told that its own new password holds, although it has to sign in again", async () => {
   const body = { password: "of root" };
   const changed = await ask("/v1/users/root", { method: "PUT", body, headers: ROOT });
@@ -107,6 +131,22 @@ test.each([
   expect(performance.now() - begun).toBeLessThan(1_000);
 });
 
+test("a stranger cannot hold up the node by messages that decompress to megabytes", async () => {
+  const send = async (address: string, bytes: number) => {
+    const client = new RpcClient(cluster.members[0]?.url ?? "", address);
+    onTestFinished(() => client.close());
+    // Each has 100 bytes: its tag, its length, and 98 more.
+    const unknownFields = Buffer.alloc(bytes, Buffer.of(0x7a, 98));
+    const asked = client.open(Auth.method.authStatus, { "grpc-encoding": "gzip" });
+    asked.stream.end(frameOf(gzipSync(unknownFields)).fill(1, 0, 1));
+    return (await asked.ended()).code;
+  };
+  const codes = await Promise.all(Array.from({ length: 30 }, () => send("127.0.0.2", 2_000_000)));
+  expect(codes.filter((code) => code === Code.resourceExhausted).length).toBeGreaterThan(15);
+  expect(await send("127.0.0.2", 100)).toBe(Code.ok);
+  expect(await send("127.0.0.3", 2_000_000)).toBe(Code.ok);
+});
+
 test("a token that lives for minutes makes none that lives for years", async () => {
   const about = { name: "nobody", password: "of nobody" };
   const { body } = await post("/v3/auth/authenticate", about, {} as typeof ROOT);
@@ -114,6 +154,88 @@ test("a token that lives for minutes makes none that lives for years", async () 
   expect((await ask("/v1/auth", { headers })).body).toMatchObject({ user: "nobody" });
   expect((await post("/v1/tokens", {}, headers)).status).toBe(403);
   expect((await post("/v1/tokens", {}, NOBODY)).status).toBe(201);
+});
+
+test("a client gets a new token although it sends one that has ended", async () => {
+  const about = { name: "nobody", password: "of nobody" };
+  const ended = { authorization: "ended" };
+  expect((await post("/v3/auth/authenticate", about, ended)).status).toBe(200);
+  expect((await post("/v3/auth/status", {}, ended)).status).toBe(401);
+});
+
+test("a token that has ended refuses a watch, and not the others of its stream", async () => {
+  const client = new RpcClient(cluster.members[0]?.url ?? "");
+  const value = { key: Buffer.from("a") };
+  const watch = client.open(Watch.method.watch, { token: "ended" });
+  for (let at = 0; at < 2; at++) {
+    watch.send({ requestUnion: { case: "createRequest", value } });
+    expect(await watch.response(at)).toMatchObject({
+      watchId: -1n,
+      canceled: true,
+      cancelReason: "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token",
+    });
+  }
+  client.close();
+});
+
+test("a watch of the gateway ends if its client has gone during the sign-in", async () => {
+  const url = new URL(cluster.members[0]?.url ?? "");
+  const user = { password: "of joe", roles: ["root"] };
+  await ask("/v1/users/joe", { method: "PUT", body: user, headers: ROOT });
+  const headers = basic("joe", "of joe");
+  const body = '{"create_request":{"key":"YQ=="}}';
+  const head = `host: ${url.host}\r\nauthorization: ${headers["authorization"]}`;
+  const socket = connect(Number(url.port), url.hostname).resume();
+  socket.end(`POST /v3/watch HTTP/1.1\r\n${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+  await once(socket, "close");
+  // This request waits for the same check.
+  expect((await ask("/v1/auth", { headers })).status).toBe(200);
+  const metrics = async () => (await fetch(new URL("/metrics", url))).text();
+  await expect.poll(metrics).toMatch(/^etcd_debugging_mvcc_watcher_total 0$/m);
+});
+
+test("watches do not keep megabytes of their requests", async () => {
+  const node = cluster.member("n1");
+  const memoryMiB = () => residentMiB(node.process.pid);
+  const client = new RpcClient(node.url);
+  onTestFinished(() => client.close());
+  const watch = client.open(Watch.method.watch, ROOT);
+  const before = memoryMiB();
+  for (let at = 0; at < 200; at++) {
+    const value = { key: Buffer.from(`a${at}`), rangeEnd: Buffer.alloc(2_000_000, "b") };
+    watch.send({ requestUnion: { case: "createRequest", value } });
+    await once(watch.stream, "drain");
+  }
+  expect(await watch.response(199)).toMatchObject({ created: true, canceled: false });
+  // The requests had 400 MB, and the garbage collector may need some time.
+  await expect.poll(() => memoryMiB() - before).toBeLessThan(244);
+});
+
+test("calls that wait without end cannot fill the memory with their requests", async () => {
+  const client = new RpcClient(cluster.members[0]?.url ?? "");
+  onTestFinished(() => client.close());
+  await post("/v3/kv/put", { key: btoa("p/a") });
+  const padding = Buffer.alloc(2_000_000, Buffer.of(0x7a, 98));
+  const observe = async () => {
+    const observed = client.open(Election.method.observe, ROOT);
+    observed.stream.end(frameOf(Buffer.from("\n\x01p"), padding));
+    const [headers] = (await once(observed.stream, "response")) as [Record<string, string>];
+    return { stream: observed.stream, code: Number(headers["grpc-status"] ?? Code.ok) };
+  };
+  const calls = [];
+  for (let at = 0; at < 20; at++) calls.push(await observe());
+  expect([calls[0]?.code, calls.at(-1)?.code]).toEqual([Code.ok, Code.resourceExhausted]);
+  for (const { stream } of calls) stream.close(constants.NGHTTP2_CANCEL);
+  await until("there is room again", async () => (await observe()).code === Code.ok);
+});
+
+test("nobody logs in with an empty password after a change to that", async () => {
+  await post("/v3/auth/user/add", { name: "may", password: "of may" });
+  const login = (password: string) =>
+    post("/v3/auth/authenticate", { name: "may", password }, {} as typeof ROOT);
+  expect((await login("of may")).status).toBe(200);
+  expect((await post("/v3/auth/user/changepw", { name: "may", password: "" })).status).toBe(200);
+  expect((await login("")).status).toBe(400);
 });
 
 test("only operators learn by what a member proves who it is", async () => {

@@ -124,3 +124,30 @@ test("who waits is served in the order of arrival, over a leader's death (X7)", 
   const guarded = await settled(survivors, GUARDED);
   expect(guarded.body).toMatchObject({ value: "charlie", version: 5 });
 });
+
+test("who waits at a node that stops holds up nobody, and is told to ask another", async () => {
+  const name = Buffer.from("etcd").toString("base64");
+  const [follower] = (await cluster.followers()) as [Member];
+  const lock = `${follower.url}/v3/lock/lock`;
+  await take([follower], { owner: "a", ttl: LONG_S });
+  await call(lock, { method: "POST", body: { name } });
+  const wish = { owner: "b", ttl: LONG_S, wait: LONG_S };
+  const waiting = [
+    call(follower.url + URL, { method: "POST", body: wish }),
+    call(lock, { method: "POST", body: { name } }),
+    call(`${follower.url}/v3/election/campaign`, { method: "POST", body: { name } }),
+  ];
+  const keysIn = async (prefix: string) => {
+    return (await settled(cluster.running, `/v1/kv?prefix=${prefix}&count_only=true`)).body[
+      "count"
+    ];
+  };
+  await until("b waits", async () => (await lockState())["waiting"] === 1);
+  await until("so do two clients of etcd", async () => (await keysIn("etcd/")) === 3);
+  expect(await follower.stop()).toEqual({ code: 0, signal: null });
+  const replies = await Promise.all(waiting);
+  expect(replies.map(({ status }) => status)).toEqual([503, 503, 503]);
+  expect(replies[0]?.body).toMatchObject({ code: "SHUTTING_DOWN", outcome: "not_applied" });
+  expect(await lockState()).toMatchObject({ waiting: 0 });
+  expect(await keysIn("etcd/")).toBe(1);
+});

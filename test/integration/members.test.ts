@@ -2,6 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { Cluster as ClusterApi } from "../../src/grpc/proto/etcd_pb.ts";
+import { RpcClient } from "../grpc/rpc-client.ts";
 import { call, get, keyUrl, put } from "./client.ts";
 import { Cluster, type ClusterOptions, ELECTION_MS, type Member } from "./cluster.ts";
 import { until } from "./until.ts";
@@ -232,6 +234,21 @@ test("SIGTERM of the leader: it hands over, and no request fails elsewhere", asy
   const said = leader.process.messages("info").join("\n");
   expect([...writers.failures], said).toEqual([]);
   expect(said).toMatch(/n\d leads now/);
+});
+
+test("a member that is told by etcd's API to remove itself says that it is done", async () => {
+  const cluster = await start();
+  const member = first(await cluster.followers());
+  const { name, url } = member;
+  // Learners may go at any time.
+  await call(`${url}/v1/cluster/members/${name}/demote`, { method: "POST" });
+  const client = new RpcClient(url);
+  onTestFinished(() => client.close());
+  const listed = await client.call(ClusterApi.method.memberList, {});
+  const own = "members" in listed ? listed.members.find((each) => each.name === name) : undefined;
+  const removed = await client.call(ClusterApi.method.memberRemove, { ID: own?.ID ?? 0n });
+  expect(removed).toHaveProperty("members");
+  expect(await client.call(ClusterApi.method.memberList, {})).toHaveProperty("code", 14);
 });
 
 test("M13: a member that has lost its directory comes back by --join, and counts", async () => {

@@ -104,15 +104,22 @@ async function lead(place: Member): Promise<void> {
   });
 }
 
-test("one moves while another does: they find each other by the third one", async () => {
+/** Moves n1, which leads then, and does `work` before n2 starts at another address, too. */
+async function moveTwo(work: (leader: Member) => Promise<unknown>): Promise<Member> {
   await Promise.all(["n1", "n2"].map((name) => cluster.member(name).stop()));
   const n1 = await elsewhere("n1");
   n1.start();
   await until("n1 is ready", () => n1.isReady());
   // A node that does not find it has no leader.
   await lead(n1);
+  await work(n1);
   const n2 = await elsewhere("n2");
   n2.start();
+  return n2;
+}
+
+test("one moves while another does: they find each other by the third one", async () => {
+  await moveTwo(async () => {});
   await isWhole();
 });
 
@@ -162,4 +169,10 @@ test("members move one by one, from numbers to names, while clients write", asyn
   await writers.stop();
   for (const place of three()) expect(await writers.missing(place)).toEqual([]);
   await isWhole();
+});
+
+test("so they do where clients need a token, and the members have none", async () => {
+  const body = { enabled: true, password: "pw" };
+  const n2 = await moveTwo((n1) => call(`${n1.url}/v1/auth`, { method: "PUT", body }));
+  await until("n2 is ready", () => n2.isReady());
 });

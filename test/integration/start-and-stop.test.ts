@@ -173,6 +173,33 @@ test("SIGTERM: what is under way is answered, and the exit code is 0", async () 
   silent.destroy();
 });
 
+test("SIGTERM: no client of etcd is told that a write was refused, and it was done", async () => {
+  node.start();
+  await until("it is ready", () => node.isReady());
+  const client = new RpcClient(node.url);
+  onTestFinished(() => client.close());
+  const refused: string[] = [];
+  let count = 0;
+  const work = async () => {
+    for (let isOver = false; !isOver; ) {
+      const key = `${count++}`;
+      const put = client.open(KV.method.put).send({ key: Buffer.from(key) });
+      put.stream.end();
+      await until("an answer, or none", () => put.status !== null || put.stream.destroyed);
+      isOver = put.status?.code !== 0;
+      if (isOver && put.status !== null) refused.push(key);
+    }
+  };
+  const workers = Promise.all(Array.from({ length: 50 }, work));
+  await until("they write", () => count > 100);
+  expect(await node.stop()).toEqual({ code: 0, signal: null });
+  await workers;
+  node.start();
+  await until("it is ready", () => node.isReady());
+  const found = refused.map(async (key) => (await call(keyUrl(node, key))).status);
+  expect((await Promise.all(found)).filter((status) => status !== 404)).toEqual([]);
+});
+
 test("a second signal ends it at once", async () => {
   const three = await clusterOfThree();
   const { leader, write } = await leaderWithWrite(three);

@@ -1,8 +1,9 @@
 /** Nodes that only know each other by their certificates, and clients of every kind. */
 import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { quorate } from "../cli/run.ts";
 import { healthBy } from "../grpc/health.ts";
 import { Certificates } from "./certificates.ts";
@@ -143,4 +144,45 @@ test("each mistake of a client is told in one line", async () => {
     expect(stderr.trim().split("\n")).toHaveLength(1);
   });
   await Promise.all(told);
+});
+
+/** Pretends to be a node. Resolves to the first bytes that it is sent, as text. */
+async function overheard(lure: (address: string) => unknown): Promise<string> {
+  const first = Promise.withResolvers<Buffer>();
+  const server = createServer((socket) => {
+    socket
+      .on("error", () => {})
+      .once("data", (bytes: Buffer) => {
+        first.resolve(bytes);
+        socket.destroy();
+      });
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  await lure(`127.0.0.1:${(server.address() as AddressInfo).port}`);
+  return (await first.promise).toString("latin1");
+}
+
+/** The first bytes of TLS. */
+const HANDSHAKE = "\x16\x03";
+
+test.each(["initial-cluster", "join"])("http:// in --%s gets no plain text", async (flag) => {
+  const [clientPort, peerPort] = await freePorts(2);
+  const heard = await overheard((address) => {
+    const founders = `n1=https://127.0.0.1:${peerPort},n2=http://${address}`;
+    start(0, {
+      "data-dir": join(folder, flag),
+      "client-listen": `127.0.0.1:${clientPort}`,
+      "peer-listen": `127.0.0.1:${peerPort}`,
+      "join-token": "secret",
+      [flag]: flag === "join" ? `http://${address}` : founders,
+    });
+  });
+  expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);
+});
+
+test("with --cacert, an endpoint without a scheme gets no password in plain text", async () => {
+  const flags = ["--cacert", certificates.file("ca.crt"), "--user", "root:secret"];
+  const heard = await overheard((address) => quorate(["status", "-e", address, ...flags]));
+  expect(heard.slice(0, 2), heard).toBe(HANDSHAKE);
 });

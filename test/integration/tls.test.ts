@@ -252,3 +252,16 @@ test("SIGHUP reads the files at once, and closes only what is revoked", async ()
   expect((await ask(other)).status).toBe(200);
   expect(lost).toEqual([alice]);
 });
+
+const UPGRADE = "GET / HTTP/1.1\r\nhost: n1\r\nconnection: upgrade\r\nupgrade: x\r\n";
+
+test.each([
+  ["behind another request", `GET / HTTP/1.1\r\nhost: n1\r\n\r\n${UPGRADE}\r\n`],
+  ["with half of a body", `${UPGRADE}content-length: 2\r\n\r\na`],
+])("a stranger who asks the peer port for an upgrade %s ends no node", async (_how, text) => {
+  const socket = connect({ port: peers, host: "127.0.0.1", allowHalfOpen: true });
+  socket.resume().write(text);
+  await once(socket, "end");
+  await closed(socket.resetAndDestroy());
+  expect((await hello(own.agent("n2"))).status).toBe(412);
+});

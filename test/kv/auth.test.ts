@@ -304,6 +304,35 @@ test("ranges cover another where all of its keys are in one of them", () => {
   );
 });
 
+test("a lease needs the rights to its keys, however many, and none to those between", () => {
+  withAnn(
+    { key: key("a"), end: key("b"), right: "readwrite" },
+    { key: key("c"), end: key("d"), right: "readwrite" },
+  );
+  expect(says("ann", { type: "grant", id: 7, ttlMs: 60_000 })).toBe("ok");
+  const lease = { kind: "lease", id: 7 } as const;
+  const put = (user: string, name: string) => says(user, { ...putNow, key: key(name), lease });
+  for (let at = 0; at < 150; at++) {
+    expect([put("ann", `a${at}`), put("ann", `c${at}`)], `${at}`).toEqual(["ok", "ok"]);
+  }
+  expect(put("root", "b")).toBe("ok");
+  expect(put("ann", "a")).toBe("PERMISSION_DENIED");
+  expect(says("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
+  expect(says("root", { ...putNow, key: key("b") })).toBe("ok");
+  expect(says("ann", { type: "revoke", id: 7 })).toBe("ok");
+});
+
+test("ranges cover keys where each is in one of them", () => {
+  fc.assert(
+    fc.property(fc.array(someRange), fc.uniqueArray(someKey), (ranges, found) => {
+      const keys = found.filter((each) => each !== "").toSorted();
+      const firstFrom = (start: string) => keys.find((each) => each >= start) ?? null;
+      const areCovered = keys.every((each) => ranges.some((range) => isIn(each, range)));
+      expect(new KeyRanges(ranges).coversEach(firstFrom)).toBe(areCovered);
+    }),
+  );
+});
+
 test("users, roles and tokens are in the snapshot", () => {
   withAnn(
     { key: key("a"), end: key("b"), right: "read" },

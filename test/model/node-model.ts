@@ -360,7 +360,7 @@ function stopClock(core: Core, writes: readonly PendingWrite[]): readonly Pendin
     write.at = NOW;
   }
   if (core.role.kind === "leader") {
-    core.role = { ...core.role, startedAt: NOW, heartbeatAt: NEVER };
+    core.role = { ...core.role, startedAt: NOW, heartbeatAt: NEVER, proposedBytes: 0 };
     for (const progress of core.role.progress.values()) {
       progress.heardAt = NOW;
       progress.retryAt = NEVER;

@@ -5,7 +5,16 @@ import { join } from "node:path";
 import { filesOf, type Mutation, mutate } from "./mutation.ts";
 
 /** What tests need: some look at the documents too. The packages are linked. */
-const COPIED = ["src", "test", "dev", "docs", "package.json", "tsconfig.json", "vitest.config.ts"];
+const COPIED = [
+  "src",
+  "test",
+  "bench",
+  "dev",
+  "docs",
+  "package.json",
+  "tsconfig.json",
+  "vitest.config.ts",
+];
 
 export class Scratch {
   readonly path: string;

@@ -8,12 +8,13 @@ import type { RaftNode } from "../../src/node/node.ts";
 import { openNode, type OpenNode } from "../../src/node/open-node.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import type { NodeId } from "../../src/raft/types.ts";
+import { asTerm, type NodeId } from "../../src/raft/types.ts";
+import { snapshotName } from "../../src/storage/snapshot-files.ts";
 import { StorageError } from "../../src/storage/storage-error.ts";
 import { put } from "../kv/fixtures.ts";
 import { LIMITS } from "../raft/defaults.ts";
 import { SimDisk } from "../sim/disk.ts";
-import { Pump } from "../storage/fixtures.ts";
+import { meta, openRig, Pump, saveNow } from "../storage/fixtures.ts";
 
 const COMMANDS = 20;
 /** What each command takes. */
@@ -24,6 +25,8 @@ class Alone {
   now = 0;
   /** How many commands were applied in each turn. */
   readonly applied: number[] = [0];
+  /** The names that the node has given to its work. */
+  readonly named: string[] = [];
   readonly machine = new KvStore();
   readonly #pump = new Pump();
   #deferred: (() => void)[] = [];
@@ -53,7 +56,7 @@ class Alone {
           defer: (run) => void this.#deferred.push(run),
           after: () => () => {},
           every: () => () => {},
-          doing: () => {},
+          doing: (what) => void this.named.push(what),
         },
         transport: { send: () => {}, sendSnapshot: () => {} },
         machine,
@@ -179,4 +182,18 @@ test("but not for a slow disk, as the others may have faster ones", () => {
   const others = submitted(node, 5);
   alone.turn(false);
   expect(others.taken).toBe(5);
+});
+
+test("each part of a received snapshot is measured apart from the work before it", () => {
+  const sender = openRig();
+  saveNow(sender, meta(5, 1), ["x".repeat(300_000)]);
+  const file = sender.disk.read(snapshotName(meta(5, 1)));
+  const alone = new Alone();
+  const { node } = alone.open();
+  const chunk = { from: "n2" as NodeId, term: asTerm(1), name: "s", bytes: file.length, offset: 0 };
+  node.receiveSnapshot({ ...chunk, data: file.subarray(0, 200_000) }, () => {});
+  for (let part = 0; part < 3; part++) {
+    alone.turn();
+    expect(alone.named.splice(0)).toContain("a received snapshot");
+  }
 });

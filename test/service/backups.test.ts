@@ -60,8 +60,8 @@ describe("a backup", () => {
     const error = (await failure(service.backups.begin(stale()))) as ServiceError;
     expect(error).toMatchObject({ code: "OVERLOADED", outcome: "not_applied", retryable: true });
     // One client cannot have them all.
-    const another = await service.backups.begin(stale(), "another");
-    expect(await failure(service.backups.begin(stale(), "third"))).toMatchObject({
+    const another = await service.backups.begin({ ...stale(), client: "another" });
+    expect(await failure(service.backups.begin({ ...stale(), client: "third" }))).toMatchObject({
       code: "OVERLOADED",
     });
     another.release();

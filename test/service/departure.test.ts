@@ -54,6 +54,25 @@ test("of what is in the leader's log nobody knows, and nobody waits in vain", as
   expect(performance.now() - from).toBeLessThan(PATIENT_MS / 2);
 });
 
+test("who waits for a lock is told at once to ask another node", async () => {
+  lab = await Lab.start(["n1", "n2", "n3"]);
+  const leader = await lab.leader();
+  const { locks } = leader.service;
+  const wish = { name: "l", ttlMs: PATIENT_MS, waitMs: 0 };
+  await locks.acquire({ ...wish, owner: "a" }, within());
+  const node = await lab.follower();
+  const wanted = { ...wish, owner: "b", waitMs: PATIENT_MS };
+  const waiting = outcomeOf(node.service.locks.acquire(wanted, within()));
+  await eventually(async () => {
+    expect(await locks.state("l", within())).toMatchObject({ waiting: 1 });
+  });
+  const from = performance.now();
+  leave(node);
+  // Its key stays in the queue, as this node can delete nothing any more.
+  expect(await waiting).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
+  expect(performance.now() - from).toBeLessThan(PATIENT_MS / 2);
+});
+
 test("a leader takes nothing of the clients of a node that is no member", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();

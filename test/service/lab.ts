@@ -7,6 +7,7 @@ import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../prng.ts";
 import { type Key, keyOf } from "../../src/kv/key.ts";
 import { FORMAT } from "../../src/kv/format.ts";
+import type { Quota } from "../../src/kv/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
@@ -64,6 +65,8 @@ export interface LabOptions {
   readonly snapshotEntries?: number;
   /** What all members can read: see format.ts. The newest, unless it says otherwise. */
   readonly format?: number;
+  /** How much data each node can hold; without it, any. */
+  readonly capacityOf?: (id: NodeId) => Quota;
 }
 
 /** A cluster, and what can happen to its network. */
@@ -192,7 +195,7 @@ export class Lab {
     const clientUrlOf = (of: NodeId) => `http://${of}.test:4001`;
     const calls = this.#callsOf(id);
     const service = new KvService({
-      capacity: () => NO_QUOTA,
+      capacity: () => this.#options.capacityOf?.(id) ?? NO_QUOTA,
       formatOf: () => this.#format,
       node,
       store,

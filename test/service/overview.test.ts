@@ -1,5 +1,7 @@
 /** The overview of the cluster, which every node can give. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { encodeCommand, type Quota } from "../../src/kv/command.ts";
+import { NO_QUOTA } from "../../src/kv/quota.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { Overview, Overviews } from "../../src/service/overview.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
@@ -13,10 +15,13 @@ let leader: LabNode;
 let asked: NodeId[];
 /** They answer nobody. */
 let silent: readonly NodeId[];
+/** So much fits on n2, and all on the others. */
+const QUOTA: Quota = { bytes: 1_000, isDiskLow: false };
 let overviews: ReadonlyMap<NodeId, Overviews>;
 
 beforeEach(async () => {
-  lab = await Lab.start(["n1", "n2", "n3"]);
+  const capacityOf = (id: NodeId) => (id === "n2" ? QUOTA : NO_QUOTA);
+  lab = await Lab.start(["n1", "n2", "n3"], { capacityOf });
   leader = await lab.leader();
   asked = [];
   silent = [];
@@ -100,6 +105,18 @@ describe("where voters are silent", () => {
     const { health } = await look(follower as LabNode);
     expect(health.state).toBe("no_majority");
     expect(health.text).toBe("this node sees 1 of 3 voters, which is no majority");
+  });
+});
+
+test("the member is named whose quota is nearly used up", async () => {
+  const quota = encodeCommand({ type: "quota", ...QUOTA });
+  await new Promise((resolve) => leader.node.submit([quota], resolve));
+  await leader.service.write(putOf("k", "x".repeat(850)), within());
+  await eventually(() => expect(lab.get("n2" as NodeId).store.usedBytes).toBeGreaterThan(800));
+  const { health } = await look(leader);
+  expect(health).toMatchObject({
+    state: "degraded",
+    text: "3 of 3 vote, 1 may fail; n2: its quota for keys is nearly used up",
   });
 });
 

@@ -1,15 +1,18 @@
 /** How many passwords are checked, and in which order. */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { hashPassword } from "../../src/service/auth/node-secrets.ts";
 import { Passwords } from "../../src/service/auth/passwords.ts";
+import { Lab, within } from "./lab.ts";
+
+const ofAnn = (password: string) => ({ user: "ann", password });
 
 test("who guesses does not hold up those who sign in from elsewhere", async () => {
   const passwords = new Passwords({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
   const hash = await hashPassword("right");
   const order: string[] = [];
   const check = async (password: string, client: string) => {
-    const isRight = await passwords.check(password, hash, client);
+    const isRight = await passwords.check(ofAnn(password), hash, client);
     order.push(`${client}: ${isRight}`);
   };
   const guesses = Array.from({ length: 8 }, (_, at) => check(`wrong ${at}`, "guesser"));
@@ -21,10 +24,53 @@ test("who guesses does not hold up those who sign in from elsewhere", async () =
 
 test("an address has ten guesses, also if it makes them all at once", async () => {
   const passwords = new Passwords({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
-  const guesses = Array.from({ length: 30 }, () => passwords.check("wrong", null, "guesser"));
+  const guesses = Array.from({ length: 30 }, (_, at) =>
+    passwords.check(ofAnn(`${at}`), null, "guesser"),
+  );
   const ends = await Promise.allSettled(guesses);
   const checked = ends.filter(({ status }) => status === "fulfilled").length;
   // One more for each second that this takes.
   expect(checked).toBeGreaterThanOrEqual(10);
   expect(checked).toBeLessThan(30);
+});
+
+test("many requests of one client at once need one check, and none is refused", async () => {
+  const passwords = new Passwords(nodeClock);
+  const hash = await hashPassword("right");
+  const requests = Array.from({ length: 1_000 }, () =>
+    passwords.check(ofAnn("right"), hash, "ann"),
+  );
+  expect(new Set(await Promise.all(requests))).toEqual(new Set([true]));
+  // The password has changed meanwhile.
+  const other = await hashPassword("other");
+  const [before, after] = [hash, other].map((each) => passwords.check(ofAnn("other"), each, "ann"));
+  expect([await before, await after]).toEqual([false, true]);
+});
+
+test("guesses for unknown users count one by one, or they would tell who is a user", async () => {
+  const lab = await Lab.start(["n1"]);
+  onTestFinished(() => lab.close());
+  const { authenticator } = (await lab.leader()).service;
+  const guesses = Array.from({ length: 200 }, (_, at) => {
+    return authenticator.verify({ user: `user ${at}`, password: "same" }, "guesser");
+  });
+  const ends = await Promise.allSettled(guesses);
+  expect(ends.at(0)).toMatchObject({ reason: { code: "WRONG_PASSWORD" } });
+  expect(ends.at(-1)).toMatchObject({ reason: { code: "TOO_MANY_REQUESTS" } });
+});
+
+test("a password that is in use elsewhere cannot be guessed faster", async () => {
+  const lab = await Lab.start(["n1"]);
+  onTestFinished(() => lab.close());
+  const { authenticator, users } = (await lab.leader()).service;
+  await users.enable("right", within());
+  const signIn = (password: string, client: string) =>
+    authenticator.identify({ credentials: { password: { user: "root", password } }, client });
+  await signIn("right", "owner");
+  const guesses = [...Array.from({ length: 200 }, (_, at) => `wrong ${at}`), "right"];
+  const ends = await Promise.allSettled(guesses.map((guess) => signIn(guess, "guesser")));
+  expect(ends.at(-1)).toMatchObject({ reason: { code: "TOO_MANY_REQUESTS" } });
+  for (const client of ["owner", "new"]) {
+    expect(await signIn("right", client)).toMatchObject({ user: "root" });
+  }
 });

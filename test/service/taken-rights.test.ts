@@ -136,3 +136,44 @@ test("a lease is renewed by the rights of now, also by a node that is behind", a
   lab.isLost = () => false;
   expect(await renewed).toMatchObject(DENIED);
 });
+
+describe("a node that is behind", () => {
+  async function withOneBehind() {
+    lab = await Lab.start(["n1", "n2", "n3"]);
+    const leader = await lab.leader();
+    const { id: behind, service } = await lab.follower();
+    await leader.service.write(putOf("s/a", "v"), within());
+    await service.reads.get(keyFor("s/a"), null, linearizable());
+    const catchUpOnceAsked = async () => {
+      await eventually(() => expect(lab.calls.at(-1)?.from).toBe(behind));
+      lab.isLost = () => false;
+    };
+    const fallBack = () => {
+      lab.isLost = ({ to, type }) => to === behind && type === "append";
+    };
+    return { leader, service, fallBack, catchUpOnceAsked };
+  }
+
+  test("compacts for nobody without a name, once users are needed", async () => {
+    const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
+    fallBack();
+    await withEve(leader, "s/");
+    const refused = failure(service.write({ type: "compact", revision: 2 }, within()));
+    await catchUpOnceAsked();
+    expect(await refused).toMatchObject({ code: "AUTH_REQUIRED" });
+  });
+
+  test("knows a certificate also if the user has a new password", async () => {
+    const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
+    await withEve(leader, "s/");
+    await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author: "node" });
+    fallBack();
+    const change = { type: "putUser", user: "eve", passwordHash: "new", newRoles: null } as const;
+    await leader.service.users.change(change, byRoot(leader));
+    const proof = { credentials: { certificate: "eve" }, client: "" };
+    const author = await service.authenticator.identify(proof);
+    const read = service.reads.get(keyFor("s/a"), null, { ...linearizable(), author });
+    await catchUpOnceAsked();
+    expect(await read).toMatchObject({ found: { key: "s/a" } });
+  });
+});

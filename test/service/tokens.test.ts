@@ -15,5 +15,5 @@ test("a token ends on a follower, although nothing else is written (X15)", async
   const { token } = await users.createToken(wanted, { ...within(), author });
   const sent = { credentials: { token }, client: "", deadline: within().deadline };
   expect(await authenticator.identify(sent)).toMatchObject({ user: "root" });
-  await eventually(() => expect(authenticator.known({ token })).toBeUndefined());
+  await eventually(() => expect(authenticator.known(sent)).toBeUndefined());
 });

@@ -59,7 +59,11 @@ interface Lane {
 }
 
 /** What a disk without a limit is taken for, so that no test writes a large reserve. */
-const ROOMY = { free: Number.MAX_SAFE_INTEGER, total: 100_000 };
+const ROOMY = {
+  free: Number.MAX_SAFE_INTEGER,
+  freeOnDisk: Number.MAX_SAFE_INTEGER,
+  total: 100_000,
+};
 
 export class SimDisk implements Disk {
   private readonly schedule: Schedule;
@@ -144,7 +148,9 @@ export class SimDisk implements Disk {
 
   space(): DiskSpace {
     const { capacity } = this;
-    return capacity === null ? ROOMY : { free: this.freeBytes(), total: capacity };
+    if (capacity === null) return ROOMY;
+    const free = this.freeBytes();
+    return { free, freeOnDisk: free, total: capacity };
   }
 
   /** From now on so much fits on it: others have taken room, or given it back. */

@@ -84,7 +84,7 @@ class EtcdClient {
     gate.serve(service);
     this.#handlers = kvHandlers(new Backend({ gate, name: "n", cluster: () => "c" }));
     const nothing = () => undefined;
-    this.#context = { call, needsLeader: false, client: "", onClose: nothing, checkRoom: nothing };
+    this.#context = { call, needsLeader: false, onClose: nothing, checkRoom: nothing };
   }
 
   ask(wish: Wish): Promise<Ending> {

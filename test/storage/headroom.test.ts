@@ -11,14 +11,14 @@ const LOG_BYTES_MAX = 20_000;
 const STATE_BYTES = 10_000;
 
 let rig: Rig;
-let state: { heldBytes: number };
+let state: { heldBytes: number; lastDeletedBytes: number };
 let headroom: Headroom;
 
 beforeEach(() => {
   rig = openRig();
   rig.pump.settle();
   rig.disk.resize(CAPACITY);
-  state = { heldBytes: STATE_BYTES };
+  state = { heldBytes: STATE_BYTES, lastDeletedBytes: 0 };
   const { wal, snapshots } = rig.storage;
   const deps = { disk: rig.disk, wal, snapshots, state, logBytesMax: LOG_BYTES_MAX };
   headroom = new Headroom(deps);
@@ -55,6 +55,17 @@ test("the reserve is made at the first look, and again when it was used", () => 
   expect(rig.disk.list()).toContain(RESERVE);
 });
 
+test("the reserve of a start with a larger quota is cut to what fits the present one", () => {
+  look();
+  const smaller = CAPACITY / 8;
+  rig.disk.resize(smaller);
+  headroom.fitReserve(look);
+  rig.pump.settle();
+  expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
+  headroom.fitReserve(look);
+  expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
+});
+
 test("a write that finds neither room nor reserve goes on when there is some", () => {
   leave(100);
   let isDone = false;
@@ -81,6 +92,18 @@ describe("low", () => {
     leave(STATE_BYTES + LOG_BYTES_MAX - 1);
     look();
     expect(headroom.isLow).toBe(true);
+  });
+
+  test("ends when one change has deleted all, though that is kept until the next", () => {
+    saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
+    look();
+    state.heldBytes = 30_000;
+    leave(LOG_BYTES_MAX * 1.5);
+    look();
+    expect(headroom.isLow).toBe(true);
+    state.lastDeletedBytes = 30_000;
+    look();
+    expect(headroom.isLow).toBe(false);
   });
 
   test("ends only when there is a quarter more", () => {

@@ -17,7 +17,7 @@ import {
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Done } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
@@ -64,7 +64,8 @@ describe("files", () => {
 
   test("that there is no room is told after the call, as all else", async () => {
     path = join(root, "small");
-    const small = await openNodeDisk({ path, fail: failed, bytesMax: 1 });
+    const small = await openNodeDisk({ path, fail: failed });
+    vi.spyOn(small, "space").mockReturnValue({ free: 0, freeOnDisk: 0, total: 1 });
     let hasReturned = false;
     const told = new Promise((resolve) => {
       small.tryAppend("a", [text("too much")], (isThere) => resolve({ isThere, hasReturned }));
@@ -132,6 +133,20 @@ test.skipIf(!isRoot)("a directory of another user is used as it is (needs root)"
 test("a path that is no directory is refused in one line", async () => {
   writeFileSync(join(root, "data"), "");
   await expect(open()).rejects.toThrow(/^cannot use .*\/data\/n1 as data directory: /);
+});
+
+test.skipIf(!canMount())("a directory that cannot be written is refused in one line", async () => {
+  const readOnly = join(root, "read-only");
+  execFileSync("mkdir", [readOnly]);
+  execFileSync("mount", ["-t", "tmpfs", "-o", "ro,mode=0700", "tmpfs", readOnly]);
+  try {
+    path = readOnly;
+    await expect(open()).rejects.toThrow(
+      /^cannot use .* as data directory: the file system is read-only; .* \(EROFS\)$/,
+    );
+  } finally {
+    execFileSync("umount", [readOnly]);
+  }
 });
 
 test("the latency of each fsync is told", async () => {

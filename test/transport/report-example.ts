@@ -1,4 +1,5 @@
 /** What a leader tells of itself. */
+import type { NodeId } from "../../src/raft/types.ts";
 import type { NodeReport } from "../../src/transport/report-codec.ts";
 
 export const REPORT: NodeReport = {
@@ -21,4 +22,5 @@ export const REPORT: NodeReport = {
   watchers: 4,
   lastBackup: null,
   events: [{ id: "n2-17", time: "2026-12-23T09:59:58.000Z", text: "n2 leads, after 0.61 s — ✓" }],
+  members: [{ name: "n1" as NodeId, peerUrl: "http://127.0.0.1:5001" }],
 };

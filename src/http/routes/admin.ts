@@ -38,7 +38,7 @@ export const adminRoutes = [
       revision: z.int().min(1).describe("the oldest that is to be readable after it"),
     }),
     successes: { 200: json(compacted) },
-    errors: [...WRITE_ERRORS, "REVISION_IN_FUTURE", "REVISION_COMPACTED"],
+    errors: [...WRITE_ERRORS, "READ_TIMEOUT", "REVISION_IN_FUTURE", "REVISION_COMPACTED"],
     example: { url: "/v1/admin/compact", body: { revision: 1 } },
     async handle({ service, call, body: { revision } }) {
       const done = await service.write({ type: "compact", revision }, call);
@@ -71,8 +71,7 @@ export const adminRoutes = [
     isStream: true,
     async handle(context) {
       const { service, request, reply, responder } = context;
-      const client = Client.of(request.raw.socket).address;
-      const backup = await service.backups.begin(readCall(context), client);
+      const backup = await service.backups.begin(readCall(context));
       try {
         const { revision } = backup;
         const response = responder.begin(request, reply, {

@@ -18,7 +18,7 @@ const metadata = {
 const leaseId = z
   .union([z.int().min(1), z.string()])
   .describe("the id of a lease; a text from 2^53 on, as programs round such numbers");
-const life = {
+const expiry = {
   lease: leaseId.optional(),
   ttl_ms: z.int().nonnegative().optional().describe("for how long it still lives"),
 };
@@ -36,7 +36,7 @@ export const simpleValue = component(
 export const keyValue = component(
   "KeyValue",
   "A key with its value, and all that is known of it.",
-  { ...named, value: z.string(), encoding, ...metadata, ...life },
+  { ...named, value: z.string(), encoding, ...metadata, ...expiry },
 );
 
 const keyItem = component("KeyItem", "A key of a list; keys_only leaves its value out.", {
@@ -44,13 +44,13 @@ const keyItem = component("KeyItem", "A key of a list; keys_only leaves its valu
   value: z.string().optional(),
   encoding: encoding.optional(),
   ...metadata,
-  ...life,
+  ...expiry,
 });
 
 export const putResult = component(
   "PutResult",
   "What the key is now, and with prev what it was: null where it is new.",
-  { key: z.string(), ...metadata, ...life, prev: keyValue.nullable().optional() },
+  { key: z.string(), ...metadata, ...expiry, prev: keyValue.nullable().optional() },
 );
 
 const deleted = z.int().nonnegative().describe("how many keys are gone");

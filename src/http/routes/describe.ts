@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import type { Key } from "../../kv/key.ts";
 import type { Item } from "../../kv/range.ts";
-import type { Life } from "../../service/reads.ts";
+import type { Expiry } from "../../service/reads.ts";
 import type { KeyValue, LeaseId, Metadata, Stored } from "../../kv/version.ts";
 
 /** A key with its value and metadata. */
@@ -30,9 +30,9 @@ export function describedBytes(items: readonly (Pick<Item, "key" | "value"> | nu
 }
 
 /** The remaining time of a key that expires. */
-export function describeLife({ life }: { readonly life?: Life }) {
-  if (life === undefined) return {};
-  const { lease, ttlMs } = life;
+export function describeExpiry({ expiry }: { readonly expiry?: Expiry }) {
+  if (expiry === undefined) return {};
+  const { lease, ttlMs } = expiry;
   return { ...(lease !== null && { lease: describeLeaseId(lease) }), ttl_ms: Math.ceil(ttlMs) };
 }
 

@@ -29,10 +29,10 @@ import {
   WRITE_ERRORS,
 } from "../parts.ts";
 import { keyFromPath } from "../request.ts";
-import { type Answer, keyHeaders, lifeHeaders, writeHeaders } from "../responses.ts";
+import { type Answer, expiryHeaders, keyHeaders, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "./answers.ts";
-import { describe, describeLife, describeMetadata, textOf } from "./describe.ts";
+import { describe, describeExpiry, describeMetadata, textOf } from "./describe.ts";
 import { readOrWait } from "./long-poll.ts";
 import { deleteOf, noSuchKey, putFields, putOf, SINCE_TEXT, SLASHES } from "./keys.ts";
 import { runOperation, txnHeaders } from "./txn.ts";
@@ -89,7 +89,7 @@ export const kvRoutes = [
       if (isKnown) return { status: 304, headers, body: null };
       if (found === null) throw noSuchKey(read);
       if (query.raw) return bytesAnswer(found.value, headers);
-      const whole = () => ({ ...describe(found), ...describeLife(found) });
+      const whole = () => ({ ...describe(found), ...describeExpiry(found) });
       return { status: 200, headers, body: jsonOf(found.value.length, whole) };
     },
   }),
@@ -118,7 +118,7 @@ export const kvRoutes = [
       const { current, previous } = done;
       const answer = () => ({
         key: textOf(key),
-        ...(current !== null && { ...describeMetadata(current), ...describeLife(done) }),
+        ...(current !== null && { ...describeMetadata(current), ...describeExpiry(done) }),
         ...(query.prev && describePrevious(done)),
       });
       return {
@@ -169,7 +169,7 @@ export const kvRoutes = [
       const headers = {
         ...txnHeaders(done),
         ...keyHeaders(current),
-        ...lifeHeaders(service.reads.living(current)),
+        ...expiryHeaders(service.reads.withExpiry(current)),
       };
       const answer = JSON.stringify({ value, ...describeMetadata(current) });
       return { status: 200, headers, body: answer };

@@ -6,7 +6,7 @@ import type { KeyValue, Metadata } from "../../kv/version.ts";
 import { type Call, callWithin, type ReadCall } from "../../service/call.ts";
 import { ServiceError } from "../../service/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Living } from "../../service/reads.ts";
+import type { WithExpiry } from "../../service/reads.ts";
 import { accessRefused, conditionFailed } from "../../service/refusals.ts";
 import { EVENT_KINDS } from "../../watch/selection.ts";
 import type { Sink, WatchFailure } from "../../watch/watcher.ts";
@@ -14,7 +14,7 @@ import { Client } from "../client.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
 import { invalid, type Tag, tagsOf } from "../request.ts";
-import { keyHeaders, lifeHeaders, readHeaders } from "../responses.ts";
+import { expiryHeaders, keyHeaders, readHeaders } from "../responses.ts";
 import type { RouteContext, Values } from "../route.ts";
 
 type ReadQuery = Values<typeof readParams>;
@@ -22,7 +22,7 @@ type WaitQuery = Values<typeof waitParams>;
 
 /** The result of reading a key. */
 export interface Found {
-  readonly found: Living<KeyValue> | null;
+  readonly found: WithExpiry<KeyValue> | null;
   /** The revision of the store at the read. */
   readonly storeRevision: number;
   /** The response headers, also if the key does not exist. */
@@ -95,7 +95,7 @@ async function readKey(
   const { match, noneMatch } = tagsOf(request.headers);
   const reading = await service.reads.get(wanted.key, wanted.revision, wanted.call);
   const { found, storeRevision } = reading;
-  const headers = { ...keyHeaders(found), ...readHeaders(reading), ...lifeHeaders(found ?? {}) };
+  const headers = { ...keyHeaders(found), ...readHeaders(reading), ...expiryHeaders(found ?? {}) };
   if (match !== undefined && !fits(match, found)) {
     const state = { current: found, revision: storeRevision };
     throw withHeaders(conditionFailed("PRECONDITION_FAILED", state), headers);
@@ -127,7 +127,6 @@ export function changeOrQuiet(
   { selection, since, waitMs, call }: Wait,
 ): Promise<number | null> {
   return new Promise((resolve, reject) => {
-    const client = Client.of(request.raw.socket);
     const finish = (found: number | null | ServiceError) => {
       clearTimeout(timer);
       stopListening();
@@ -137,12 +136,12 @@ export function changeOrQuiet(
     };
     const sink = new OneChange(since, finish);
     const wanted = { ...selection, kinds: new Set(EVENT_KINDS), withPrevious: false };
-    const watch = service.watch({ selection: wanted, since, sink, client: client.address }, call);
+    const watch = service.watch({ selection: wanted, since, sink }, call);
     const timer = setTimeout(
       () => sink.isOver({ isAhead: service.revision <= since }),
       Math.max(waitMs, 0),
     );
-    const stopListening = client.whenGone(() => finish(since));
+    const stopListening = Client.of(request.raw.socket).whenGone(() => finish(since));
   });
 }
 

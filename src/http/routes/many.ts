@@ -21,7 +21,7 @@ import { type Answer, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type Values } from "../route.ts";
 import { batch, list } from "./answers.ts";
 import { cursorFor, placeOf } from "./cursor.ts";
-import { describe, describedBytes, describeItem, describeKey, describeLife } from "./describe.ts";
+import { describe, describedBytes, describeExpiry, describeItem, describeKey } from "./describe.ts";
 import { changeOrQuiet, readCall } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
@@ -102,7 +102,7 @@ export const manyRoutes = [
       const reading = await service.reads.getMany(wanted, readCall(context));
       const { found, revision } = reading;
       const answer = () => ({
-        items: found.map((item) => item && { ...describe(item), ...describeLife(item) }),
+        items: found.map((item) => item && { ...describe(item), ...describeExpiry(item) }),
         revision,
       });
       const headers = readHeaders(reading);
@@ -162,7 +162,7 @@ async function pageAnswer(
   const { items, prefixes, next } = found;
   const isWhole = cursor === undefined && next === null;
   const answer = () => ({
-    items: items.map((item) => ({ ...describeItem(item), ...describeLife(item) })),
+    items: items.map((item) => ({ ...describeItem(item), ...describeExpiry(item) })),
     prefixes: prefixes.map(describePrefix),
     cursor: next === null ? null : cursorFor(range, { revision, position: next }),
     revision,

@@ -71,7 +71,7 @@ export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
         return jsonAnswer({
           ...statusOf(service, about),
           removed: gate.removed !== null,
-          quarantined: gate.wrong !== null,
+          quarantined: gate.quarantined !== null,
           loop_delay_ms: delayOf(delay),
           long_turn: about.longTurn(),
           ready: gate.isReady,

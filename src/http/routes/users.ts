@@ -221,7 +221,7 @@ export const userRoutes = [
     async handle({ service, call, body, request }) {
       refuseTokens(call, request);
       const { user = ownName(call), purpose, ttl: ttlMs = TOKEN_DAYS * 86_400_000 } = body;
-      if (user === null) throw invalid('say whose token it is, by "user"');
+      if (user === null) throw invalid('say whose token it is, by "user" or --for');
       const made = await service.users.createToken({ user, purpose, ttlMs }, call);
       return { ...jsonAnswer({ ...describeToken(made), token: made.token }), status: 201 };
     },
@@ -250,8 +250,8 @@ function ownName(call: Call): string | null {
 
 /** Also those that clients of etcd get: who has found one could stay for years, not minutes. */
 function refuseTokens(call: Call, { headers }: FastifyRequest): void {
-  const isByToken = credentialsIn(headers.authorization, undefined).token !== undefined;
-  if (userOf(call) === null || !isByToken) return;
+  const { token } = credentialsIn(headers.authorization, undefined);
+  if (userOf(call) === null || token === undefined) return;
   const text = "a token cannot make others: sign in with a password or a certificate";
   throw new ServiceError("PERMISSION_DENIED", text);
 }

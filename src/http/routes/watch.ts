@@ -5,7 +5,6 @@ import { type KeyRange, prefixRange } from "../../kv/query.ts";
 import type { ReadCall } from "../../service/call.ts";
 import { EVENT_KINDS, type EventKind } from "../../watch/selection.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
-import { Client } from "../client.ts";
 import { flag, readParams, wholeNumber } from "../params.ts";
 import { events, READ_ERRORS } from "../parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
@@ -76,8 +75,7 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
   const { raw } = reply;
   if (raw.destroyed) return SENT;
   const sink = new SseSink(raw, responder.memory);
-  const client = Client.of(request.raw.socket).address;
-  const opened = service.watch({ selection, since: from ?? storeRevision, sink, client }, call);
+  const opened = service.watch({ selection, since: from ?? storeRevision, sink }, call);
   // A watch may be silent for long. The hub closes the connections that are stuck.
   raw.socket?.setTimeout(0);
   // The connection ends with the stream, which therefore needs no chunks.

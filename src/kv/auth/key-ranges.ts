@@ -31,6 +31,20 @@ export class KeyRanges {
     if (span === undefined || (span.end !== null && span.end <= start)) return false;
     return span.end === null || (end !== null && end <= span.end);
   }
+
+  /**
+   * Whether the ranges contain every key that `firstFrom` finds. It returns the first key that is
+   * not before `start`, or null if there is none.
+   */
+  coversEach(firstFrom: (start: Key) => Key | null): boolean {
+    let key = firstFrom(FIRST_KEY);
+    for (const { start, end } of this.spans) {
+      if (key === null || key < start) break;
+      if (end === null) return true;
+      if (key < end) key = firstFrom(end);
+    }
+    return key === null;
+  }
 }
 
 /** Nothing is before this key, so ranges that begin with no key at all begin here. */

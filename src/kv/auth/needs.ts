@@ -1,7 +1,7 @@
 /** Which rights a command needs: all must be there, before any of it is done or answered. */
 import { unreachable } from "../../lib/assert.ts";
 import type { Once, PlainCommand } from "../command.ts";
-import { keyAfter } from "../key.ts";
+import { type Key, keyAfter } from "../key.ts";
 import { type LeaseChoice, NO_LEASE, type Operation, type Txn } from "../operation.ts";
 import type { State } from "../quota.ts";
 import type { LeaseId } from "../version.ts";
@@ -33,7 +33,7 @@ export function refusalOfCommand(
   return null;
 }
 
-/** Nodes compact, too, and what a client wants of these is judged before it is sent. */
+/** Nodes themselves send the other types. If a client asks for one, its node judges that first. */
 function isOfClient(type: (PlainCommand | Once)["type"]): boolean {
   return !["compact", "renew", "expire", "clock", "bump", "quota", "format"].includes(type);
 }
@@ -100,21 +100,20 @@ function* needsOfLease(state: State, lease: LeaseChoice): Generator<Need> {
   if (lease.kind === "lease") yield* needsOfKeys(state, lease.id);
 }
 
-/** With more keys, the right to all between the first and the last is needed, too. */
-const SINGLE_KEYS_MAX = 100;
-
 /**
  * The rights to all keys of a lease. A client needs them to revoke or renew the lease, and to
  * attach another key to it, as it decides then how long these keys live.
  */
 export function* needsOfKeys(
-  { leases }: { readonly leases: Pick<State["leases"], "keysOf" | "spanOf"> },
+  { leases }: { readonly leases: Pick<State["leases"], "keyFrom" | "spanOf"> },
   id: LeaseId,
   right: "read" | "write" = "write",
 ): Generator<Need> {
   const span = leases.spanOf(id);
   if (span === null) return;
-  const { first, last, count } = span;
-  if (count > SINGLE_KEYS_MAX) return yield { key: first, end: keyAfter(last), right };
-  for (const key of leases.keysOf(id)) yield { key, right };
+  const { first: key, last } = span;
+  if (key === last) return yield { key, right };
+  // There may be very many, so they are not looked at one by one.
+  const firstFrom = (start: Key) => leases.keyFrom(id, start);
+  yield { key, end: keyAfter(last), right, firstFrom };
 }

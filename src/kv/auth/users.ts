@@ -4,6 +4,7 @@
  *
  * Names are byte strings, as keys are. Passwords and tokens are here as hashes only.
  */
+import type { Key } from "../key.ts";
 import type { KeyRange } from "../query.ts";
 import { KeyRanges } from "./key-ranges.ts";
 import { Tokens } from "./tokens.ts";
@@ -46,13 +47,18 @@ export interface Role {
   readonly isOperator: boolean;
 }
 
+/** A right to a range, or only to some of its keys. */
+interface KeysNeed extends KeyRange {
+  readonly right: "read" | "write";
+  /**
+   * Returns the first of these keys that is not before `start`, or null if there is none. Without
+   * this function, the right must cover the whole range.
+   */
+  readonly firstFrom?: (start: Key) => Key | null;
+}
+
 /** What a request needs. `user`: to be any user, or this one. */
-export type Need =
-  | "user"
-  | "operator"
-  | "root"
-  | { readonly user: string }
-  | (KeyRange & { readonly right: "read" | "write" });
+export type Need = "user" | "operator" | "root" | { readonly user: string } | KeysNeed;
 
 /** AUTH_OUTDATED: the user was made anew, or its password has changed, or its token is revoked. */
 export type AccessRefusal = "AUTH_REQUIRED" | "AUTH_OUTDATED" | "PERMISSION_DENIED";
@@ -116,5 +122,7 @@ export class Users {
 function isGranted(rights: Rights, need: Exclude<Need, "user">): boolean {
   if (rights.isRoot) return true;
   if (typeof need === "string") return need === "operator" && rights.isOperator;
-  return "right" in need && rights[need.right].covers(need);
+  if (!("right" in need)) return false;
+  const ranges = rights[need.right];
+  return need.firstFrom === undefined ? ranges.covers(need) : ranges.coversEach(need.firstFrom);
 }

@@ -3,6 +3,9 @@ import type { Dispatcher } from "undici";
 import type { Config } from "../config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { memberOf } from "../../raft/membership.ts";
+import type { NodeId } from "../../raft/types.ts";
+import { PeerCallError } from "../../transport/peer-link.ts";
+import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../assemble.ts";
 import type { Log } from "../log.ts";
 import { isFoundedBy, ofAnotherCluster } from "./first-start.ts";
@@ -10,6 +13,8 @@ import { clusterAt } from "./join.ts";
 
 /** How often a node asks for the addresses of the others, while it does not find them. */
 const ASK_MS = 1_000;
+/** The timeout of a question to a member. */
+const ANSWER_MS = 1_000;
 
 /**
  * Takes new addresses of members from --initial-cluster. Throws StorageError if that lists the
@@ -33,10 +38,11 @@ export function heedInitialCluster(
 }
 
 /**
- * Asks other nodes, at their client URLs, for the addresses of all members. It does so while this
- * node knows no leader, or the configuration has another address of it. Two members that have moved
- * may know only the address of a third one. Two that have swapped addresses must find each other to
- * change both at once. Returns how to stop.
+ * Asks other nodes for the addresses of all members: those that it knows at their peer URLs, and
+ * all at their client URLs, which tell nothing without a token if the cluster has users. It does so
+ * while this node knows no leader, or the configuration has another address of it. Two members that
+ * have moved may know only the address of a third one. Two that have swapped addresses must find
+ * each other to change both at once. Returns how to stop.
  */
 export function findMembers(
   parts: Parts,
@@ -54,6 +60,8 @@ export function findMembers(
   const look = async (): Promise<void> => {
     if (isAsking || isFound()) return;
     isAsking = true;
+    const told = await Promise.all(peers.members.map(({ id }) => toldBy(parts, id)));
+    for (const { name, peerUrl } of told.flat()) peers.suggest(name, peerUrl);
     const known = peers.all.flatMap(({ clientUrl }) => clientUrl ?? []);
     const urls = [...new Set([...join, ...known])];
     const answers = await Promise.all(
@@ -66,4 +74,14 @@ export function findMembers(
     isAsking = false;
   };
   return nodeClock.every(ASK_MS, () => void look());
+}
+
+/** The addresses of all members, as this one knows them. Empty: it does not answer. */
+async function toldBy({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
+  try {
+    return (await transport.calls.report(id, ANSWER_MS))?.members ?? [];
+  } catch (error) {
+    if (!(error instanceof PeerCallError)) throw error;
+    return [];
+  }
 }

@@ -76,7 +76,7 @@ export function depart(
   const line =
     "this node was removed from the cluster: stop it, and remove its data directory before it " +
     "joins again";
-  gate.remove(line);
+  gate.removed = line;
   log.error(`${line} (${why})`);
   parts?.service.watches.close();
   parts?.opened.node.retire();

@@ -1,4 +1,5 @@
 /** What this node knows about the other nodes, in memory: addresses, and who spoke when. */
+import { isPeerUrl } from "../../lib/node-url.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import type { Sender } from "../../transport/identity.ts";
 
@@ -124,7 +125,7 @@ export class Peers {
    */
   suggest(id: NodeId, peerUrl: string): void {
     const peer = this.#peers.get(id);
-    if (!peer?.url || peer.configured === null) return;
+    if (!peer?.url || peer.configured === null || !isPeerUrl(peerUrl)) return;
     const known = peer.candidates.length > 0 ? peer.candidates : [peer.url];
     if (known.includes(peerUrl)) return;
     peer.candidates = [...known.slice(0, CANDIDATES_MAX - 1), peerUrl];

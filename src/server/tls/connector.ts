@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
-import { tlsProblem } from "../../client/tls-problem.ts";
+import { isPlainAnswer, tlsProblem } from "../../client/tls-problem.ts";
 import { isFor } from "../../lib/node-tls.ts";
 import type { LiveCredentials } from "./live-credentials.ts";
 
@@ -11,6 +11,8 @@ export interface ConnectorOptions {
   readonly credentials: LiveCredentials;
   /** False: any certificate will do, so the connection is encrypted, and no more. */
   readonly verifies: boolean;
+  /** False: TLS is spoken also to `http://`, which may be left from the time before TLS. */
+  readonly allowPlain: boolean;
   /** The name of the node, which its certificate may have instead of its host. */
   readonly name?: string;
   readonly timeoutMs: number;
@@ -18,9 +20,12 @@ export interface ConnectorOptions {
   readonly onProblem?: (text: string) => void;
 }
 
+const NO_TLS = "the node there speaks no TLS: give it certificates, or this one --allow-plain";
+
 export function connectorWith(options: ConnectorOptions): buildConnector.connector {
-  const { credentials, verifies, name, timeoutMs, onProblem = () => {} } = options;
-  return (target, callback) => {
+  const { credentials, verifies, allowPlain, name, timeoutMs, onProblem = () => {} } = options;
+  return (asked, callback) => {
+    const target = allowPlain ? asked : withTls(asked);
     const connect = buildConnector({
       timeout: timeoutMs,
       allowH2: false,
@@ -35,11 +40,18 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
         if (verifies && socket instanceof TLSSocket) watch(socket, credentials);
         return callback(null, socket);
       }
-      const problem = tlsProblem(error);
-      if (problem !== null) onProblem(`${target.protocol}//${target.host}: ${problem}`);
-      callback(error, null);
+      const needsPlain = target !== asked && isPlainAnswer(error);
+      const problem = needsPlain ? NO_TLS : tlsProblem(error);
+      if (problem !== null) onProblem(`${asked.protocol}//${asked.host}: ${problem}`);
+      callback(needsPlain ? new Error(NO_TLS) : error, null);
     });
   };
+}
+
+/** The target with TLS. The port stays, also the implied 80, as nodes keep theirs. */
+function withTls(target: buildConnector.Options): buildConnector.Options {
+  if (target.protocol === "https:") return target;
+  return { ...target, protocol: "https:", port: target.port || "80" };
 }
 
 function watch(socket: TLSSocket, { revocations }: LiveCredentials): void {

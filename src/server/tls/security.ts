@@ -40,7 +40,13 @@ export async function openSecurity(config: Config, log: Log): Promise<Security> 
     own === null
       ? getGlobalDispatcher()
       : new Agent({
-          connect: connectorWith({ credentials: own, verifies, timeoutMs: CONNECT_MS }),
+          connect: connectorWith({
+            credentials: own,
+            verifies,
+            // If this node's client port has no TLS, those of the others may have none.
+            allowPlain: config.allowPlain || clients === null,
+            timeoutMs: CONNECT_MS,
+          }),
         });
   const listener = (
     credentials: LiveCredentials,
@@ -90,11 +96,22 @@ async function peerFiles(config: Config): Promise<TlsFiles> {
   return cert === null || key === null ? autoFiles(config) : { cert, key, ca, crl };
 }
 
-function connectorsWith(credentials: LiveCredentials, { peerAutoTls }: Config, log: Log) {
+function connectorsWith(
+  credentials: LiveCredentials,
+  { peerAutoTls, allowPlain }: Config,
+  log: Log,
+) {
   return (name: NodeId, timeoutMs: number): buildConnector.connector => {
     const onProblem = throttled((text: string) => {
       log.error(`cannot reach ${name} at ${text}`);
     });
-    return connectorWith({ credentials, verifies: !peerAutoTls, name, timeoutMs, onProblem });
+    return connectorWith({
+      credentials,
+      verifies: !peerAutoTls,
+      allowPlain,
+      name,
+      timeoutMs,
+      onProblem,
+    });
   };
 }

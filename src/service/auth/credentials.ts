@@ -1,22 +1,16 @@
 /** Finds out who sends a request: by a token, a password, or a certificate. */
 import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
-import type { PlainCommand } from "../../kv/command.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftNode } from "../../node/node.ts";
-import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../call.ts";
+import { callWithin, TIMEOUT_DEFAULT_MS } from "../call.ts";
 import { ServiceError } from "../errors.ts";
 import type { Freshness } from "../freshness.ts";
 import { byteName } from "./names.ts";
 import { hashToken } from "./node-secrets.ts";
-import { Passwords } from "./passwords.ts";
+import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
 import { type Proof, RememberedProofs } from "./remembered.ts";
-
-export interface Password {
-  readonly user: string;
-  readonly password: string;
-}
 
 /** What a client has sent to show who it is. The first that is there counts. */
 export interface Credentials {
@@ -47,7 +41,6 @@ export interface AuthenticatorDeps {
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly clock: Clock;
   readonly permissions: Permissions;
-  readonly write: (command: PlainCommand, call: Call) => Promise<unknown>;
 }
 
 export class Authenticator {
@@ -62,33 +55,37 @@ export class Authenticator {
     this.#remembered = new RememberedProofs(deps.clock);
   }
 
-  /** Whether users are needed at all. */
+  /** Whether authentication is enabled, so that each request needs a user. */
   get isEnabled(): boolean {
     return this.#deps.store.users.isEnabled;
   }
 
   /** Null: the client is anonymous. Undefined: `identify` has to find out. */
-  known({ token, password, certificate }: Credentials): Author | null | undefined {
+  known({ credentials, client }: AuthRequest): Author | null | undefined {
+    const { token, password, certificate } = credentials;
     if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#recall(token);
-    if (password !== undefined) return this.#recall(password);
-    return certificate === undefined ? null : this.#authorOf(byteName(certificate));
+    if (password !== undefined) return this.#recall({ ...password, client });
+    if (certificate === undefined) return null;
+    // It proves the name alone, so it also counts after a new password, or for a new user.
+    return { user: byteName(certificate), authRevision: Number.MAX_SAFE_INTEGER };
   }
 
   /** Rejects with a ServiceError if the credentials are wrong. */
-  async identify({ credentials, client }: AuthRequest): Promise<Author | null> {
-    const known = this.known(credentials);
+  async identify(request: AuthRequest): Promise<Author | null> {
+    const known = this.known(request);
     if (known !== undefined) return known;
+    const { credentials, client } = request;
     const { token, password } = credentials;
     const isPassword = token === undefined && password !== undefined;
     // Before the leader is asked, which would make guesses expensive for all.
-    if (isPassword) this.mustWait(client);
+    if (isPassword) this.mustNotWait(client);
     // This node may not have heard yet of the user, the password or the token.
     const { freshness, clock } = this.#deps;
     await freshness.caughtUp(callWithin(TIMEOUT_DEFAULT_MS, clock).deadline);
     if (isPassword) {
-      return this.#remembered.add(password, await this.verify(password, client));
+      return this.#remembered.add({ ...password, client }, await this.verify(password, client));
     }
-    const author = this.known(credentials);
+    const author = this.known(request);
     if (author !== undefined) return author;
     const signed = token && (await this.#deps.signedTokens?.verify(token));
     if (signed) return this.#remembered.add(token, signed.author, signed.leftMs);
@@ -96,9 +93,9 @@ export class Authenticator {
     throw new ServiceError("INVALID_TOKEN", "this token is wrong, has ended or was revoked");
   }
 
-  /** Throws a ServiceError if too many wrong passwords came from there. */
-  mustWait(client: string): void {
-    this.#passwords.mustWait(client);
+  /** Throws a ServiceError if too many wrong passwords came from this address. */
+  mustNotWait(client: string): void {
+    this.#passwords.mustNotWait(client);
   }
 
   /** Rejects with WRONG_PASSWORD, whether there is such a user or not. */
@@ -108,7 +105,7 @@ export class Authenticator {
     // Before the password is checked, as it may change meanwhile.
     const author = this.#authorOf(name);
     const hash = this.#deps.store.users.users.get(name)?.passwordHash ?? null;
-    const isRight = await this.#passwords.check(password, hash, client);
+    const isRight = await this.#passwords.check({ user: name, password }, hash, client);
     this.#deps.permissions.recordSignIn({ author, client }, isRight ? "ok" : "WRONG_PASSWORD");
     if (isRight) return author;
     throw new ServiceError("WRONG_PASSWORD", "the user or the password is wrong");
@@ -132,11 +129,12 @@ export class Authenticator {
   /** A token that was got for a password lasts for as long as it is used. */
   async #renew(hash: string, author: Author): Promise<void> {
     if (this.#renewing.has(hash)) return;
-    const { write, clock } = this.#deps;
+    const { permissions, clock } = this.#deps;
+    const { deadline, client } = callWithin(TIMEOUT_DEFAULT_MS, clock);
     this.#renewing.add(hash);
     try {
       const change = { type: "renewToken", hash } as const;
-      await write({ type: "auth", change }, { ...callWithin(TIMEOUT_DEFAULT_MS, clock), author });
+      await permissions.write({ type: "auth", change }, { author, client }, deadline);
     } catch (error) {
       // The next request tries again.
       if (!(error instanceof ServiceError)) throw error;

@@ -36,10 +36,14 @@ export class Permissions {
   }
 
   /** Throws a ServiceError unless this node's state permits all of it. */
-  mustMay(actor: Actor, ...needs: readonly Need[]): void {
+  authorize(actor: Actor, ...needs: readonly Need[]): void {
     const { audit, store } = this.#deps;
     if (audit === null && !store.users.isEnabled) return;
-    for (const need of needs) this.#judge(actor, need, actionFor(need));
+    for (const need of needs) {
+      this.#judge(actor, need);
+      const action = actionFor(need);
+      if (action !== null) this.#record(actor, [action], "ok");
+    }
   }
 
   /**
@@ -61,18 +65,24 @@ export class Permissions {
     }
   }
 
-  /** Throws a ServiceError unless the client is an operator. `operate` judges again. */
+  /** Throws a ServiceError unless the client is an operator. `operate` judges and records again. */
   mustBeOperator(actor: Actor): void {
-    this.#judge(actor, "operator", null);
+    this.#judge(actor, "operator");
   }
 
   recordSignIn(actor: Actor, result: "ok" | "WRONG_PASSWORD" | "INVALID_TOKEN"): void {
     this.#record(actor, [{ action: "sign in" }], result);
   }
 
-  /** Writes a command in the name of its author. Rejects with a ServiceError if that may not. */
+  /** For a command that was judged as a whole, whose outcome is known. */
+  recordResult(actor: Actor, command: PlainCommand, result: KvResult): void {
+    const code = result.ok ? "ok" : refusalError(result).code;
+    this.#record(actor, actionsOf(command, result), code);
+  }
+
+  /** Writes a command in the name of its author. Rejects with a ServiceError if it is forbidden. */
   async write(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
-    this.mustMay(actor, "user");
+    this.authorize(actor, "user");
     const { writer, audit } = this.#deps;
     const written = writer.write(encodeCommand(withAuthor(command, actor)), deadline);
     const result = await (audit === null ? written : this.#recorded(written, command, actor));
@@ -86,24 +96,27 @@ export class Permissions {
     actor: Actor,
   ): Promise<KvResult> {
     const plain = command.type === "once" ? command.command : command;
+    const actions = actionsOf(plain, null);
+    const release = this.#deps.audit?.reserve(actions);
     try {
       const result = await written;
-      this.#record(actor, actionsOf(plain, result), result.ok ? "ok" : refusalError(result).code);
+      this.recordResult(actor, plain, result);
       return result;
     } catch (error) {
-      if (error instanceof ServiceError) this.#record(actor, actionsOf(plain, null), error.code);
+      if (error instanceof ServiceError) this.#record(actor, actions, error.code);
       throw error;
+    } finally {
+      release?.();
     }
   }
 
-  #judge(actor: Actor, need: Need, action: Action | null): void {
+  /** Records refusals only. */
+  #judge(actor: Actor, need: Need): void {
     this.#deps.audit?.mustWork();
     const refusal = this.refusalOf(actor, need);
-    if (refusal !== null) {
-      this.#record(actor, [action ?? actionFor(need) ?? { action: "ask" }], refusal.code);
-      throw refusal;
-    }
-    if (action !== null) this.#record(actor, [action], "ok");
+    if (refusal === null) return;
+    this.#record(actor, [actionFor(need) ?? { action: "ask" }], refusal.code);
+    throw refusal;
   }
 
   #record({ author, client }: Actor, actions: readonly Action[], result: "ok" | ErrorCode): void {

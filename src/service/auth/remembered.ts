@@ -2,13 +2,17 @@
 import type { Author } from "../../kv/auth/users.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { hashToken, newToken } from "./node-secrets.ts";
+import type { Password } from "./passwords.ts";
 
-/** What a client has shown: a signed token, or a user with a password. */
-export type Proof = string | { readonly user: string; readonly password: string };
+/**
+ * What a client has shown: a signed token, or a password. A password counts only for the address
+ * that has sent it, as nothing limits how often others could try theirs against this cache.
+ */
+export type Proof = string | (Password & { readonly client: string });
 
 /** As many as there can be users. */
 const COUNT_MAX = 10_000;
-/** Where all places are taken, a user with so many loses one for each that is new. */
+/** In a full cache, a user with so many entries loses its own oldest one for each new one. */
 const OWN_MAX = 100;
 
 export class RememberedProofs {
@@ -40,7 +44,7 @@ export class RememberedProofs {
     return found.author;
   }
 
-  /** Otherwise a user with many tokens would end the calls of all others. */
+  /** A stream whose entry is gone ends, so one user must not push out those of all others. */
   #forgetOne(user: string): void {
     const own = [...this.#known].filter(([, { author }]) => author.user === user);
     const [oldest] = own.length >= OWN_MAX ? own : this.#known;

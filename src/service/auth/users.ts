@@ -1,4 +1,4 @@
-/** Manages users, roles and tokens. Only root may, but for what is a user's own. */
+/** Manages users, roles and tokens. Only root may do so, but users manage their own tokens. */
 import type { AuthChange } from "../../kv/auth/change.ts";
 import type { Token } from "../../kv/auth/tokens.ts";
 import type { Need, Role, User } from "../../kv/auth/users.ts";
@@ -6,14 +6,15 @@ import type { KvStore } from "../../kv/store.ts";
 import { type Call, userOf } from "../call.ts";
 import { ServiceError } from "../errors.ts";
 import type { Freshness } from "../freshness.ts";
-import { accessRefused } from "../refusals.ts";
+import { accessRefused, refusalError } from "../refusals.ts";
 import { checkChange } from "./checks.ts";
-import type { Authenticator, AuthenticatorDeps, Password } from "./credentials.ts";
+import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { byteName, textOfName, tokenId } from "./names.ts";
 import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-secrets.ts";
+import type { Password } from "./passwords.ts";
 
-export interface UserAdminDeps extends Omit<AuthenticatorDeps, "clock"> {
-  readonly freshness: Pick<Freshness, "catchUp" | "caughtUp">;
+export interface UserAdminDeps extends AuthenticatorDeps {
+  readonly freshness: Freshness;
   readonly authenticator: Authenticator;
 }
 
@@ -47,8 +48,12 @@ export class UserAdmin {
 
   /** Names in it are byte strings. */
   async change(change: AuthChange, call: Call): Promise<void> {
+    const { freshness, permissions } = this.#deps;
     checkChange(change);
-    await this.#deps.write({ type: "auth", change }, call);
+    await freshness.admit(call);
+    // Without the idempotency key of the call: to make the same change again does no harm.
+    const result = await permissions.write({ type: "auth", change }, call, call.deadline);
+    if (!result.ok) throw refusalError(result);
   }
 
   /** Enables authentication: every request then needs a user. `password`: a new one for root. */
@@ -91,14 +96,13 @@ export class UserAdmin {
   }
 
   /** Resolves to a token for the password. */
-  async login(password: Password, client: string, call: Call): Promise<string> {
-    const { store, freshness, authenticator } = this.#deps;
-    authenticator.mustWait(client);
+  async login(password: Password, call: Call): Promise<string> {
+    const { store, freshness, authenticator, signedTokens } = this.#deps;
+    authenticator.mustNotWait(call.client);
     await freshness.caughtUp(call.deadline);
     if (!store.users.isEnabled)
       throw new ServiceError("AUTH_NOT_ENABLED", "there are no users yet");
-    const author = await authenticator.verify(password, client);
-    const { signedTokens } = this.#deps;
+    const author = await authenticator.verify(password, call.client);
     if (signedTokens !== null) return signedTokens.sign(author);
     const about = { user: author.user, purpose: null, ttlMs: SESSION_MS };
     return this.#newToken(about, { ...call, author });
@@ -135,8 +139,7 @@ export class UserAdmin {
 
   /** Whether users are needed, and how often they have changed. Anybody may know. */
   get status(): Pick<KvStore["users"], "isEnabled" | "revision"> {
-    const { isEnabled, revision } = this.#deps.store.users;
-    return { isEnabled, revision };
+    return this.#deps.store.users;
   }
 
   /** Whether this user can only come with a certificate or a token, as far as this node knows. */
@@ -148,7 +151,8 @@ export class UserAdmin {
   async user(name: string, call: Call): Promise<User> {
     const user = byteName(name);
     const found = await this.#read({ user }, call, ({ users }) => users.get(user));
-    return found ?? refuse("USER_NOT_FOUND");
+    if (found === undefined) throw accessRefused("USER_NOT_FOUND");
+    return found;
   }
 
   /** Users may see their own roles. */
@@ -157,10 +161,11 @@ export class UserAdmin {
     const author = userOf(call);
     const found = await this.#read("user", call, ({ users, roles }) => {
       const isOwn = author !== null && users.get(author.user)?.roles.includes(role) === true;
-      if (!isOwn) this.#deps.permissions.mustMay(call, "root");
+      if (!isOwn) this.#deps.permissions.authorize(call, "root");
       return roles.get(role);
     });
-    return found ?? refuse("ROLE_NOT_FOUND");
+    if (found === undefined) throw accessRefused("ROLE_NOT_FOUND");
+    return found;
   }
 
   /** All users or roles, in the order of their names. Only root may see them. */
@@ -180,7 +185,7 @@ export class UserAdmin {
   ): Promise<Found> {
     const { store, freshness, permissions } = this.#deps;
     await freshness.catchUp(call);
-    permissions.mustMay(call, need);
+    permissions.authorize(call, need);
     return read(store.users);
   }
 
@@ -212,8 +217,4 @@ export class UserAdmin {
     await this.change({ type: "addToken", hash: hashToken(token), ...about }, call);
     return token;
   }
-}
-
-function refuse(code: "USER_NOT_FOUND" | "ROLE_NOT_FOUND"): never {
-  throw accessRefused(code);
 }

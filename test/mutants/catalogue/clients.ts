@@ -98,8 +98,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: "src/raft/leader.ts",
-        from: 'if (isBusy(core, data)) return "busy";\n',
-        to: `if (isBusy(core, data)) {
+        from: 'if (isBusy(core, core.role, data)) return "busy";\n',
+        to: `if (isBusy(core, core.role, data)) {
     for (const item of data) core.appendNew("command", item);
     return "busy";
   }

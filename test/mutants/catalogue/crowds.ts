@@ -123,6 +123,18 @@ export const crowds: readonly Mutation[] = [
     tests: ["test/http/pipelines.test.ts"],
   },
   {
+    id: "B7-all-let-in-at-once",
+    breaks: "All requests that came while the node started are begun in one turn.",
+    edits: [
+      {
+        file: "src/server/open-gate.ts",
+        from: "setImmediate(releaseOneByOne, waiting);",
+        to: "releaseOneByOne(waiting);",
+      },
+    ],
+    tests: ["test/server/open-gate.test.ts"],
+  },
+  {
     id: "B8-page-ends-the-node",
     breaks: "A request for the API description ends the node if no thread can be started.",
     edits: [
@@ -145,5 +157,17 @@ export const crowds: readonly Mutation[] = [
       },
     ],
     tests: ["test/http/pipelines.test.ts"],
+  },
+  {
+    id: "B11-strangers-fill-the-disk",
+    breaks: "Requests without a password or token write lines to the audit log without bound.",
+    edits: [
+      {
+        file: "src/server/audit-log.ts",
+        from: "limit.waitMs(record.client, now) > 0",
+        to: "now < 0",
+      },
+    ],
+    tests: ["test/integration/audit.test.ts"],
   },
 ];

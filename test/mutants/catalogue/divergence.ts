@@ -116,8 +116,8 @@ export const divergence: readonly Mutation[] = [
     edits: [
       {
         file: gate,
-        from: '    if (this.#wrong !== null) throw new ServiceError("CORRUPT", this.#wrong);\n',
-        to: "",
+        from: "if (this.quarantined !== null) throw",
+        to: "if (false) throw",
       },
     ],
     tests: integration,

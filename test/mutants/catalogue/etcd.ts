@@ -82,8 +82,8 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/grpc/txn.ts",
-        from: "return [{ ...range, relation, target, number: leaseIdOf(number) }];",
-        to: "return [{ key: range.key, relation, target, number: leaseIdOf(number) }];",
+        from: "return { ...range, relation, target, number: leaseIdOf(number) };",
+        to: "return { key: range.key, relation, target, number: leaseIdOf(number) };",
       },
     ],
     tests,

@@ -193,7 +193,13 @@ export const replication: readonly Mutation[] = [
   {
     id: "L14-tail-without-bound",
     breaks: "A leader without a quorum takes proposals without end.",
-    edits: [{ file: leader, from: 'if (isBusy(core, data)) return "busy";', to: "void isBusy;" }],
+    edits: [
+      {
+        file: leader,
+        from: 'if (isBusy(core, core.role, data)) return "busy";',
+        to: "void isBusy;",
+      },
+    ],
   },
   {
     id: "L15-message-without-bound",

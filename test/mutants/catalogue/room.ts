@@ -23,8 +23,8 @@ export const room: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/limits.ts",
-        from: "if (bytes <= usual) return null;",
-        to: "if (bytes > 0) return null;",
+        from: "bytes <= usual) return null;",
+        to: "bytes > 0) return null;",
       },
     ],
     tests: ["test/server/limits.test.ts"],

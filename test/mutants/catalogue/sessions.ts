@@ -216,7 +216,7 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: lockQueues,
-        from: "if (from < store.compactRevision) return this.#wakeAll();",
+        from: "if (from < store.compactRevision) return this.wakeAll();",
         to: "if (from < store.compactRevision) return;",
       },
     ],

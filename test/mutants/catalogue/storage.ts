@@ -379,4 +379,21 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     ],
     tests: ["test/storage/node-disk.test.ts"],
   },
+  {
+    id: "W4-quota-ignores-the-disk",
+    breaks: "Fast clients store more than the disk can hold twice, so that no snapshot fits.",
+    edits: [
+      {
+        file: "src/server/limits.ts",
+        from: "Math.min(memoryQuotaBytes(), ofDisk)",
+        to: "memoryQuotaBytes()",
+      },
+    ],
+    tests: ["test/server/limits.test.ts"],
+  },
+  {
+    id: "W4-full-log-takes-no-delete",
+    breaks: "A new leader with a full log refuses the deletes that make room for a snapshot.",
+    edits: [{ file: "src/raft/leader.ts", from: "Math.min(SPARE_BYTES_MAX,", to: "Math.min(0," }],
+  },
 ];

@@ -82,6 +82,54 @@ export const strangers: readonly Mutation[] = [
     tests: ["test/cli/certs.test.ts"],
   },
   {
+    id: "E15-early-upgrade-ends-the-node",
+    breaks: "A stranger ends a node by an upgrade behind another request.",
+    edits: [
+      {
+        file: "src/transport/stream-server.ts",
+        from: '!== "ERR_HTTP_SOCKET_ASSIGNED"',
+        to: '!== ""',
+      },
+    ],
+    tests: ["test/integration/tls.test.ts"],
+  },
+  {
+    id: "E15-upgrade-with-body-ends-the-node",
+    breaks: "A stranger ends a node by an upgrade whose body breaks off.",
+    edits: [
+      {
+        file: "src/transport/stream-server.ts",
+        from: "if (stream !== socket)",
+        to: "if (!stream)",
+      },
+    ],
+    tests: ["test/integration/tls.test.ts"],
+  },
+  {
+    id: "E15-old-address-gets-plain-text",
+    breaks: "A node with TLS trusts whoever answers at an address with http://.",
+    edits: [
+      {
+        file: "src/server/tls/connector.ts",
+        from: "allowPlain ? asked : withTls(asked)",
+        to: "asked",
+      },
+    ],
+    tests: ["test/integration/tls-cluster.test.ts"],
+  },
+  {
+    id: "E15-cacert-without-tls",
+    breaks: "A password goes to host:port in plain text, in spite of --cacert.",
+    edits: [{ file: "src/cli/session.ts", from: '? "https" : "http"', to: '? "http" : "http"' }],
+    tests: ["test/integration/tls-cluster.test.ts"],
+  },
+  {
+    id: "E15-long-list-ends-the-node",
+    breaks: "A long revocation list ends the node that reads it anew.",
+    edits: [{ file: "src/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
+    tests: ["test/cli/certs.test.ts"],
+  },
+  {
     id: "B8-token-ends-the-node",
     breaks: "A node starts with keys that do not fit their method, and ends at the first token.",
     edits: [{ file: signedTokens, from: "  await checkKeys({", to: "  void checkKeys, ({" }],

@@ -77,6 +77,20 @@ export const turns: readonly Mutation[] = [
     tests,
   },
   {
+    id: "T2-snapshot-parts-are-one",
+    breaks: "The parts of a received snapshot are added up, and blamed on the request before them.",
+    edits: [
+      { file: "src/node/open-node.ts", from: 'runtime.doing("a received snapshot");', to: "" },
+    ],
+    tests: ["test/node/turns.test.ts"],
+  },
+  {
+    id: "T1-bodies-copied-often",
+    breaks: "A large body is copied again each time that its size doubles.",
+    edits: [{ file: "src/http/body-receiver.ts", from: " || last.length >= SMALL_BYTES", to: "" }],
+    tests: ["test/http/body-receiver.test.ts"],
+  },
+  {
     id: "T1-all-leases-end-at-once",
     breaks: "A thousand leases that are over end in one turn, however many keys they have.",
     edits: [

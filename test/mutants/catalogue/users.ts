@@ -43,7 +43,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X12-names-of-any-length",
     breaks:
-      "The name of a user may have any length. A write by a user with a very long one ends nodes.",
+      "User names have no limit of length, and a write by a user with a very long name ends nodes.",
     edits: [
       { file: "src/service/auth/checks.ts", from: "name.length <= USER_BYTES_MAX", to: "true" },
     ],
@@ -102,7 +102,7 @@ export const userRights: readonly Mutation[] = [
       },
       {
         file: "src/service/reads.ts",
-        from: "permissions.mustMay(call, ...needs);\n      r",
+        from: "permissions.authorize(call, ...needs);\n      r",
         to: "r",
       },
     ],
@@ -120,8 +120,8 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/kv-service.ts",
-        from: "await this.#freshness.catchUp(call)",
-        to: "await this.#freshness.admit(call)",
+        from: "await this.#freshness.catchUp(call);\n    this.permissions",
+        to: "await this.#freshness.admit(call);\n    this.permissions",
       },
     ],
     tests: taken,
@@ -130,14 +130,104 @@ export const userRights: readonly Mutation[] = [
     id: "X14-strangers-at-the-start",
     breaks: "A node that starts or joins lets anybody read before it knows that there are users.",
     edits: [
-      { file: "src/server/users-ahead.ts", from: "service.whenCaughtUp(open);", to: "open();" },
+      { file: "src/server/open-gate.ts", from: "service.whenCaughtUp(open);", to: "open();" },
     ],
-    tests: ["test/server/users-ahead.test.ts"],
+    tests: ["test/server/open-gate.test.ts"],
   },
   {
     id: "K7-watch-outlives-the-right",
     breaks: "A watch goes on when its user may not see the keys any more.",
     edits: [{ file: "src/watch/hub.ts", from: "if (!watcher.isPermitted())", to: "if (!watcher)" }],
     tests: ["test/watch/hub.test.ts"],
+  },
+  {
+    id: "B11-lines-of-any-length",
+    breaks: "A range with a very long bound is not recorded, and stops a node that must record.",
+    edits: [
+      { file: "src/server/audit-log.ts", from: "bound.slice(0, BOUND_BYTES_MAX)", to: "bound" },
+    ],
+    tests: ["test/integration/audit.test.ts"],
+  },
+  {
+    id: "X12-unknown-users-share-a-check",
+    breaks: "One guess tells a stranger which of thousands of names are users.",
+    edits: [
+      { file: "src/service/auth/passwords.ts", from: "[client, user, hash", to: "[client, hash" },
+    ],
+    tests: ["test/service/passwords.test.ts"],
+  },
+  {
+    id: "B8-gateway-misses-the-close",
+    breaks: "A watch of the gateway stays if its client has gone before it began.",
+    edits: [
+      {
+        file: "src/grpc/gateway.ts",
+        from: "if (reply.raw.destroyed) queueMicrotask(run);",
+        to: "if (reply.raw.destroyed) return;",
+      },
+    ],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
+  {
+    id: "B9-decompression-is-free",
+    breaks: "Some kilobytes of compressed requests hold up a node for seconds.",
+    edits: [
+      {
+        file: "src/grpc/decompressor.ts",
+        from: "> 0 ? freeBytes : bytesMax",
+        to: "< 0 ? freeBytes : bytesMax",
+      },
+    ],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
+  {
+    id: "B9-observer-piles-up",
+    breaks: "Each value of a leader is kept for an observer that reads nothing.",
+    edits: [
+      { file: "src/grpc/election.ts", from: "if (!takesMore) await", to: "if (!takesMore) void" },
+    ],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
+  {
+    id: "B9-watch-keeps-long-bounds",
+    breaks: "Each watch keeps megabytes that no limit counts.",
+    edits: [{ file: "src/grpc/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" }],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
+  {
+    id: "B9-fields-are-not-counted",
+    breaks: "One request with a million fields holds up the event loop.",
+    edits: [{ file: "src/grpc/requests.ts", from: "checkFieldCount(input, bytes);", to: "" }],
+    tests: ["test/grpc/bad-input.test.ts"],
+  },
+  {
+    id: "B9-waiting-calls-are-not-counted",
+    breaks: "Each call that waits for a lock or observes an election keeps megabytes.",
+    edits: [{ file: "src/grpc/access.ts", from: "if (!WAITING.has(method)) ", to: "" }],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
+  {
+    id: "X12-write-hides-from-the-audit",
+    breaks: "A node that must record everything drops the line of a write behind many others.",
+    edits: [{ file: "src/server/audit-log.ts", from: "sink.writeAlways(", to: "sink.write(" }],
+    tests: ["test/integration/audit.test.ts"],
+  },
+  {
+    id: "X12-cache-answers-guesses",
+    breaks: "A password that somebody uses can be guessed from anywhere without a limit.",
+    edits: [
+      {
+        file: "src/service/auth/remembered.ts",
+        from: "[this.#secret, proof]",
+        to: '[this.#secret, proof], ["user", "password"]',
+      },
+    ],
+    tests: ["test/service/passwords.test.ts"],
+  },
+  {
+    id: "X12-any-text-is-an-address",
+    breaks: "What another node names as the address of a member is tried, even if it is no URL.",
+    edits: [{ file: "src/server/members/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
+    tests: ["test/server/members/peers.test.ts"],
   },
 ];

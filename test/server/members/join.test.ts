@@ -37,7 +37,7 @@ afterEach(async () => {
 async function removed(): Promise<string> {
   const site = new Site("n9");
   ends.push(() => site.close());
-  site.gate.remove("this node was removed from the cluster: stop it");
+  site.gate.removed = "this node was removed from the cluster: stop it";
   return `http://127.0.0.1:${await site.listen()}`;
 }
 

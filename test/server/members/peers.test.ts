@@ -145,6 +145,11 @@ describe("a member that may be elsewhere", () => {
     expect(peers.moved).toEqual([]);
   });
 
+  test("is not looked for at what is no URL", () => {
+    peers.suggest(n2, "no URL");
+    expect(peers.get(n2)?.candidates).toEqual([old, wrong, found]);
+  });
+
   test("is looked for at a few addresses only, and no stranger is", () => {
     for (let at = 0; at < 9; at++) peers.suggest(n2, `http://x${at}.test`);
     const tried = Array.from({ length: 9 }, () => {

@@ -1,7 +1,7 @@
 /**
- * After a start, a node may lack what users were forbidden meanwhile: it applies again what came
- * after its snapshot, and gets from the leader what came while it was down, or before it joined.
- * Until then its state may know of no users yet, and a stale read would ask nobody else.
+ * Lets clients in after a start, when the node knows who may do what. Until then its state may lack
+ * users or changes of their rights: those in the log since its snapshot, and those that were made
+ * while the node was down. A stale read would ask no other node.
  */
 import { decodeCommand } from "../kv/command.ts";
 import { MalformedError } from "../lib/bytes.ts";
@@ -21,16 +21,16 @@ interface Started {
  */
 const PATIENCE = 4;
 
-/** Lets clients in when the node knows who may do what, as far as it can find out. */
+/** Opens the gate when the node has caught up, or hears no leader and lacks nothing it knows of. */
 export function openGate(gate: Gate, { opened, service }: Started, electionMs: number): void {
-  const { promise, resolve } = Promise.withResolvers<void>();
+  const waiting: (() => void)[] = [];
   const endWait = () => {
     gate.catchingUp = null;
-    resolve();
+    releaseOneByOne(waiting.splice(0).values());
   };
   const open = () => {
     clearTimeout(timer);
-    gate.waitFor(null);
+    gate.waitsFor = null;
     gate.serve(service);
   };
   const timer = setTimeout(() => {
@@ -38,12 +38,21 @@ export function openGate(gate: Gate, { opened, service }: Started, electionMs: n
     if (isAlone && !hasUsersAhead(opened)) open();
     else endWait();
   }, PATIENCE * electionMs).unref();
-  gate.catchingUp = promise;
+  gate.catchingUp = () => new Promise((resolve) => waiting.push(resolve));
   gate.whenStarted(endWait);
-  gate.waitFor("a leader, to know what users may do now");
+  gate.waitsFor = "a leader, to know what users may do now";
   service.whenCaughtUp(open);
 }
 
+/** Releases one request in each iteration of the event loop: all at once would block it. */
+function releaseOneByOne(waiting: Iterator<() => void, undefined>): void {
+  const next = waiting.next().value;
+  if (next === undefined) return;
+  next();
+  setImmediate(releaseOneByOne, waiting);
+}
+
+/** Whether the log has changes of users that are not applied yet. */
 function hasUsersAhead({ raft }: Started["opened"]): boolean {
   const { log } = raft.core;
   for (let at = log.applied + 1; at <= log.lastIndex; at++) {

@@ -1,7 +1,7 @@
 /** When a node that starts lets clients in, who may be users that it does not know yet. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
-import { openGate } from "../../src/server/users-ahead.ts";
+import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
 
 const ELECTION_MS = 500;
@@ -29,7 +29,7 @@ const enable = { type: "auth", change: { type: "enable", passwordHash: "h" } } a
 test("requests wait until the node has caught up, and after a while are told why", async () => {
   const { gate, catchUp } = start(clock, 0);
   const quick = start(clock, 0);
-  const wait = quick.gate.catchingUp;
+  const wait = quick.gate.catchingUp?.();
   quick.catchUp();
   await wait;
   expect(quick.gate.open()).toBe(quick.gate.service);
@@ -39,6 +39,17 @@ test("requests wait until the node has caught up, and after a while are told why
   expect(() => gate.open()).toThrow("waiting for a leader, to know what users may do now");
   catchUp();
   expect(gate.open()).toBe(gate.service);
+});
+
+test("those that have waited go on one by one, as together they would hold the loop", async () => {
+  const { gate, catchUp } = start(clock, 0);
+  const gone: string[] = [];
+  for (const name of ["a", "b", "c"]) void gate.catchingUp?.().then(() => gone.push(name));
+  catchUp();
+  await Promise.resolve();
+  expect(gone).toEqual(["a"]);
+  await vi.advanceTimersByTimeAsync(LONG_MS);
+  expect(gone).toEqual(["a", "b", "c"]);
 });
 
 test("who hears none serves what it has, unless its log tells of changes of users", () => {

@@ -1,0 +1,39 @@
+/** Counts the fields of a request before it is decoded: a million would hold up the event loop. */
+import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
+import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
+
+/** Many times what the largest transaction has. */
+const FIELDS_MAX = 50_000;
+
+/** Throws an Error if the message has too many fields, with those of the messages in it. */
+export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
+  // A field takes at least one byte.
+  if (bytes.length <= FIELDS_MAX) return;
+  const messages = [{ schema, bytes }];
+  let count = 0;
+  for (const message of messages) {
+    const reader = new BinaryReader(message.bytes);
+    while (reader.pos < reader.len) {
+      const [number, type] = reader.tag();
+      const field = message.schema.fields.find((each) => each.number === number);
+      if (!fits(field, type)) throw new Error(`field ${number} has a wrong wire type`);
+      const content = type === WireType.LengthDelimited ? reader.bytes() : reader.skip(type);
+      if (field?.message !== undefined) messages.push({ schema: field.message, bytes: content });
+      // A packed list can have a number in each byte.
+      count += field?.fieldKind === "list" && isNumber(field) ? 1 + content.length : 1;
+      if (count > FIELDS_MAX) throw new Error(`it has more than ${FIELDS_MAX} fields`);
+    }
+  }
+}
+
+/** The decoder goes by the schema, so a wrong wire type could hide fields from the count. */
+function fits(field: DescField | undefined, type: WireType): boolean {
+  if (field === undefined) return type !== WireType.StartGroup;
+  if (type === WireType.Varint) return isNumber(field);
+  return type === WireType.LengthDelimited && (!isNumber(field) || field.fieldKind === "list");
+}
+
+/** All numbers in the API of etcd are varints. */
+function isNumber({ message, scalar }: DescField): boolean {
+  return message === undefined && scalar !== ScalarType.BYTES && scalar !== ScalarType.STRING;
+}

@@ -1,0 +1,28 @@
+/** What the log of a node says where memory or disk runs out. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { watchSpace } from "../../src/server/space-watch.ts";
+
+const FAKED = ["performance", "setInterval", "setImmediate"] as const;
+beforeEach(() => void vi.useFakeTimers({ toFake: [...FAKED] }));
+afterEach(() => void vi.useRealTimers());
+
+test("a node whose disk is low says so at once, also after a warning of the cluster", () => {
+  const lines: string[] = [];
+  const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, look() {} };
+  const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });
+  const stop = watchSpace(
+    { opened: { headroom }, service: { storeStatus } } as never,
+    {
+      log: { warn: (line: string) => void lines.push(line) },
+      monitoring: { eventLog: { add() {} } },
+    } as never,
+  );
+  vi.advanceTimersByTime(2_500);
+  headroom.isLow = true;
+  vi.advanceTimersByTime(2_500);
+  stop();
+  expect(lines).toEqual([
+    expect.stringMatching(/^the disk of a member is nearly full, /),
+    expect.stringMatching(/^this node's disk or its --disk-quota-bytes is nearly used up: /),
+  ]);
+});
