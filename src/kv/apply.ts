@@ -77,9 +77,11 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
       return done(state, {});
     case "bump":
       return bump(state, command);
-    case "quota":
-      state.quota = { bytes: command.bytes, isDiskLow: command.isDiskLow };
+    case "quota": {
+      const { type: _type, ...quota } = command;
+      state.quota = quota;
       return done(state, {});
+    }
     case "format":
       state.format = Math.max(state.format, command.format);
       return done(state, {});

@@ -15,7 +15,7 @@
  *  10 once     idempotency key (sized), then another command, its format and op included: none of
  *              renew, expire, bump, quota, format, auth, as and once
  *  11 bump     revision (varint)
- *  12 quota    bytes (varint), disk low (u8)
+ *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept)
  *  13 format   format (varint)
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a
  *              command as of `once`, once or auth
@@ -76,6 +76,8 @@ export interface Quota {
   readonly bytes: number;
   /** The disk of a member is nearly full, so nothing may be added. */
   readonly isDiskLow: boolean;
+  /** History counts as used until a client compacts it, as in etcd. By default it gives way. */
+  readonly keepsHistory?: true;
 }
 
 /** A command without an idempotency key and an author. */
@@ -200,6 +202,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "clock":
       return;
     case "quota":
+      if (command.keepsHistory) out.isNew();
       return encodeQuota(out, command);
     case "once":
       assert(isIdempotencyKey(command.key), "an impossible idempotency key");
@@ -315,15 +318,15 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
   }
 }
 
-export function encodeQuota(out: ByteWriter, { bytes, isDiskLow }: Quota): void {
+export function encodeQuota(out: ByteWriter, { bytes, isDiskLow, keepsHistory }: Quota): void {
   out.varint(bytes);
-  out.u8(isDiskLow ? 1 : 0);
+  out.u8((isDiskLow ? 1 : 0) | (keepsHistory ? 2 : 0));
 }
 
 export function decodeQuota(source: ByteReader): Quota {
-  const [bytes, isDiskLow] = [source.varint(), source.u8()];
-  if (isDiskLow > 1) throw new NewerError(`a quota of flags ${isDiskLow}`);
-  return { bytes, isDiskLow: isDiskLow === 1 };
+  const [bytes, flags] = [source.varint(), source.u8()];
+  if (flags > 3) throw new NewerError(`a quota of flags ${flags}`);
+  return { bytes, isDiskLow: (flags & 1) !== 0, ...((flags & 2) !== 0 && { keepsHistory: true }) };
 }
 
 function decodeWholeTxn(source: ByteReader): Txn {

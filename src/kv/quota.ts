@@ -4,6 +4,7 @@
  *
  * The quota is for what is there now: keys and leases. History, and responses to idempotency keys,
  * have half each of what these leave free, and an eighth and a quarter of the quota at least.
+ * With `keepsHistory`, history counts like the keys.
  */
 import type { Users } from "./auth/users.ts";
 import type { Keys } from "./changes.ts";
@@ -32,11 +33,14 @@ const PLENTY_BYTES = 32 * 1024 * 1024;
 /** The longest decimal number of a counter. */
 const COUNTER_BYTES = 17;
 const HISTORY_SHARE = 1 / 8;
+/** Deletes leave no more than this. Renewals of locks would, as they are never refused. */
+const KEPT_HISTORY_SHARE = 2;
 const RESPONSES_SHARE = 1 / 4;
 
 /** The memory that counts against the quota, about. */
-export function usedBytes({ keyspace, leases }: Keys): number {
-  return keyspace.liveBytes + leases.size * LEASE_BYTES;
+export function usedBytes({ keyspace, leases, quota }: State): number {
+  const historyBytes = quota.keepsHistory ? keyspace.historyBytes : 0;
+  return keyspace.liveBytes + historyBytes + leases.size * LEASE_BYTES;
 }
 
 /** Whether there is room for any command. */
@@ -65,8 +69,10 @@ function besideKeys(state: State, leastShare: number): number {
 
 /** Compacts the oldest history where it takes more than its share. */
 export function trimHistory(state: State): void {
-  const { keyspace } = state;
-  const most = besideKeys(state, HISTORY_SHARE);
+  const { keyspace, quota } = state;
+  const most = quota.keepsHistory
+    ? quota.bytes * KEPT_HISTORY_SHARE
+    : besideKeys(state, HISTORY_SHARE);
   if (keyspace.historyBytes <= most) return;
   // A quarter at once, so that not every command compacts.
   const revision = keyspace.revisionLeaving(most * (3 / 4));

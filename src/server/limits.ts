@@ -93,9 +93,9 @@ export function fitted(config: Config, { total }: DiskSpace): Config {
 export function serviceSettings(config: Config) {
   const { diskQuotaBytes, historySeconds, valueBytes, clientRequests } = config;
   const bytesMax = Math.min(HISTORY_BYTES_MAX, (diskQuotaBytes ?? UNLIMITED) * DISK_SHARE);
-  const ageMs = historySeconds === 0 ? Number.POSITIVE_INFINITY : historySeconds * 1_000;
+  const ageMs = historySeconds * 1_000;
   return {
-    retention: { ageMs, bytesMax: Math.floor(bytesMax) },
+    retention: ageMs === 0 ? null : { ageMs, bytesMax: Math.floor(bytesMax) },
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
   };

@@ -192,7 +192,7 @@ export const settings = {
   },
   historySeconds: {
     value: "seconds",
-    help: "keep old revisions for so long; 0: until clients compact them, or memory is short",
+    help: "keep old revisions for so long; 0: until clients compact them, and they use the quota",
     // A client that was disconnected for some minutes can still get all events since.
     byDefault: "300",
     parse: wholeNumber(0, 366 * 86_400),

@@ -15,7 +15,8 @@ export interface CompactionDeps {
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
-  readonly retention: Retention;
+  /** Null: only clients compact the history. */
+  readonly retention: Retention | null;
 }
 
 /** The time between two checks, which is short against the minutes that history is kept. */
@@ -61,7 +62,7 @@ export async function whenPurged(
  * The time of the last command is never ahead of cluster time, so nothing is compacted too early.
  */
 function compactIfDue({ node, store, retention }: CompactionDeps): void {
-  const revision = store.compactionDue(store.clusterTime, retention);
+  const revision = retention && store.compactionDue(store.clusterTime, retention);
   if (revision === null) return;
   // If this entry is lost, the next check proposes it again. To compact twice does no harm.
   node.submit([encodeCommand({ type: "compact", revision })], () => {});

@@ -126,7 +126,7 @@ export class KvService {
   #isStopped = false;
 
   constructor(deps: KvServiceDeps) {
-    const { node, store, leaders, clock, limits, capacity, formatOf, audit, signedTokens } = deps;
+    const { node, store, leaders, clock, limits, capacity, audit, signedTokens } = deps;
     const { callTimeoutMs, requestsPerSecond } = limits;
     this.#deps = deps;
     this.audit = audit;
@@ -163,7 +163,7 @@ export class KvService {
       term: () => node.status().term,
       capacity,
     });
-    this.quota = new QuotaKeeper({ node, store, clock, formatOf });
+    this.quota = new QuotaKeeper({ ...deps, keepsHistory: limits.retention === null });
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestLimit(requestsPerSecond, clock);
   }

@@ -11,7 +11,8 @@ export interface ServiceLimits {
   readonly writes: WriteLimits;
   /** The timeout of calls from this node to the leader. */
   readonly callTimeoutMs: number;
-  readonly retention: Retention;
+  /** Null: only clients compact the history. */
+  readonly retention: Retention | null;
   readonly valueBytesMax: number;
   /** Of one user or address. Null: no limit. */
   readonly requestsPerSecond: number | null;

@@ -15,6 +15,8 @@ export interface QuotaKeeperDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
   readonly store: Pick<KvStore, "quota" | "format">;
   readonly clock: Clock;
+  /** Whether only clients may compact the history. The setting of the leader counts. */
+  readonly keepsHistory: boolean;
   /** The newest format that a member can read, by its last answer; null: it has never answered. */
   readonly formatOf: (id: NodeId) => number | null;
 }
@@ -76,8 +78,11 @@ export class QuotaKeeper {
     if (capacities.length === 0) return;
     const { quota } = store;
     const wanted = leastOf(isComplete ? capacities : [...capacities, quota]);
-    if (wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow) return;
-    this.#submit({ type: "quota", ...wanted });
+    // Members of format 1 could not read the flag.
+    const keepsHistory = this.#deps.keepsHistory && store.format > 1;
+    const isSame = wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow;
+    if (isSame && keepsHistory === (quota.keepsHistory ?? false)) return;
+    this.#submit({ type: "quota", ...wanted, ...(keepsHistory && { keepsHistory }) });
   }
 
   #raiseFormat(formatOf: (id: NodeId) => number): void {

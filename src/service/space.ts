@@ -40,9 +40,10 @@ export function isQuotaShort({ usedBytes, quota }: Usage): boolean {
 /** Says in one line what is short and what to do; null: there is enough space. */
 export function shortage(usage: Usage): string | null {
   const { usedBytes, quota } = usage;
+  const remedy = quota.keepsHistory ? "delete keys and compact the history" : "delete keys";
   if (quota.isDiskLow) {
     return (
-      "the disk of a member is nearly full, and writes that need more are refused: delete keys, " +
+      `the disk of a member is nearly full, and writes that need more are refused: ${remedy}, ` +
       "or free space on that disk (quorate top names its node)"
     );
   }
@@ -50,7 +51,7 @@ export function shortage(usage: Usage): string | null {
   const percent = Math.floor((100 * usedBytes) / quota.bytes);
   return (
     `${percent} % of the quota of ${quota.bytes} bytes is used, and writes that need more than ` +
-    "the rest are refused: delete keys, or raise --quota-bytes and the memory or disk of the " +
+    `the rest are refused: ${remedy}, or raise --quota-bytes and the memory or disk of the ` +
     "members with this quota (quorate top names them)"
   );
 }

@@ -115,6 +115,33 @@ test("history gives way, so that one large key can be overwritten without end", 
   expect(store.checkRevision(store.revision - 1)).toBe("ok");
 });
 
+describe("history that is kept", () => {
+  const keeping = { type: "quota", bytes: MIB, isDiskLow: false, keepsHistory: true } as const;
+  const overwrite = put("hot", "v".repeat(100_000));
+
+  test("fills the quota until a client compacts it, also after a restore", () => {
+    const store = new KvStore();
+    apply(store, keeping);
+    const accepted = Array.from({ length: 20 }, () => apply(store, overwrite).ok).filter(Boolean);
+    expect(accepted).toHaveLength(10);
+    for (const each of [restored(chunksOf(store)), store]) {
+      apply(each, remove("hot"));
+      expect(apply(each, overwrite)).toMatchObject(REFUSED);
+      expect(each.compactRevision).toBe(0);
+      apply(each, { type: "compact", revision: each.revision });
+      expect(apply(each, overwrite)).toMatchObject({ ok: true });
+    }
+  });
+
+  test("has a limit even so, as renewals of locks are never refused", () => {
+    const store = new KvStore();
+    apply(store, keeping);
+    const renewal = putWith("held", "v".repeat(4_000), { kind: "ttl", ttlMs: 1e6 });
+    for (let i = 0; i < 1_000; i++) expect(apply(store, renewal)).toMatchObject({ ok: true });
+    expect(store.historyBytes).toBeLessThan(2.2 * MIB);
+  });
+});
+
 test("a large delete makes room at once, also of keys with leases of their own", () => {
   const store = new KvStore(10);
   for (let at = 0; at < 100; at++) apply(store, putWith(`k${at}`, "", { kind: "ttl", ttlMs: 1e6 }));

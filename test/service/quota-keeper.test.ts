@@ -6,7 +6,7 @@ import { KvStore } from "../../src/kv/store.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, type NodeId, type Term } from "../../src/raft/types.ts";
-import { QuotaKeeper, SILENCE_MS } from "../../src/service/quota-keeper.ts";
+import { QuotaKeeper, type QuotaKeeperDeps, SILENCE_MS } from "../../src/service/quota-keeper.ts";
 
 const term = 3 as Term;
 const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLow });
@@ -18,7 +18,8 @@ class World {
   /** Of n1, n2 and n3; null: not heard. */
   formats: readonly (number | null)[] = [1, 1, 1];
   readonly members = ["n1", "n2", "n3"] as NodeId[];
-  readonly keeper = new QuotaKeeper({
+  readonly deps: QuotaKeeperDeps = {
+    keepsHistory: false,
     formatOf: (id) => this.formats[this.members.indexOf(id)] ?? null,
     node: {
       currentMembers: () => ({
@@ -32,7 +33,8 @@ class World {
     },
     store: this.store,
     clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
-  });
+  };
+  keeper = new QuotaKeeper(this.deps);
 
   hear(capacities: readonly (Quota | null)[], at: Term = term): Quota {
     this.keeper.update(
@@ -108,4 +110,16 @@ test("the format is raised once all members have answered, and know it", () => {
   const { commands } = world.store;
   expect(hear([2, 2, 1], [here, here, here])).toBe(2);
   expect(world.store.commands).toBe(commands);
+});
+
+test("it keeps history as the leader's setting says, once all members can read that", () => {
+  const world = new World();
+  const all = [capacity(9), capacity(9), capacity(9)];
+  world.keeper = new QuotaKeeper({ ...world.deps, keepsHistory: true });
+  expect(world.hear(all)).toEqual(capacity(9));
+  world.formats = [2, 2, 2];
+  world.hear(all);
+  expect(world.hear(all)).toEqual({ ...capacity(9), keepsHistory: true });
+  world.keeper = new QuotaKeeper(world.deps);
+  expect(world.hear(all)).toEqual(capacity(9));
 });

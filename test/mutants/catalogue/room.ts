@@ -36,6 +36,12 @@ export const room: readonly Mutation[] = [
     tests: ["test/kv/quota.test.ts"],
   },
   {
+    id: "Q1-kept-history-is-free",
+    breaks: "History that only clients may compact does not count against the quota.",
+    edits: [{ file: quota, from: "liveBytes + historyBytes +", to: "liveBytes +" }],
+    tests: ["test/kv/quota.test.ts"],
+  },
+  {
     id: "Q1-nothing-can-be-deleted",
     breaks: "Where there is no room, deletes are refused like all else.",
     edits: [
