@@ -15,7 +15,7 @@ import type { Turns } from "../lib/turns.ts";
 import { ClientMemory } from "../service/client-memory.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
-import { hostAndPort, isLoopback } from "./config-values.ts";
+import { addressText, asAddress, isLoopback } from "./config-values.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { failStop } from "./lifetime.ts";
 import { clientMemoryBytes } from "./limits.ts";
@@ -104,7 +104,8 @@ function httpServer(
   }: ClientListenerOptions & Pick<ClientServerOptions, "memory">,
   grpc: GrpcServer,
 ): FastifyInstance {
-  const { name, clientUrl, clientListen, allowHost, allowOrigin } = config;
+  const { name, clientUrl, allowHost, allowOrigin } = config;
+  const clientListen = asAddress(config.clientListen);
   const tellRefused = throttled((address: string, why: string) => {
     log.warn(`refused: a client of gRPC at ${address}: ${why}`);
   });
@@ -137,7 +138,7 @@ function httpServer(
     },
     limits: { ...clientServerLimits, connectionsMax },
     access: {
-      hosts: [new URL(`http://${hostAndPort(clientListen)}`).hostname, hostname, ...allowHost],
+      hosts: [new URL(`http://${addressText(clientListen)}`).hostname, hostname, ...allowHost],
       allowPrivateHosts: !isLoopback(clientListen.host),
       origins: [origin, ...allowOrigin],
     },

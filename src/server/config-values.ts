@@ -10,6 +10,11 @@ export interface Address {
   readonly port: number;
 }
 
+/** A Unix domain socket. */
+export interface SocketFile {
+  readonly path: string;
+}
+
 export function nodeName() {
   return z.string().refine(isNodeId, `use ${NODE_ID_RULE}`);
 }
@@ -65,9 +70,28 @@ export function address() {
   });
 }
 
-/** The reverse of `address`. */
-export function hostAndPort({ host, port }: Address): string {
+/** Reads `unix:path`, or else as `address`. */
+export function addressOrSocket() {
+  return z.string().transform((text, context): Address | SocketFile => {
+    const [, path] = /^unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
+    if (path !== undefined) return { path };
+    const { data } = address().safeParse(text);
+    if (data !== undefined) return data;
+    context.addIssue("use host:port, such as 127.0.0.1:4001, or unix:path");
+    return z.NEVER;
+  });
+}
+
+/** The reverse of `addressOrSocket`. */
+export function addressText(where: Address | SocketFile): string {
+  if ("path" in where) return `unix:${where.path}`;
+  const { host, port } = where;
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+/** A socket counts as a port that only this machine reaches. */
+export function asAddress(where: Address | SocketFile): Address {
+  return "path" in where ? { host: "localhost", port: 0 } : where;
 }
 
 /** Whether only this machine can connect to the host. */

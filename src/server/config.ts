@@ -5,7 +5,13 @@
 import { type Command, Option } from "commander";
 import type { z } from "zod";
 import type { NodeId } from "../raft/types.ts";
-import { type Address, hostAndPort, isLoopback } from "./config-values.ts";
+import {
+  type Address,
+  addressText,
+  asAddress,
+  isLoopback,
+  type SocketFile,
+} from "./config-values.ts";
 import { portsWithTls, schemesOf, tlsSettingsProblem } from "./tls/tls-settings.ts";
 import { flagOf, type Key, keys, settings, settingsByFlag, variableOf } from "./settings.ts";
 
@@ -101,10 +107,11 @@ function withDerived(config: Config): Config {
   });
 }
 
-/** The URL of a listener. Other nodes cannot connect to "all addresses". */
-function urlOf(address: Address, scheme: string, flag: string): string {
-  const { host } = address;
-  if (host !== "0.0.0.0" && host !== "::") return `${scheme}://${hostAndPort(address)}`;
+/** The URL of a listener. Other nodes cannot connect to "all addresses", or to a socket. */
+function urlOf(address: Address | SocketFile, scheme: string, flag: string): string {
+  const host = "path" in address ? "a socket" : address.host;
+  const isReachable = "host" in address && host !== "0.0.0.0" && host !== "::";
+  if (isReachable) return `${scheme}://${addressText(address)}`;
   throw new ConfigError(
     `${flag} is needed where a node listens on ${host}: say how others reach it`,
   );
@@ -122,7 +129,7 @@ export function flagsOf(config: Config): string {
 function textOf(value: Config[Key]): string {
   if (value === null || value === false) return "";
   if (typeof value !== "object") return String(value);
-  if ("port" in value) return hostAndPort(value);
+  if ("port" in value || "path" in value) return addressText(value);
   if (Array.isArray(value)) return value.join(",");
   return [...(value as ReadonlyMap<NodeId, string>)]
     .map(([name, url]) => `${name}=${url}`)
@@ -146,7 +153,7 @@ function checkRelations(config: Config): void {
       "--join and --initial-cluster cannot go together: a node joins a cluster, or founds one",
     );
   }
-  if (config.clientListen.port === config.peerListen.port) {
+  if (asAddress(config.clientListen).port === config.peerListen.port) {
     throw new ConfigError(
       `--client-listen and --peer-listen both use port ${config.peerListen.port}: choose two`,
     );
@@ -155,7 +162,8 @@ function checkRelations(config: Config): void {
 
 /** Without TLS, passwords and data can be read on their way, and nodes can be impersonated. */
 function openPortProblem(config: Config): string | null {
-  const { clientListen, peerListen, insecure } = config;
+  const { peerListen, insecure } = config;
+  const clientListen = asAddress(config.clientListen);
   const hasTls = portsWithTls(config);
   const open = [
     !hasTls.clients && !isLoopback(clientListen.host) && `--client-listen ${clientListen.host}`,

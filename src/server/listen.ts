@@ -1,15 +1,36 @@
 /** Opens the listeners of a node, and closes them when their requests are done. */
 import { once } from "node:events";
-import { createServer } from "node:net";
+import { lstatSync, rmSync } from "node:fs";
+import { connect, createServer } from "node:net";
 import type { FastifyInstance } from "fastify";
-import type { Address } from "./config-values.ts";
+import { type Address, addressText, type SocketFile } from "./config-values.ts";
 import { StartError } from "./lifetime.ts";
 
 /** Listens there. Throws StartError if it cannot. `flag` is the setting of the address. */
-export async function listen(app: FastifyInstance, address: Address, flag: string): Promise<void> {
-  await app.listen(bindingOf(address)).catch((cause: unknown) => {
+export async function listen(
+  app: FastifyInstance,
+  address: Address | SocketFile,
+  flag: string,
+): Promise<void> {
+  try {
+    if ("path" in address) await removeIfUnused(address);
+    await app.listen("path" in address ? address : bindingOf(address));
+  } catch (cause) {
     throw refused(address, { flag, cause });
-  });
+  }
+}
+
+/** A node that was killed leaves its socket behind. */
+async function removeIfUnused({ path }: SocketFile): Promise<void> {
+  if (lstatSync(path, { throwIfNoEntry: false })?.isSocket() !== true) return;
+  const probe = connect({ path });
+  try {
+    await once(probe, "connect");
+    probe.destroy();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ECONNREFUSED") throw error;
+    rmSync(path);
+  }
 }
 
 /**
@@ -37,14 +58,15 @@ function bindingOf({ host, port }: Address): Address {
 }
 
 function refused(
-  { host, port }: Address,
+  address: Address | SocketFile,
   { flag, cause }: { readonly flag: string; readonly cause: unknown },
 ): StartError {
   const { code, message } = cause as NodeJS.ErrnoException;
+  const place = "path" in address ? address.path : `port ${address.port} of ${address.host}`;
   const what =
     code === "EADDRINUSE"
-      ? `port ${port} of ${host} is taken: end what listens there, or choose another ${flag}`
-      : `cannot listen on ${host}:${port} (${message}): choose another ${flag}`;
+      ? `${place} is taken: end what listens there, or choose another ${flag}`
+      : `cannot listen on ${addressText(address)} (${message}): choose another ${flag}`;
   return new StartError(what, { cause });
 }
 

@@ -4,6 +4,7 @@ import { z } from "zod";
 import { VALUE_BYTES_MAX } from "../kv/key.ts";
 import {
   address,
+  addressOrSocket,
   allowedHosts,
   allowedOrigins,
   backupPlace,
@@ -64,9 +65,9 @@ export const settings = {
   },
   clientListen: {
     value: "host:port",
-    help: "the address to serve clients on",
+    help: "the address to serve clients on, or unix:<path> for a socket",
     byDefault: "127.0.0.1:4001",
-    parse: address(),
+    parse: addressOrSocket(),
   },
   clientUrl: {
     value: "url",

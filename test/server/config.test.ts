@@ -133,6 +133,7 @@ test.each([
   ]),
   [{ name: "a b" }, '--name cannot be "a b": use 1-128 characters'],
   [{ "data-dir": "" }, '--data-dir cannot be "": name a directory'],
+  [{ "client-listen": "unix:/run/q" }, "--client-url is needed where a node listens on a socket"],
   [{ "client-listen": "4001" }, '--client-listen cannot be "4001": use host:port'],
   [{ "client-listen": "127.0.0.1:65536" }, "--client-listen cannot be"],
   [{ "client-listen": "127.0.0.1:0" }, "--client-listen cannot be"],

@@ -6,7 +6,7 @@ import type { NodeId } from "../../raft/types.ts";
 import type { MemberView } from "../../service/cluster-view.ts";
 import type { Parts } from "../assemble.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
-import { hostAndPort, isLoopback } from "../config-values.ts";
+import { addressText, isLoopback } from "../config-values.ts";
 import type { Log } from "../log.ts";
 
 /** A member that is silent for so long is not just slow. */
@@ -89,7 +89,7 @@ export function unreachableLine({ peerListen, peerUrl }: Config): string | null 
   const host = hostIn(peerUrl);
   if (!isLoopback(peerListen.host) || isLoopback(host)) return null;
   return (
-    `--peer-listen ${hostAndPort(peerListen)} is for this machine only, but --peer-url says ` +
+    `--peer-listen ${addressText(peerListen)} is for this machine only, but --peer-url says ` +
     `${peerUrl}: the other nodes cannot reach this one there, unless something passes that on`
   );
 }

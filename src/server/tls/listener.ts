@@ -35,17 +35,12 @@ const PLAIN: TlsRefusal = {
   text: "this port speaks TLS: use https://",
 };
 
-interface Pending {
-  readonly socket: Socket;
-  readonly timer: NodeJS.Timeout;
-}
-
 export class TlsListener {
   readonly #options: TlsListenerOptions;
   readonly #tls: TlsServer;
   readonly #handshakes = new Handshakes((socket) => this.#tls.emit("connection", socket));
-  /** Connections before the end of their handshake, by the address of the client. */
-  readonly #pending = new Map<string, Pending>();
+  /** Connections before the end of their handshake, with the timers that close them. */
+  readonly #pending = new Map<Socket, NodeJS.Timeout>();
   #pass: (socket: Socket) => void = (socket) => socket.destroy();
 
   constructor(options: TlsListenerOptions) {
@@ -74,24 +69,21 @@ export class TlsListener {
     };
     server.on("connection", (socket: Socket) => this.#begin(socket));
     return () => {
-      for (const { socket } of this.#pending.values()) socket.destroy();
+      for (const socket of this.#pending.keys()) socket.destroy();
     };
   };
 
   #begin(socket: Socket): void {
-    const address = addressOf(socket);
     const end = () => socket.destroy();
     const silenceMs = this.#options.allowPlain ? SILENCE_MS : HANDSHAKE_MS;
-    this.#pending.set(address, { socket, timer: setTimeout(end, silenceMs) });
-    socket.on("error", end).once("close", () => {
-      if (this.#pending.get(address)?.socket === socket) this.#settle(address);
-    });
+    this.#pending.set(socket, setTimeout(end, silenceMs));
+    socket.on("error", end).once("close", () => this.#settle(socket));
     socket.once("readable", () => {
       const head = socket.read() as Buffer | null;
       if (head === null) return end();
       socket.unshift(head);
-      if (head[0] === HANDSHAKE_BYTE) return this.#shakeHands(socket, address);
-      this.#settle(address);
+      if (head[0] === HANDSHAKE_BYTE) return this.#shakeHands(socket);
+      this.#settle(socket);
       socket.off("error", end);
       const refusal = this.#options.allowPlain ? null : PLAIN;
       noteTlsConnection(socket, { tcp: socket, refusal, certificate: null });
@@ -99,30 +91,30 @@ export class TlsListener {
     });
   }
 
-  #shakeHands(socket: Socket, address: string): void {
+  #shakeHands(socket: Socket): void {
     if (this.#options.allowPlain) {
-      this.#settle(address);
+      this.#settle(socket);
       const timer = setTimeout(() => socket.destroy(), HANDSHAKE_MS);
-      this.#pending.set(address, { socket, timer });
+      this.#pending.set(socket, timer);
     }
     this.#handshakes.add(socket);
   }
 
-  #settle(address: string): Pending | null {
-    const pending = this.#pending.get(address) ?? null;
-    if (pending !== null) clearTimeout(pending.timer);
-    this.#pending.delete(address);
-    return pending;
+  /** Returns whether the connection was pending. */
+  #settle(socket: Socket): boolean {
+    clearTimeout(this.#pending.get(socket));
+    return this.#pending.delete(socket);
   }
 
   #onSecure(socket: TLSSocket): void {
-    const pending = this.#settle(addressOf(socket));
+    // Node has no public way to the connection below, and those of a Unix socket have no address.
+    const { _parent: tcp } = socket as TLSSocket & { _parent: Socket };
     // The client has gone.
-    if (pending === null) return void socket.destroy();
+    if (!this.#settle(tcp)) return void socket.destroy();
     const shown = socket.getPeerX509Certificate() ?? null;
     const refusal = this.#refusalOf(socket, shown !== null);
     const certificate = refusal === null ? shown : null;
-    noteTlsConnection(socket, { tcp: pending.socket, refusal, certificate });
+    noteTlsConnection(socket, { tcp, refusal, certificate });
     if (certificate !== null) this.#options.credentials.revocations.watch(socket, certificate);
     // Health checks often show none, and get their answer.
     const isBad = refusal !== null && shown !== null;
@@ -157,8 +149,4 @@ function contextOptions({ options }: TlsCredentials) {
     secureOptions: constants.SSL_OP_NO_TICKET,
     ...(hasLists && { ecdhCurve: GROUPS }),
   };
-}
-
-function addressOf({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress} ${remotePort}`;
 }

@@ -118,6 +118,12 @@ export const strangers: readonly Mutation[] = [
     tests: ["test/integration/tls-cluster.test.ts"],
   },
   {
+    id: "E15-socket-is-taken-over",
+    breaks: "A second node takes the Unix socket of one that runs, and gets its clients.",
+    edits: [{ file: "src/server/listen.ts", from: "probe.destroy();", to: "rmSync(path);" }],
+    tests: ["test/integration/unix-socket.test.ts"],
+  },
+  {
     id: "E15-cacert-without-tls",
     breaks: "A password goes to host:port in plain text, in spite of --cacert.",
     edits: [{ file: "src/cli/session.ts", from: '? "https" : "http"', to: '? "http" : "http"' }],

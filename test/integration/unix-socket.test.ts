@@ -1,0 +1,65 @@
+/** A node serves clients on a Unix socket. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { Agent, request } from "undici";
+import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
+import { Certificates, type Identity } from "./certificates.ts";
+import { Cluster, type Member, serve } from "./cluster.ts";
+import { until } from "./until.ts";
+
+let cluster: Cluster;
+let node: Member;
+let path: string;
+beforeEach(async () => {
+  cluster = await Cluster.start({ size: 1, stopped: true });
+  node = cluster.members[0] as Member;
+  path = join(dirname(node.dataDir), "client.sock");
+});
+afterEach(() => cluster[Symbol.asyncDispose]());
+
+const onSocket = () => ({ "client-listen": `unix:${path}`, "client-url": "http://localhost" });
+
+/** Asks on a new connection. 0: there is no answer. */
+async function statusOf(url: string, identity?: Identity): Promise<number> {
+  const dispatcher = new Agent({ connect: { socketPath: path, ...identity } });
+  onTestFinished(() => dispatcher.destroy());
+  const response = await request(url, { dispatcher }).catch(() => null);
+  return response?.statusCode ?? 0;
+}
+
+const ready = () => {
+  return until("it is ready", async () => (await statusOf("http://localhost/readyz")) === 200);
+};
+
+test("it takes its socket back after a kill, and no other node takes it meanwhile", async () => {
+  node.start(onSocket());
+  await ready();
+  const other = serve({ ...onSocket(), "data-dir": `${node.dataDir}-other` });
+  onTestFinished(() => other.kill());
+  expect(await other.exited).toEqual({ code: 1, signal: null });
+  expect(other.messages("fatal")).toEqual([
+    `${path} is taken: end what listens there, or choose another --client-listen`,
+  ]);
+  expect(await statusOf("http://localhost/keys/k/")).toBe(200);
+  await node.kill();
+  node.start(onSocket());
+  await ready();
+});
+
+test("a file that is no socket stays", async () => {
+  writeFileSync(path, "precious");
+  expect(await node.start(onSocket()).exited).toEqual({ code: 1, signal: null });
+  expect(readFileSync(path, "utf8")).toBe("precious");
+});
+
+test("clients that begin TLS at once are told apart, though they have no address", async () => {
+  const certificates = await Certificates.make(join(dirname(path), "certs"), [node.name]);
+  node.start({ ...onSocket(), ...certificates.forClients(node.name), "client-cert-auth": "true" });
+  await ready();
+  const names = ["alice", null, "alice", null, "alice", null];
+  const url = "https://localhost/keys/k/";
+  const statuses = await Promise.all(
+    names.map((name) => statusOf(url, certificates.identity(name))),
+  );
+  expect(statuses).toEqual([200, 403, 200, 403, 200, 403]);
+});
