@@ -71,6 +71,14 @@ test.each([
   expect((await ask("/v1/auth", { headers: ROOT })).body).toMatchObject({ user: "root" });
 });
 
+test("a transaction that compares too long a key is refused, also within another", async () => {
+  const txn = { compare: [{ key: longKey }], success: [{ request_put: { key: "YQ==" } }] };
+  for (const body of [txn, { failure: [{ request_txn: txn }] }]) {
+    const refused = { code: Code.invalidArgument, message: "etcdserver: request is too large" };
+    expect((await post("/v3/kv/txn", body, NOBODY)).body).toEqual(refused);
+  }
+});
+
 test("who has lost the right to an election is told so, and nothing else", async () => {
   const body = { permissions: [{ right: "read", prefix: "e/" }] };
   await ask("/v1/roles/watching", { method: "PUT", body, headers: ROOT });

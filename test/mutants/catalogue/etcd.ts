@@ -88,4 +88,16 @@ export const etcd: readonly Mutation[] = [
     ],
     tests,
   },
+  {
+    id: "B8-compare-ends-the-node",
+    breaks: "A transaction that compares too long a key ends the node.",
+    edits: [
+      {
+        file: "src/service/limits.ts",
+        from: "    for (const compare of change.compares) mustBeRange(compare);\n",
+        to: "",
+      },
+    ],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
 ];
