@@ -336,6 +336,8 @@ class JsonExchange implements Exchange<DescMessage> {
   }
 
   #write(line: JsonValue, status = 200): boolean {
+    // Other requests of the stream may be answered after one has ended it.
+    if (this.isOver) return true;
     const { raw } = this.#reply;
     if (!this.#hasBegun) raw.writeHead(status, { "content-type": "application/json" });
     this.#hasBegun = true;

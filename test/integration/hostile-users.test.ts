@@ -79,6 +79,13 @@ test("a transaction that compares too long a key is refused, also within another
   }
 });
 
+test("a stream of the gateway ends once, however many of its requests are refused", async () => {
+  const url = `${cluster.members[0]?.url}/v3/maintenance/snapshot`;
+  const reply = await fetch(url, { method: "POST", body: "{}{}", headers: NOBODY });
+  expect(await reply.json()).toMatchObject({ error: { code: Code.permissionDenied } });
+  expect((await ask("/v1/auth", { headers: NOBODY })).status).toBe(200);
+});
+
 test("who has lost the right to an election is told so, and nothing else", async () => {
   const body = { permissions: [{ right: "read", prefix: "e/" }] };
   await ask("/v1/roles/watching", { method: "PUT", body, headers: ROOT });

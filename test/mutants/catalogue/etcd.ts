@@ -100,4 +100,10 @@ export const etcd: readonly Mutation[] = [
     ],
     tests: ["test/integration/hostile-users.test.ts"],
   },
+  {
+    id: "B8-gateway-writes-after-the-end",
+    breaks: "A stream of the gateway in which two requests fail ends the node.",
+    edits: [{ file: "src/grpc/gateway.ts", from: "    if (this.isOver) return true;\n", to: "" }],
+    tests: ["test/integration/hostile-users.test.ts"],
+  },
 ];
