@@ -256,7 +256,9 @@ export function checkHeld(name: string, token: number): PlainCommand {
   const compare = (relation: "!=" | ">", number: number): Compare => {
     return { key: queue, end, target: "createRevision", relation, number };
   };
-  const isFirst = { compares: [compare(">", token - 1)], success: [], failure: [] };
+  // No key has the token 0, and commands have no negative revisions.
+  const before = Math.max(0, token - 1);
+  const isFirst = { compares: [compare(">", before)], success: [], failure: [] };
   const failure = [{ type: "txn", ...isFirst } as const];
   return { type: "txn", compares: [compare("!=", token)], success: [], failure };
 }

@@ -240,4 +240,10 @@ export const sessions: readonly Mutation[] = [
     edits: [{ file: lockQueues, from: "      this.#last = null;\n", to: "" }],
     tests: ["test/service/lock-queues.test.ts"],
   },
+  {
+    id: "B8-token-zero-ends-the-node",
+    breaks: "To release a lock with the token 0 and an idempotency key ends the node.",
+    edits: [{ file: lockQueues, from: "Math.max(0, token - 1)", to: "token - 1" }],
+    tests: ["test/http/strange-values.test.ts"],
+  },
 ];

@@ -1,0 +1,25 @@
+/** Requests that are well-formed, but that no good client sends: the node goes on (B8). */
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import type { Lab } from "../service/lab.ts";
+import { type Question, Site } from "./site.ts";
+
+let site: Site;
+let lab: Lab;
+
+beforeAll(async () => {
+  ({ site, lab } = await Site.alone());
+});
+afterEach(() => expect(site.fatal.mock.calls.splice(0)).toEqual([]));
+afterAll(async () => {
+  await site.close();
+  await lab.close();
+});
+
+async function json(path: string, question: Question = {}): Promise<Record<string, unknown>> {
+  return JSON.parse((await site.ask(path, question)).text) as Record<string, unknown>;
+}
+
+test("no lock is held with the token 0, also under an idempotency key", async () => {
+  const release = { method: "DELETE", headers: { "idempotency-key": "zero" } } as const;
+  expect(await json("/v1/locks/free?token=0", release)).toEqual({ released: false });
+});
