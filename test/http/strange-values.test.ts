@@ -23,3 +23,8 @@ test("no lock is held with the token 0, also under an idempotency key", async ()
   const release = { method: "DELETE", headers: { "idempotency-key": "zero" } } as const;
   expect(await json("/v1/locks/free?token=0", release)).toEqual({ released: false });
 });
+
+test("a client may wait for a lock for a part of a millisecond", async () => {
+  const body = { owner: "a", ttl: 30, wait: "0.5ms" };
+  expect(await json("/v1/locks/brief", { method: "POST", body })).toMatchObject({ owner: "a" });
+});

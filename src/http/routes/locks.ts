@@ -20,7 +20,7 @@ const WAIT_MAX_S = 60;
 /** The length of a generated owner name, which nobody can guess. */
 const OWNER_BYTES = 12;
 
-/** In seconds, or as a time such as `5s`; in milliseconds. */
+/** In seconds, or as a time such as `5s`; in whole milliseconds, as it is added to a ttl. */
 const wait = z
   .union(
     [
@@ -29,7 +29,7 @@ const wait = z
         .min(0)
         .max(WAIT_MAX_S)
         .transform((seconds) => Math.ceil(seconds * 1_000)),
-      duration({ minMs: 0, maxMs: WAIT_MAX_S * 1_000 }),
+      duration({ minMs: 0, maxMs: WAIT_MAX_S * 1_000 }).transform(Math.ceil),
     ],
     `use seconds or a time such as 500ms, up to ${WAIT_MAX_S} s`,
   )

@@ -246,4 +246,10 @@ export const sessions: readonly Mutation[] = [
     edits: [{ file: lockQueues, from: "Math.max(0, token - 1)", to: "token - 1" }],
     tests: ["test/http/strange-values.test.ts"],
   },
+  {
+    id: "B8-wait-ends-the-node",
+    breaks: "To wait for a lock for a part of a millisecond ends the node.",
+    edits: [{ file: "src/http/routes/locks.ts", from: ".transform(Math.ceil)", to: "" }],
+    tests: ["test/http/strange-values.test.ts"],
+  },
 ];
