@@ -23,6 +23,11 @@ export const QUEUE_MAX = 1_000;
  * long if clients put other keys there.
  */
 const QUEUE_KEYS_MAX = 10_000;
+/**
+ * More than the owner of any request has. Clients can put larger values into queues, and a list of
+ * those would not fit into one answer.
+ */
+const OWNER_BYTES_MAX = 1_024;
 
 /** The state of a lock's queue. */
 export interface LockQueue {
@@ -201,9 +206,9 @@ export function tooManyWait(name: string): ServiceError {
   return new ServiceError("OVERLOADED", `${QUEUE_MAX} want the lock "${name}" already`);
 }
 
-/** The owner of a key in a queue. */
+/** The owner of a key in a queue, of at most OWNER_BYTES_MAX bytes of its value. */
 export function ownerIn({ value }: KeyValue): string {
-  return Buffer.from(value).toString("utf8");
+  return Buffer.from(value.subarray(0, OWNER_BYTES_MAX)).toString("utf8");
 }
 
 /** The name of the lock whose queue has this prefix; null: it is not the prefix of a lock. */

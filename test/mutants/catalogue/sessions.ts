@@ -252,4 +252,10 @@ export const sessions: readonly Mutation[] = [
     edits: [{ file: "src/http/routes/locks.ts", from: ".transform(Math.ceil)", to: "" }],
     tests: ["test/http/strange-values.test.ts"],
   },
+  {
+    id: "B8-owner-has-any-length",
+    breaks: "Large values below `locks/` make a list of locks so long that it ends the node.",
+    edits: [{ file: lockQueues, from: "value.subarray(0, OWNER_BYTES_MAX)", to: "value" }],
+    tests: ["test/http/strange-values.test.ts"],
+  },
 ];
