@@ -1,7 +1,9 @@
 /** Requests that are well-formed, but that no good client sends: the node goes on (B8). */
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import type { Lab } from "../service/lab.ts";
-import { type Question, Site } from "./site.ts";
+import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
+import { crc32c } from "../../src/lib/crc32c.ts";
+import { keyFor, type Lab, putOf, within } from "../service/lab.ts";
+import { failureIn, type Question, Site } from "./site.ts";
 
 let site: Site;
 let lab: Lab;
@@ -39,4 +41,53 @@ test("a large value in the queue of a lock is no long owner, and a renewal keeps
   expect((await site.ask("/v1/locks")).text.length).toBeLessThan(body.length / 2);
   const { bytes } = await site.ask("/v1/kv/locks/large/a?raw");
   expect(body.equals(bytes)).toBe(true);
+});
+
+/** The register of CRC-32C, four zero bytes before it had this checksum. */
+function rewound(checksum: number): number {
+  let bits = ~checksum;
+  for (let step = 0; step < 32; step++)
+    bits = bits < 0 ? ((bits ^ 0x82f63b78) << 1) | 1 : bits << 1;
+  return bits;
+}
+
+/** Chooses the value at the end of a command so that it has the fingerprint of `other`. */
+function forged(commandWith: (value: Uint8Array) => PlainCommand, other: PlainCommand) {
+  const value = Buffer.alloc(4);
+  const [wanted, found] = [crc32c(encodeCommand(other)), crc32c(encodeCommand(commandWith(value)))];
+  value.writeInt32LE(rewound(wanted) ^ rewound(found));
+  expect(crc32c(encodeCommand(commandWith(value)))).toBe(wanted);
+  return commandWith(value);
+}
+
+const NO_TXN = { type: "txn", compares: [], success: [], failure: [] } as const;
+const putWith = (value: Uint8Array) => ({ ...putOf("forged", ""), value });
+const txnWith = (value: Uint8Array): PlainCommand => {
+  return { ...NO_TXN, failure: [{ ...putWith(value), lease: { kind: "none" } }] };
+};
+const counting = {
+  path: "/v1/kv/n/increment",
+  body: {},
+  command: { ...NO_TXN, success: [{ type: "increment", key: keyFor("n"), by: 1, initial: 0 }] },
+} as const;
+const granting = {
+  path: "/v1/leases",
+  body: { ttl: 30 },
+  command: { type: "grant", id: 0, ttlMs: 30_000 },
+} as const;
+
+test.each([
+  { name: "put-grant", first: putWith, ...granting },
+  { name: "put-increment", first: putWith, ...counting },
+  { name: "txn-increment", first: txnWith, ...counting },
+])("$name: a request with the fingerprint of another one is a conflict", async (each) => {
+  const { name, first, command, path, body } = each;
+  const { service } = await lab.leader();
+  await service.write(forged(first, command), { ...within(), idempotencyKey: name });
+  const reply = await site.ask(path, {
+    method: "POST",
+    body,
+    headers: { "idempotency-key": name },
+  });
+  expect(failureIn(reply)).toMatchObject({ status: 409, code: "IDEMPOTENCY_CONFLICT" });
 });

@@ -10,6 +10,7 @@ import { type AuditLog, type Action, actionsOf } from "../audit.ts";
 import { type Call, userOf } from "../call.ts";
 import { type ErrorCode, ServiceError } from "../errors.ts";
 import { accessRefused, isAboutUsers, refusalError } from "../refusals.ts";
+import { checkedReplay } from "../replays.ts";
 import type { Writer } from "../writes.ts";
 
 /** Who asks. */
@@ -84,7 +85,11 @@ export class Permissions {
   async write(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
     this.authorize(actor, "user");
     const { writer, audit } = this.#deps;
-    const written = writer.write(encodeCommand(withAuthor(command, actor)), deadline);
+    const applied = writer.write(encodeCommand(withAuthor(command, actor)), deadline);
+    const written =
+      command.type === "once"
+        ? applied.then((result) => checkedReplay(command.command, result))
+        : applied;
     const result = await (audit === null ? written : this.#recorded(written, command, actor));
     if (result.ok || !isAboutUsers(result.code)) return result;
     throw accessRefused(result.code, userOf(actor)?.user);

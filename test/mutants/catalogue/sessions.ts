@@ -258,4 +258,16 @@ export const sessions: readonly Mutation[] = [
     edits: [{ file: lockQueues, from: "value.subarray(0, OWNER_BYTES_MAX)", to: "value" }],
     tests: ["test/http/strange-values.test.ts"],
   },
+  {
+    id: "B8-replay-ends-the-node",
+    breaks: "A request with the idempotency key and the checksum of another one ends the node.",
+    edits: [
+      {
+        file: "src/service/replays.ts",
+        from: " || fits(command, result)) return result;",
+        to: " || result.ok) return result;",
+      },
+    ],
+    tests: ["test/http/strange-values.test.ts"],
+  },
 ];

@@ -1,0 +1,28 @@
+/**
+ * Checks results that are replayed under an idempotency key. The store knows a command by its
+ * CRC-32C, so a client can make up another one that gets its result. All versions must apply a log
+ * alike, which is why the store cannot refuse that itself.
+ */
+import type { PlainCommand } from "../kv/command.ts";
+import type { Txn } from "../kv/operation.ts";
+import type { Done, KvResult, TxnResult } from "../kv/result.ts";
+
+/** The result, or a conflict if it is a replay that this command cannot have had. */
+export function checkedReplay(command: PlainCommand, result: KvResult): KvResult {
+  if (!result.ok || result.isReplay !== true || fits(command, result)) return result;
+  return { ok: false, code: "IDEMPOTENCY_CONFLICT", revision: result.revision, current: null };
+}
+
+/** Whether the result has the parts that the answer to this command is made of. */
+function fits(command: PlainCommand, { txn, leases }: Done): boolean {
+  if (command.type === "txn") return txn !== undefined && fitsTxn(command, txn);
+  return command.type !== "grant" || leases !== undefined;
+}
+
+function fitsTxn({ success, failure }: Txn, { succeeded, results }: TxnResult): boolean {
+  return (succeeded ? success : failure).every((operation, at) => {
+    const result = results[at];
+    if (operation.type === "txn") return result?.type === "txn" && fitsTxn(operation, result);
+    return result?.type === operation.type;
+  });
+}
