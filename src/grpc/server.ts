@@ -41,6 +41,8 @@ const ENCODINGS: ReadonlySet<string> = new Set(["identity", "gzip"]);
 const OK = { "grpc-status": "0" } as const;
 /** All watches, each with a call of its own, and as many others. A call takes about 5 KB. */
 const CALLS_MAX = 22_000;
+/** As for HTTP/1. A call keeps its headers, and HPACK makes 4 KiB of them from one byte. */
+const HEADER_BYTES_MAX = 16 * 1024;
 /**
  * Calls that a connection may cancel at once, and then in each second. Node allows 1,000 and 33,
  * but an API server of Kubernetes has all its watches on a few connections.
@@ -98,8 +100,12 @@ export class GrpcServer {
   }
 
   #begin(stream: ServerHttp2Stream, caller: Caller): void {
-    const { client } = caller;
+    const { client, headers } = caller;
     stream.on("error", () => stream.destroy());
+    // The limit in the settings of HTTP/2 would hold only for clients that acknowledge it.
+    if (bytesOf(headers) > HEADER_BYTES_MAX) {
+      return stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    }
     // Clients know that nothing was done for it.
     if (!this.#calls.hasRoom(client)) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
     this.#calls.take(client);
@@ -364,6 +370,12 @@ class GrpcCall implements Exchange<DescMessage> {
     const text = `grpc: Decompressor is not installed for grpc-encoding "${this.#encoding}"`;
     return new RpcError(Code.unimplemented, text);
   }
+}
+
+function bytesOf(headers: IncomingHttpHeaders): number {
+  let bytes = 0;
+  for (const name in headers) bytes += name.length + String(headers[name]).length;
+  return bytes;
 }
 
 function trailersOf({ code, message }: RpcError) {

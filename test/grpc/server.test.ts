@@ -2,7 +2,7 @@
 import { createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { CallAccess } from "../../src/grpc/access.ts";
-import { served } from "../../src/grpc/exchange.ts";
+import { type Served, served } from "../../src/grpc/exchange.ts";
 import { Health } from "../../src/grpc/proto/health_pb.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
@@ -10,19 +10,15 @@ import { ClientMemory } from "../../src/service/client-memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
+import { callHeaders, Flag, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "./rpc-client.ts";
 
-test("a client that is cut off gets no answer any more, as that may be wrong", async () => {
-  const { promise, resolve } = Promise.withResolvers<object>();
-  let isAsked = false;
-  const check = () => {
-    isAsked = true;
-    return promise;
-  };
+async function listening(methods: Iterable<readonly [string, Served]>) {
+  const memory = new ClientMemory({ bytesMax: 1_000_000, patienceMs: 60_000 }, nodeClock);
   const server = new GrpcServer({
-    methods: new Map(served(Health, { check, watch() {} })),
+    methods: new Map(methods),
     access: new CallAccess(new Gate()),
-    memory: new ClientMemory({ bytesMax: 1_000_000, patienceMs: 1_000 }, nodeClock),
+    memory,
     onWork() {},
     fatal(error) {
       throw error;
@@ -31,7 +27,18 @@ test("a client that is cut off gets no answer any more, as that may be wrong", a
   const [port] = await freePorts(1);
   const listener = createServer((socket) => server.accept(socket)).listen(port, "127.0.0.1");
   onTestFinished(() => void listener.close());
-  const client = new RpcClient(`http://127.0.0.1:${port}`);
+  return { server, memory, url: `http://127.0.0.1:${port}` };
+}
+
+test("a client that is cut off gets no answer any more, as that may be wrong", async () => {
+  const { promise, resolve } = Promise.withResolvers<object>();
+  let isAsked = false;
+  const check = () => {
+    isAsked = true;
+    return promise;
+  };
+  const { server, url } = await listening(served(Health, { check, watch() {} }));
+  const client = new RpcClient(url);
   onTestFinished(() => client.close());
   const call = client.open(Health.method.check).send({});
   call.stream.end();
@@ -40,4 +47,31 @@ test("a client that is cut off gets no answer any more, as that may be wrong", a
   resolve({ status: 1 });
   await until("the call is over", () => call.stream.closed);
   expect([call.status, call.received]).toEqual([null, []]);
+});
+
+const ENHANCE_YOUR_CALM = 11;
+
+async function stranger(url: string): Promise<RawConnection> {
+  const connection = await RawConnection.open(url, "127.0.0.1");
+  onTestFinished(() => void connection.socket.destroy());
+  return connection;
+}
+
+test("a call does not keep large headers that have come as a few bytes", async () => {
+  let begun = 0;
+  const watch = () => void (begun += 1);
+  const { url } = await listening(served(Health, { check: async () => ({}), watch }));
+  const connection = await stranger(url);
+  // HPACK: the header x with 4,000 bytes is remembered, and each further byte repeats it.
+  const head = Buffer.of(0x40, 1, 120, 127, 161, 30);
+  const remembered = Buffer.concat([head, Buffer.alloc(4_000, "x")]);
+  const call = (stream: number, more: Buffer) => {
+    const payload = Buffer.concat([callHeaders("/grpc.health.v1.Health/Watch"), more]);
+    connection.send({ type: Type.headers, flags: Flag.endHeaders, stream, payload });
+  };
+  call(1, remembered);
+  await until("the first call has begun", () => begun === 1);
+  call(3, Buffer.alloc(100, 0x80 | 62));
+  await until("the second is decided", () => begun + connection.resets(ENHANCE_YOUR_CALM) === 2);
+  expect(begun).toBe(1);
 });

@@ -170,4 +170,16 @@ export const crowds: readonly Mutation[] = [
     ],
     tests: ["test/integration/audit.test.ts"],
   },
+  {
+    id: "B2-large-headers-are-kept",
+    breaks: "A stranger sends a few bytes, and the call keeps half a megabyte of headers.",
+    edits: [
+      {
+        file: "src/grpc/server.ts",
+        from: "bytesOf(headers) > HEADER_BYTES_MAX",
+        to: "bytesOf(headers) < -HEADER_BYTES_MAX",
+      },
+    ],
+    tests: ["test/grpc/server.test.ts"],
+  },
 ];
