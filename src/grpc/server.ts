@@ -16,13 +16,14 @@ import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts"
 import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
 import { type ClientMemory, Holding, UNCOUNTED_BYTES } from "../service/client-memory.ts";
 import type { CallAccess } from "./access.ts";
+import { countBacklog } from "./backlog.ts";
 import { Decompressor } from "./decompressor.ts";
 import type { Exchange, Served } from "./exchange.ts";
 import { type Decompress, frameOf, headOf } from "./frames.ts";
 import { encoded } from "./messages.ts";
 import { Requests } from "./requests.ts";
 import { asRpcError, Code, failure, RpcError } from "./status.ts";
-import { checkRoom, Unread } from "./unread.ts";
+import { checkRoom, Unread, type UnreadOptions } from "./unread.ts";
 
 export interface GrpcOptions {
   readonly methods: ReadonlyMap<string, Served>;
@@ -199,10 +200,12 @@ class GrpcCall implements Exchange<DescMessage> {
   }
 
   get unread(): Unread {
-    const { memory } = this.#options;
-    const giveUp = () => this.abort();
-    this.#unread ??= new Unread(this.#stream, { memory, client: this.#client, giveUp });
+    this.#unread ??= new Unread(this.#stream, this.#counting);
     return this.#unread;
+  }
+
+  get #counting(): UnreadOptions {
+    return { memory: this.#options.memory, client: this.#client, giveUp: () => this.abort() };
   }
 
   begin(): void {
@@ -238,6 +241,7 @@ class GrpcCall implements Exchange<DescMessage> {
     const refuse = () => this.end(failure("tooManyRequests"));
     const waiting = new Holding(this.#options.memory, { address: this.#client }, refuse);
     this.onClose(() => waiting.end());
+    if (method.methodKind === "bidi_streaming") countBacklog(this.#stream, this.#counting);
     const what = `a call of ${String(this.#headers[":path"])}`;
     this.#stream.on("data", (chunk: Buffer) => {
       this.#options.onWork(what);
@@ -258,9 +262,11 @@ class GrpcCall implements Exchange<DescMessage> {
     if (this.isOver) return true;
     if (!this.#hasBegun) this.#stream.respond(HEADERS, { waitForTrailers: true });
     this.#hasBegun = true;
-    if (this.#served?.unary === null) this.#gather();
+    const isStream = this.#served?.unary === null;
+    if (isStream) this.#gather();
     if (parts.every(({ length }) => length <= UNCOUNTED_BYTES)) {
-      return this.#stream.write(frameOf(...parts));
+      const frame = frameOf(...parts);
+      return isStream ? this.unread.writeSmall(frame) : this.#stream.write(frame);
     }
     let takesMore = this.#stream.write(headOf(parts));
     for (const part of parts) takesMore = this.unread.write(part);

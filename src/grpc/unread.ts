@@ -3,6 +3,11 @@ import type { Writable } from "node:stream";
 import { type ClientMemory, Holding } from "../service/client-memory.ts";
 import { failure } from "./status.ts";
 
+/** What a piece of data takes in the queue of a stream, beside its bytes. */
+export const PIECE_BYTES = 300;
+/** Small responses are counted whenever so much of them waits, as to count each takes long. */
+const BATCH_BYTES = 8 * 1024;
+
 export interface UnreadOptions {
   readonly memory: ClientMemory;
   /** The address of the client. */
@@ -21,6 +26,8 @@ export class Unread {
   readonly #memory: ClientMemory;
   readonly #holding: Holding;
   #waiting: (() => void)[] = [];
+  /** Of small responses that wait, and are not counted yet. */
+  #batchBytes = 0;
 
   constructor(stream: Writable, { memory, client, giveUp }: UnreadOptions) {
     this.#stream = stream;
@@ -37,6 +44,19 @@ export class Unread {
   /** Returns whether the client takes more now. */
   write(bytes: Uint8Array): boolean {
     return this.#stream.write(bytes, this.#holding.add(bytes));
+  }
+
+  /** As `write`. One chunk of requests can cause thousands of these. Gives up without room. */
+  writeSmall(bytes: Uint8Array): boolean {
+    if (this.#stream.writableLength === 0) this.#batchBytes = 0;
+    this.#batchBytes += bytes.length + PIECE_BYTES;
+    if (this.#batchBytes < BATCH_BYTES) return this.#stream.write(bytes);
+    const batch = { length: this.#batchBytes };
+    this.#batchBytes = 0;
+    const hasRoom = this.#memory.hasRoomFor(this.#holding.client);
+    if (hasRoom) return this.#stream.write(bytes, this.#holding.add(batch));
+    this.#holding.giveUp();
+    return true;
   }
 
   /** Whether there is memory for a large response. If not, wait for `drained`. */

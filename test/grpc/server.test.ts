@@ -2,7 +2,9 @@
 import { createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { CallAccess } from "../../src/grpc/access.ts";
-import { type Served, served } from "../../src/grpc/exchange.ts";
+import { type Handlers, type Served, served } from "../../src/grpc/exchange.ts";
+import { frameOf } from "../../src/grpc/frames.ts";
+import { Watch } from "../../src/grpc/proto/etcd_pb.ts";
 import { Health } from "../../src/grpc/proto/health_pb.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
@@ -10,7 +12,7 @@ import { ClientMemory } from "../../src/service/client-memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
-import { callHeaders, Flag, RawConnection, Type } from "./raw-http2.ts";
+import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "./rpc-client.ts";
 
 async function listening(methods: Iterable<readonly [string, Served]>) {
@@ -74,4 +76,50 @@ test("a call does not keep large headers that have come as a few bytes", async (
   call(3, Buffer.alloc(100, 0x80 | 62));
   await until("the second is decided", () => begun + connection.resets(ENHANCE_YOUR_CALM) === 2);
   expect(begun).toBe(1);
+});
+
+/** Begins a call of Watch, whose handler answers each request. The client reads no response. */
+async function deafCall(responseBytes: number) {
+  let handled = 0;
+  const watch: Handlers<typeof Watch>["watch"] = (exchange) => {
+    exchange.receive(() => {
+      handled += 1;
+      exchange.send(new Uint8Array(responseBytes));
+    });
+  };
+  const { url, memory } = await listening(served(Watch, { watch }));
+  const connection = await stranger(url);
+  const noWindow = Buffer.of(0, 4, 0, 0, 0, 0);
+  const payload = callHeaders("/etcdserverpb.Watch/Watch");
+  connection.send(
+    { type: Type.settings, payload: noWindow },
+    { type: Type.headers, flags: Flag.endHeaders, stream: 1, payload },
+  );
+  /** Sends so many frames, each with so many empty requests. */
+  const ask = (frames: number, requests: number) => {
+    const payload = Buffer.concat(Array<Buffer>(requests).fill(frameOf()));
+    connection.send(...Array<Frame>(frames).fill({ type: Type.data, stream: 1, payload }));
+  };
+  return { connection, memory, ask, handled: () => handled };
+}
+
+test("requests that wait behind an unread response count as memory, and have a limit", async () => {
+  const { connection, memory, ask, handled } = await deafCall(100_000);
+  ask(1, 1);
+  await until("the response waits", () => handled() === 1);
+  ask(10, 3_000);
+  await until("the requests are counted", () => memory.bytes > 200_000, 10_000);
+  ask(55, 3_000);
+  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1, 10_000);
+  await until("its memory is free", () => memory.bytes === 0);
+  expect(handled()).toBe(1);
+});
+
+test("many small responses that are not read count as memory, and have a limit", async () => {
+  const { connection, memory, ask } = await deafCall(10);
+  ask(1, 500);
+  await until("they are counted", () => memory.bytes > 100_000, 10_000);
+  ask(1, 3_000);
+  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1, 10_000);
+  await until("its memory is free", () => memory.bytes === 0);
 });

@@ -182,4 +182,28 @@ export const crowds: readonly Mutation[] = [
     ],
     tests: ["test/grpc/server.test.ts"],
   },
+  {
+    id: "B2-backlog-is-not-counted",
+    breaks: "A stranger leaves a megabyte of requests in each of thousands of paused calls.",
+    edits: [
+      {
+        file: "src/grpc/backlog.ts",
+        from: "holding.growTo(bytes);",
+        to: "holding.growTo(0);",
+      },
+    ],
+    tests: ["test/grpc/server.test.ts"],
+  },
+  {
+    id: "B2-small-responses-are-not-counted",
+    breaks: "A stranger leaves thousands of small responses unread in each of its calls.",
+    edits: [
+      {
+        file: "src/grpc/unread.ts",
+        from: "this.#batchBytes < BATCH_BYTES",
+        to: "this.#batchBytes > -BATCH_BYTES",
+      },
+    ],
+    tests: ["test/grpc/server.test.ts"],
+  },
 ];
