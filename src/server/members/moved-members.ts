@@ -62,7 +62,8 @@ export function findMembers(
     isAsking = true;
     const told = await Promise.all(peers.members.map(({ id }) => toldBy(parts, id)));
     for (const { name, peerUrl } of told.flat()) peers.suggest(name, peerUrl);
-    const known = peers.all.flatMap(({ clientUrl }) => clientUrl ?? []);
+    // They get the token, and the address of a removed member may be anybody's by now.
+    const known = peers.members.flatMap(({ clientUrl }) => clientUrl ?? []);
     const urls = [...new Set([...join, ...known])];
     const answers = await Promise.all(
       urls.map((url) => clusterAt(url, { signal, dispatcher, token })),

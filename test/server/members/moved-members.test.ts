@@ -1,0 +1,43 @@
+/** Whom a node asks for the addresses of the members, while it knows no leader. */
+import { MockAgent } from "undici";
+import { expect, onTestFinished, test } from "vitest";
+import { foundingConfiguration } from "../../../src/raft/membership.ts";
+import type { NodeId } from "../../../src/raft/types.ts";
+import type { Parts } from "../../../src/server/assemble.ts";
+import type { Config } from "../../../src/server/config.ts";
+import { findMembers } from "../../../src/server/members/moved-members.ts";
+import { Peers } from "../../../src/server/members/peers.ts";
+
+const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
+
+function configurationOf(...ids: readonly NodeId[]) {
+  return foundingConfiguration(new Map(ids.map((id) => [id, `http://${id}.test:5001`])));
+}
+
+test("the token for joining does not go to the address of a removed member", async () => {
+  const hello = async (id: NodeId) => ({ clientUrl: `http://${id}.test` });
+  const peers = new Peers(n1, () => {}, hello);
+  peers.follow(configurationOf(n1, n2, n3), configurationOf(n1, n2, n3));
+  await Promise.all([peers.ask(n2), peers.ask(n3)]);
+  const configuration = configurationOf(n1, n3);
+  peers.follow(configuration, configuration);
+  const parts = {
+    self: { id: n1, cluster: "c" },
+    peers,
+    leaders: { leader: null },
+    opened: { node: { currentMembers: () => ({ configuration }) } },
+    transport: { calls: { report: async () => null } },
+  } as unknown as Parts;
+  const network = new MockAgent({ enableCallHistory: true });
+  network.disableNetConnect();
+  onTestFinished(findMembers(parts, { join: [], joinToken: "t" } as unknown as Config, network));
+  const asked = () =>
+    new Set(
+      network
+        .getCallHistory()
+        ?.calls()
+        .map(({ origin }) => origin),
+    );
+  await expect.poll(asked).toContain("http://n3.test");
+  expect(asked()).not.toContain("http://n2.test");
+});
