@@ -22,7 +22,8 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map([
 
 /** The files of `/ui`. The others come from packages. */
 export const UI_FOLDER = join(import.meta.dirname, "..", "ui");
-const UI_FILE = /^[a-z-]+\.(js|css|html)$/;
+/** Short, as the error for a long name would tell strangers the path. */
+const UI_FILE = /^[a-z-]{1,40}\.(js|css|html)$/;
 
 /** Null: there is no such file. */
 export async function readAsset(name: string): Promise<Uint8Array | null> {

@@ -231,6 +231,7 @@ describe("the pages", () => {
     const others = ["/docs/package.json", "/docs/..%2fpackage.json", "/docs/static/x"];
     const inUi = [
       "/ui/none.js",
+      `/ui/${"a".repeat(300)}.js`,
       "/ui/..%2fmain.ts",
       "/ui/../main.ts",
       "/ui/lib/none.js",

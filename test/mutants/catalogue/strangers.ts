@@ -124,6 +124,24 @@ export const strangers: readonly Mutation[] = [
     tests: ["test/integration/unix-socket.test.ts"],
   },
   {
+    id: "E15-token-for-a-removed-member",
+    breaks: "A node sends its token for joining to the address that a removed member had.",
+    edits: [
+      {
+        file: "src/server/members/moved-members.ts",
+        from: "known = peers.members.",
+        to: "known = peers.all.",
+      },
+    ],
+    tests: ["test/server/members/moved-members.test.ts"],
+  },
+  {
+    id: "E15-error-tells-the-path",
+    breaks: "A stranger learns from an error where the program is installed.",
+    edits: [{ file: "src/http/asset-files.ts", from: "{1,40}", to: "+" }],
+    tests: ["test/http/openapi.test.ts"],
+  },
+  {
     id: "E15-cacert-without-tls",
     breaks: "A password goes to host:port in plain text, in spite of --cacert.",
     edits: [{ file: "src/cli/session.ts", from: '? "https" : "http"', to: '? "http" : "http"' }],
