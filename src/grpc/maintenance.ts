@@ -161,7 +161,11 @@ async function sendChunks(
     if (!takesMore || !exchange.unread.hasRoom()) await exchange.unread.drained();
   };
   const chunks = backup.chunks();
-  for (let next = chunks.next(); next.done !== true && !exchange.isOver; next = chunks.next()) {
+  for (;;) {
+    // The end of the call releases the backup, which must not be read after that.
+    if (exchange.isOver) return;
+    const next = chunks.next();
+    if (next.done === true) break;
     hash.update(next.value);
     bytes += next.value.length;
     await send(next.value);

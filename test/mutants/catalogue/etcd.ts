@@ -106,4 +106,12 @@ export const etcd: readonly Mutation[] = [
     edits: [{ file: "src/grpc/gateway.ts", from: "    if (this.isOver) return true;\n", to: "" }],
     tests: ["test/integration/hostile-users.test.ts"],
   },
+  {
+    id: "B8-snapshot-is-read-after-the-end",
+    breaks: "A client of etcd that cancels a snapshot ends the node.",
+    edits: [
+      { file: "src/grpc/maintenance.ts", from: "    if (exchange.isOver) return;\n", to: "" },
+    ],
+    tests: ["test/grpc/snapshot.test.ts"],
+  },
 ];
