@@ -22,6 +22,7 @@ import { type ClientMemory, UNCOUNTED_BYTES } from "../service/client-memory.ts"
 import type { Gate } from "../service/gate.ts";
 import type { CallAccess } from "./access.ts";
 import type { CallContext, Exchange, Served } from "./exchange.ts";
+import { encoded } from "./messages.ts";
 import { asRpcError, Code, RpcError } from "./status.ts";
 import { checkRoom, Unread } from "./unread.ts";
 
@@ -122,6 +123,12 @@ const STATUSES: Readonly<Record<Code, number>> = {
 /** Of a stream, whose requests all come with the body. */
 const MESSAGES_MAX = 100;
 
+/**
+ * Of one response, as protobuf. Its JSON is one string, which can be six times as long, and a
+ * string has less than 512 MiB.
+ */
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
+
 const NAMES = { useProtoFieldName: true } as const;
 
 /** Adds the routes to the HTTP server, whose hooks have received and checked the requests. */
@@ -172,6 +179,7 @@ async function handle(
     const messages = messagesIn(request.body, method.input);
     if (unary !== null) {
       const response = (await unary(messages[0], context)) as Record<string, unknown>;
+      if (encoded(method.output, response).length > RESPONSE_BYTES_MAX) throw tooLarge();
       const text = toJsonString(method.output, create(method.output, response), NAMES);
       if (text.length <= UNCOUNTED_BYTES) return reply.type("application/json").send(text);
       const { raw } = reply.hijack();
@@ -191,6 +199,11 @@ async function handle(
     void reply.code(STATUSES[code]).type("application/json");
     return reply.send(bodyOf(code, message));
   }
+}
+
+function tooLarge(): RpcError {
+  const text = `the response is too large for JSON, at more than ${RESPONSE_BYTES_MAX} bytes`;
+  return new RpcError(Code.resourceExhausted, `${text}: ask for less at once, or use gRPC`);
 }
 
 function bodyOf(code: Code, message: string): string {
@@ -300,6 +313,10 @@ class JsonExchange implements Exchange<DescMessage> {
   }
 
   send(...parts: readonly Uint8Array[]): boolean {
+    if (parts.reduce((sum, { length }) => sum + length, 0) > RESPONSE_BYTES_MAX) {
+      this.end(tooLarge());
+      return true;
+    }
     const { output } = this.#about;
     const response = fromBinary(output, Buffer.concat(parts));
     return this.#write({ result: toJson(output, response, NAMES) });

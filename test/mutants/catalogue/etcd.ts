@@ -114,4 +114,28 @@ export const etcd: readonly Mutation[] = [
     ],
     tests: ["test/grpc/snapshot.test.ts"],
   },
+  {
+    id: "B8-gateway-event-has-any-size",
+    breaks: "A watch of the gateway makes one string of a revision, however large.",
+    edits: [
+      {
+        file: "src/grpc/gateway.ts",
+        from: "sum + length, 0) > RESPONSE_BYTES_MAX",
+        to: "sum + length, 0) < 0",
+      },
+    ],
+    tests: ["test/grpc/gateway-bounds.test.ts"],
+  },
+  {
+    id: "B8-gateway-answer-has-any-size",
+    breaks: "The gateway makes one string of an answer, however large.",
+    edits: [
+      {
+        file: "src/grpc/gateway.ts",
+        from: "response).length > RESPONSE_BYTES_MAX",
+        to: "response).length < 0",
+      },
+    ],
+    tests: ["test/grpc/gateway-bounds.test.ts"],
+  },
 ];

@@ -1,0 +1,44 @@
+/** What one request can make the JSON gateway do is bounded (B8). */
+import { once } from "node:events";
+import type { IncomingMessage } from "node:http";
+import { createInterface } from "node:readline";
+import { expect, onTestFinished, test } from "vitest";
+import { type LabOptions, putOf, within } from "../service/lab.ts";
+import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
+
+const MIB = 1024 * 1024;
+const ALL = { key: btoa("\0"), range_end: btoa("\0") };
+
+async function started(options: LabOptions = {}): Promise<EtcdSite> {
+  const site = await startEtcdSite(options);
+  onTestFinished(() => site.close());
+  return site;
+}
+
+async function post(site: EtcdSite, path: string, messages: readonly object[]) {
+  const body = messages.map((message) => JSON.stringify(message)).join("");
+  const [response] = await once(site.request("POST", `/v3/${path}`).end(body), "response");
+  return response as IncomingMessage;
+}
+
+/** The beginnings of the first lines, as a stream may go on for ever. */
+async function linesOf(response: IncomingMessage, count: number): Promise<string[]> {
+  const lines: string[] = [];
+  for await (const line of createInterface(response)) {
+    if (lines.push(line.slice(0, 300)) === count) break;
+  }
+  return lines;
+}
+
+test("an answer or a revision that is too large for one text is refused", async () => {
+  const site = await started();
+  const value = new Uint8Array(MIB);
+  for (let at = 0; at < 65; at++) {
+    await site.service.write({ ...putOf(`${at}`, ""), value }, within(60_000));
+  }
+  const refusal = expect.stringMatching(/"code":8,.*too large for JSON/);
+  expect(await linesOf(await post(site, "kv/range", [ALL]), 1)).toEqual([refusal]);
+  const watch = await post(site, "watch", [{ create_request: { ...ALL, prev_kv: true } }]);
+  await post(site, "kv/deleterange", [ALL]);
+  expect(await linesOf(watch, 2)).toEqual([expect.stringContaining("created"), refusal]);
+});
