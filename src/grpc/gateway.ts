@@ -176,7 +176,12 @@ async function handle(
     await options.access.admit(method, { credentials, client });
     const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0;
     options.access.take(method, { credentials, client, bytes }, context);
-    const messages = messagesIn(request.body, method.input);
+    const all = messagesIn(request.body, method.input);
+    const messages = method.methodKind === "bidi_streaming" ? all : all.slice(0, 1);
+    // Each message is a request, as in gRPC. The first one was counted with all bytes.
+    for (let at = 1; at < messages.length; at++) {
+      options.access.take(method, { credentials, client, bytes: 0 }, context);
+    }
     if (unary !== null) {
       const response = (await unary(messages[0], context)) as Record<string, unknown>;
       if (encoded(method.output, response).length > RESPONSE_BYTES_MAX) throw tooLarge();

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { createInterface } from "node:readline";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { type LabOptions, putOf, within } from "../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
 
@@ -41,4 +41,19 @@ test("an answer or a revision that is too large for one text is refused", async 
   const watch = await post(site, "watch", [{ create_request: { ...ALL, prev_kv: true } }]);
   await post(site, "kv/deleterange", [ALL]);
   expect(await linesOf(watch, 2)).toEqual([expect.stringContaining("created"), refusal]);
+});
+
+test("each message of a stream counts as a request", async () => {
+  const site = await started({ limits: { requestsPerSecond: 10 } });
+  const renewals = (length: number) => Array.from({ length }, () => ({ ID: 1 }));
+  expect((await post(site, "lease/keepalive", renewals(5))).statusCode).toBe(200);
+  expect((await post(site, "lease/keepalive", renewals(100))).statusCode).toBe(429);
+});
+
+test("a method that takes one request begins only the first of a body", async () => {
+  const site = await started();
+  await site.service.write(putOf("e/1", "leader"), within(60_000));
+  const watch = vi.spyOn(site.service, "watch");
+  await post(site, "election/observe", [{ name: btoa("e") }, { name: btoa("e") }]);
+  expect(watch).toHaveBeenCalledOnce();
 });

@@ -138,4 +138,16 @@ export const etcd: readonly Mutation[] = [
     ],
     tests: ["test/grpc/gateway-bounds.test.ts"],
   },
+  {
+    id: "B8-gateway-body-counts-once",
+    breaks: "A hundred messages in a body of the gateway count as one request.",
+    edits: [{ file: "src/grpc/gateway.ts", from: "at < messages.length", to: "at < 1" }],
+    tests: ["test/grpc/gateway-bounds.test.ts"],
+  },
+  {
+    id: "B8-gateway-begins-every-message",
+    breaks: "One call of the gateway begins a hundred observers or snapshots.",
+    edits: [{ file: "src/grpc/gateway.ts", from: "all.slice(0, 1)", to: "all" }],
+    tests: ["test/grpc/gateway-bounds.test.ts"],
+  },
 ];
