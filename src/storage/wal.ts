@@ -34,8 +34,8 @@ export interface WalCounters {
   readonly bytesOnDisk: number;
 }
 
-/** To encode so many bytes takes 20 ms at most. A single write may be larger. */
-const BATCH_BYTES_MAX = 16 * 1024 * 1024;
+/** To encode so many bytes takes a slow processor 15 ms. A single write may be larger. */
+const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 /** The most that a write needs besides its entries. */
 const WRITE_OVERHEAD_BYTES = 128;
 
@@ -130,8 +130,11 @@ export class Wal {
   /** Removes the oldest writes that fit into a batch, and at least one. */
   private takeGroup(): readonly Waiting[] {
     let count = 0;
-    for (let bytes = 0; count < this.queue.length && bytes < BATCH_BYTES_MAX; count++) {
-      bytes += sizeOf(this.queue[count]?.write ?? null);
+    let bytes = 0;
+    for (const { write } of this.queue) {
+      bytes += sizeOf(write);
+      if (count > 0 && bytes > BATCH_BYTES_MAX) break;
+      count++;
     }
     return this.queue.splice(0, count);
   }

@@ -68,6 +68,18 @@ test("one append is under way at a time, and what waits shares the next", () => 
   expect(wal.counters().batches).toBe(2);
 });
 
+test("large writes share small batches, as the event loop waits while one is encoded (T1)", () => {
+  const { pump, storage } = openRig();
+  const { wal } = storage;
+  const data = new Uint8Array(900_000);
+  for (let index = 1; index <= 7; index++) {
+    wal.write(write({ entries: [entry(index, 1, data)] }), () => {});
+  }
+  pump.settle();
+  // The first one began at once.
+  expect(wal.counters().batches).toBe(1 + 3);
+});
+
 test("a barrier waits for what is under way, and is passed at once where nothing is", () => {
   const { pump, storage } = openRig();
   const { wal } = storage;
