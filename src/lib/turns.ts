@@ -15,7 +15,9 @@ export interface Round {
   readonly longest: Piece;
 }
 
-const NOTHING: Piece = { what: "something else", ms: 0 };
+/** Work for which `begin` was not called. */
+export const UNNAMED = "something else";
+const NOTHING: Piece = { what: UNNAMED, ms: 0 };
 
 export class Turns {
   readonly #now: () => number;
@@ -48,7 +50,7 @@ export class Turns {
   endRound(): Round {
     this.#measure(this.#now());
     const round = { ms: this.#ms, longest: this.#longest };
-    this.#what = NOTHING.what;
+    this.#what = UNNAMED;
     this.#ms = 0;
     this.#longest = NOTHING;
     return round;

@@ -4,7 +4,7 @@
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { Histogram } from "../lib/histogram.ts";
-import type { Piece, Round, Turns } from "../lib/turns.ts";
+import { type Piece, type Round, type Turns, UNNAMED } from "../lib/turns.ts";
 import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */
@@ -56,6 +56,7 @@ export class LongTurns {
     observer.observe({ entryTypes: ["gc"] });
     this.#turns.endRound();
     this.#turns.begin("the start");
+    const stopSplitting = splitAtIterations(this.#turns);
     let last = performance.now();
     const timer = setInterval(() => {
       const now = performance.now();
@@ -66,6 +67,7 @@ export class LongTurns {
     }, LOOK_MS);
     return () => {
       clearInterval(timer);
+      stopSplitting();
       observer.disconnect();
     };
   }
@@ -98,6 +100,19 @@ export class LongTurns {
     const { ms, by } = turn;
     this.#log.warn(`the event loop was held for ${ms} ms by ${by}: heartbeats and clients waited`);
   }
+}
+
+/**
+ * Ends the piece of work in each iteration of the event loop, as work that has no name would add up
+ * until the next check. An immediate without a reference does not wake an idle process.
+ */
+function splitAtIterations(turns: Turns): () => void {
+  const split = () => {
+    turns.begin(UNNAMED);
+    next = setImmediate(split).unref();
+  };
+  let next = setImmediate(split).unref();
+  return () => clearImmediate(next);
 }
 
 /** The processor time of the event loop. Before Node.js 23.9, that of all threads. */

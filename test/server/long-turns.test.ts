@@ -64,6 +64,15 @@ test("many small pieces at once count when they take half an election timeout", 
   await eventually(() => expect(long.longest).toMatchObject({ by: "much at once, as a put" }));
 });
 
+test("pieces without names do not add up if the event loop goes on between them", async () => {
+  for (let i = 0; i < 20; i++) {
+    await new Promise(setImmediate);
+    work(15);
+  }
+  await looks();
+  expect(long.longest).toBeNull();
+});
+
 test("a process that stood still has held nothing", async () => {
   await nextTurn();
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);

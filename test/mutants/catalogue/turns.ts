@@ -85,6 +85,18 @@ export const turns: readonly Mutation[] = [
     tests: ["test/node/turns.test.ts"],
   },
   {
+    id: "T2-iterations-add-up",
+    breaks: "Short pieces of work in many iterations of the event loop are reported as a long one.",
+    edits: [{ file: "src/server/long-turns.ts", from: "turns.begin(UNNAMED);", to: "" }],
+    tests: ["test/server/long-turns.test.ts"],
+  },
+  {
+    id: "T1-large-batches",
+    breaks: "The log encodes 16 MiB at once, which holds the event loop for a tenth of a second.",
+    edits: [{ file: "src/storage/wal.ts", from: "_MAX = 2 * 1024", to: "_MAX = 16 * 1024" }],
+    tests: ["test/storage/wal.test.ts"],
+  },
+  {
     id: "T1-bodies-copied-often",
     breaks: "A large body is copied again each time that its size doubles.",
     edits: [{ file: "src/http/body-receiver.ts", from: " || last.length >= SMALL_BYTES", to: "" }],
