@@ -30,10 +30,12 @@ const report = process.env["TEST_REPORT"];
 /** Hundreds of nodes and commands are started, and compiling takes most of the time of each. */
 const compiled = { NODE_COMPILE_CACHE: join(import.meta.dirname, "node_modules/.cache/node") };
 
+/** Node.js imports the source itself: through Vite, simulations take half as long again. */
+const native = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 /** For two processors: about half of the tests wait for elections, time limits and processes. */
-const sideBySide = { maxWorkers: 4, sequence: { groupOrder: 0 } };
+const sideBySide = { ...native, maxWorkers: 4, sequence: { groupOrder: 0 } };
 /** Tests that measure how a cluster bears faults under load want the machine for themselves. */
-const alone = { fileParallelism: false, maxWorkers: 1, sequence: { groupOrder: 1 } };
+const alone = { ...native, fileParallelism: false, maxWorkers: 1, sequence: { groupOrder: 1 } };
 /** Tests of `test/chaos` that break nothing: they check the judges and the tools. */
 const judges = "test/chaos/{*checks,vitals,peer-proxy}.test.ts";
 

@@ -1,11 +1,11 @@
 /** Documents of a node that cannot read its own files. */
+import files from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
 import { expect, test, vi } from "vitest";
 import { failureIn, Site } from "./site.ts";
 
-vi.mock("node:fs/promises", async (original) => ({
-  ...(await original<typeof import("node:fs/promises")>()),
-  readFile: () => Promise.reject(new Error("too many open files")),
-}));
+vi.spyOn(files, "readFile").mockRejectedValue(new Error("too many open files"));
+syncBuiltinESMExports();
 
 test("a document that cannot be made does not end the node", async () => {
   const site = new Site("n1");

@@ -1,7 +1,8 @@
 /** Waiting for what must become true, and saying what did not. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-const POLL_MS = 10;
+/** Long waits ask less often, as asking takes processor time from what is awaited. */
+const POLL = { minMs: 10, maxMs: 100, shareOfWait: 1 / 10 } as const;
 /** It costs nothing where all is well, and is enough on a machine that is ten times as busy. */
 const PATIENCE_MS = 120_000;
 
@@ -14,11 +15,12 @@ export async function until<T>(
   check: () => Promise<T | null | false> | T | null | false,
   timeoutMs = PATIENCE_MS,
 ): Promise<T> {
-  const end = performance.now() + timeoutMs;
+  const startedAt = performance.now();
   for (;;) {
     const found = await check();
     if (found !== null && found !== false) return found;
-    if (performance.now() > end) throw new Error(`not within ${timeoutMs} ms: ${what}`);
-    await sleep(POLL_MS);
+    const waitedMs = performance.now() - startedAt;
+    if (waitedMs > timeoutMs) throw new Error(`not within ${timeoutMs} ms: ${what}`);
+    await sleep(Math.min(POLL.maxMs, Math.max(POLL.minMs, waitedMs * POLL.shareOfWait)));
   }
 }
