@@ -73,6 +73,11 @@ export class Keyspace {
     return this.history.bytesTotal - this.compactedBytes;
   }
 
+  /** The part of `historyBytes` that a compaction frees: changes at `compactRevision` stay. */
+  get compactableBytes(): number {
+    return this.history.bytesTotal - this.history.bytesBefore(this.compactRevision + 1);
+  }
+
   /** The part of `historyBytes` that stays until there is another revision: see `purge`. */
   get lastDeletedBytes(): number {
     return this.history.bytesTotal - this.history.bytesBefore(this.revision);

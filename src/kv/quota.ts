@@ -33,13 +33,13 @@ const PLENTY_BYTES = 32 * 1024 * 1024;
 /** The longest decimal number of a counter. */
 const COUNTER_BYTES = 17;
 const HISTORY_SHARE = 1 / 8;
-/** Deletes leave no more than this. Renewals of locks would, as they are never refused. */
-const KEPT_HISTORY_SHARE = 2;
+/** Kept history gives way at so many quotas: renewals of locks add to it, and are never refused. */
+const KEPT_QUOTAS_MAX = 2;
 const RESPONSES_SHARE = 1 / 4;
 
 /** The memory that counts against the quota, about. */
 export function usedBytes({ keyspace, leases, quota }: State): number {
-  const historyBytes = quota.keepsHistory ? keyspace.historyBytes : 0;
+  const historyBytes = quota.keepsHistory ? keyspace.compactableBytes : 0;
   return keyspace.liveBytes + historyBytes + leases.size * LEASE_BYTES;
 }
 
@@ -70,9 +70,8 @@ function besideKeys(state: State, leastShare: number): number {
 /** Compacts the oldest history where it takes more than its share. */
 export function trimHistory(state: State): void {
   const { keyspace, quota } = state;
-  const most = quota.keepsHistory
-    ? quota.bytes * KEPT_HISTORY_SHARE
-    : besideKeys(state, HISTORY_SHARE);
+  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * KEPT_QUOTAS_MAX) return;
+  const most = besideKeys(state, HISTORY_SHARE);
   if (keyspace.historyBytes <= most) return;
   // A quarter at once, so that not every command compacts.
   const revision = keyspace.revisionLeaving(most * (3 / 4));

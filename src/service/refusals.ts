@@ -10,7 +10,7 @@ const TXN_TOO_LARGE =
   "the transaction would read too much: ask for fewer keys in one transaction, use a list";
 const NO_SPACE =
   "the cluster has no space for this write: delete keys, or ask its operator for more space " +
-  "(GET /readyz?verbose says what is short)";
+  "(GET /readyz?verbose says what is short, and what helps)";
 
 /** What to say where users, roles and rights are in the way. */
 const AUTH_TEXTS = {

@@ -133,6 +133,17 @@ describe("history that is kept", () => {
     }
   });
 
+  test("has room again after a delete of all keys, and a compaction", () => {
+    const store = new KvStore();
+    apply(store, keeping);
+    for (let at = 0; apply(store, put(`k${at}`, "v".repeat(100_000))).ok; at++);
+    apply(store, txn({ type: "delete", key: key("k"), end: null, returnPrevious: false }));
+    const { revision } = store;
+    apply(store, { type: "compact", revision });
+    for (let i = 0; i < 10; i++) expect(apply(store, overwrite)).toMatchObject({ ok: true });
+    expect(store.compactRevision).toBe(revision);
+  });
+
   test("has a limit even so, as renewals of locks are never refused", () => {
     const store = new KvStore();
     apply(store, keeping);

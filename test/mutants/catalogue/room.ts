@@ -42,6 +42,12 @@ export const room: readonly Mutation[] = [
     tests: ["test/kv/quota.test.ts"],
   },
   {
+    id: "Q1-last-delete-counts-for-good",
+    breaks: "With kept history, a cluster stays full after a delete of all keys and a compaction.",
+    edits: [{ file: quota, from: "keyspace.compactableBytes", to: "keyspace.historyBytes" }],
+    tests: ["test/kv/quota.test.ts"],
+  },
+  {
     id: "Q1-nothing-can-be-deleted",
     breaks: "Where there is no room, deletes are refused like all else.",
     edits: [
