@@ -57,6 +57,13 @@ export class CallAccess {
     permissions.authorize({ author, client: request.client }, "user");
   }
 
+  /** Whether `admit` may take long, as it has to wait for the leader or check a password. */
+  mayWait(method: DescMethod, request: AuthRequest): boolean {
+    const { catchingUp, service } = this.#gate;
+    if (catchingUp !== null) return true;
+    return this.#needsUser(method) && service?.authenticator.known(request) === undefined;
+  }
+
   /** Counts a request. Throws if the client asks too often, or keeps too much waiting. */
   take(method: DescMethod, request: SizedRequest, call: Pick<CallContext, "onClose">): void {
     const { client, bytes } = request;

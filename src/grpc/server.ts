@@ -219,7 +219,11 @@ class GrpcCall implements Exchange<DescMessage> {
     const refusal = this.#refusal();
     if (refusal !== null) return this.end(refusal);
     const { method } = this.#served as Served;
-    const admitted = this.#options.access.admit(method, this.#sender);
+    const { access } = this.#options;
+    // Other calls are read at once and never paused, and to count would slow them down.
+    const mayPause = method.methodKind === "bidi_streaming" || access.mayWait(method, this.#sender);
+    if (mayPause) countBacklog(this.#stream.pause(), this.#counting);
+    const admitted = access.admit(method, this.#sender);
     admitted.then(() => this.#handle()).catch((error: unknown) => this.fail(error));
   }
 
@@ -241,7 +245,6 @@ class GrpcCall implements Exchange<DescMessage> {
     const refuse = () => this.end(failure("tooManyRequests"));
     const waiting = new Holding(this.#options.memory, { address: this.#client }, refuse);
     this.onClose(() => waiting.end());
-    if (method.methodKind === "bidi_streaming") countBacklog(this.#stream, this.#counting);
     const what = `a call of ${String(this.#headers[":path"])}`;
     this.#stream.on("data", (chunk: Buffer) => {
       this.#options.onWork(what);
@@ -256,6 +259,7 @@ class GrpcCall implements Exchange<DescMessage> {
       this.#try(() => requests.end());
       this.#try(onEnd);
     });
+    this.#stream.resume();
   }
 
   send(...parts: readonly Uint8Array[]): boolean {

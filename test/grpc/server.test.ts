@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { CallAccess } from "../../src/grpc/access.ts";
 import { type Handlers, type Served, served } from "../../src/grpc/exchange.ts";
 import { frameOf } from "../../src/grpc/frames.ts";
-import { Watch } from "../../src/grpc/proto/etcd_pb.ts";
+import { KV, Watch } from "../../src/grpc/proto/etcd_pb.ts";
 import { Health } from "../../src/grpc/proto/health_pb.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
@@ -15,11 +15,11 @@ import { until } from "../integration/until.ts";
 import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "./rpc-client.ts";
 
-async function listening(methods: Iterable<readonly [string, Served]>) {
+async function listening(methods: Iterable<readonly [string, Served]>, gate = new Gate()) {
   const memory = new ClientMemory({ bytesMax: 1_000_000, patienceMs: 60_000 }, nodeClock);
   const server = new GrpcServer({
     methods: new Map(methods),
-    access: new CallAccess(new Gate()),
+    access: new CallAccess(gate),
     memory,
     onWork() {},
     fatal(error) {
@@ -122,4 +122,17 @@ test("many small responses that are not read count as memory, and have a limit",
   ask(1, 3_000);
   await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1, 10_000);
   await until("its memory is free", () => memory.bytes === 0);
+});
+
+test("what is sent while a call waits to be let in counts as memory", async () => {
+  const gate = new Gate();
+  gate.catchingUp = () => new Promise(() => {});
+  const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
+  const { url, memory } = await listening(served(KV, handlers as never), gate);
+  const connection = await stranger(url);
+  const payload = callHeaders("/etcdserverpb.KV/Put");
+  connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
+  const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };
+  connection.send(...Array<Frame>(4).fill(data));
+  await until("it is counted", () => memory.bytes > 50_000, 10_000);
 });

@@ -183,6 +183,14 @@ export const crowds: readonly Mutation[] = [
     tests: ["test/grpc/server.test.ts"],
   },
   {
+    id: "B2-waiting-calls-buffer-freely",
+    breaks: "A call of gRPC that waits to be let in takes a megabyte that nothing counts.",
+    edits: [
+      { file: "src/grpc/server.ts", from: " || access.mayWait(method, this.#sender)", to: "" },
+    ],
+    tests: ["test/grpc/server.test.ts"],
+  },
+  {
     id: "B2-backlog-is-not-counted",
     breaks: "A stranger leaves a megabyte of requests in each of thousands of paused calls.",
     edits: [
