@@ -14,7 +14,7 @@ import {
 } from "@bufbuild/protobuf";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { endOfString, excessOf, QUOTE } from "../lib/json-outline.ts";
-import { networkOf } from "../lib/node-network.ts";
+import { addressOf, networkOf } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
 import { callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
@@ -170,7 +170,7 @@ async function handle(
   const { memory } = options;
   const { socket } = request.raw;
   const credentials = credentialsIn(request.headers.authorization, commonNameOf(socket));
-  const client = networkOf(socket.remoteAddress ?? "");
+  const client = networkOf(addressOf(socket));
   const context = contextOf(reply, { credentials, client }, { served, options });
   try {
     await options.access.admit(method, { credentials, client });
@@ -184,8 +184,9 @@ async function handle(
     }
     if (unary !== null) {
       const response = (await unary(messages[0], context)) as Record<string, unknown>;
-      if (encoded(method.output, response).length > RESPONSE_BYTES_MAX) throw tooLarge();
-      const text = toJsonString(method.output, create(method.output, response), NAMES);
+      const message = create(method.output, response);
+      if (encoded(method.output, message).length > RESPONSE_BYTES_MAX) throw tooLarge();
+      const text = toJsonString(method.output, message, NAMES);
       if (text.length <= UNCOUNTED_BYTES) return reply.type("application/json").send(text);
       const { raw } = reply.hijack();
       const giveUp = () => raw.destroy();

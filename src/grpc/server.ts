@@ -9,7 +9,7 @@ import {
 } from "node:http2";
 import type { Socket } from "node:net";
 import type { DescMessage } from "@bufbuild/protobuf";
-import { networkOf } from "../lib/node-network.ts";
+import { addressOf, networkOf } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { Shares } from "../lib/shares.ts";
 import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
@@ -78,7 +78,7 @@ export class GrpcServer {
     if (socket.destroyed) return;
     // Otherwise the connection stays when a client has gone without a word.
     socket.allowHalfOpen = false;
-    const client = networkOf(socket.remoteAddress ?? "");
+    const client = networkOf(addressOf(socket));
     const certificate = commonNameOf(socket);
     const decompress: Decompress = (message, bytesMax) =>
       this.#decompressor.decompress(message, bytesMax, client);

@@ -5,7 +5,7 @@ import { failure } from "./status.ts";
 
 /** What a piece of data takes in the queue of a stream, beside its bytes. */
 export const PIECE_BYTES = 300;
-/** Small responses are counted whenever so much of them waits, as to count each takes long. */
+/** Small responses are counted in batches of this size, as counting each one is slow. */
 const BATCH_BYTES = 8 * 1024;
 
 export interface UnreadOptions {
@@ -46,7 +46,7 @@ export class Unread {
     return this.#stream.write(bytes, this.#holding.add(bytes));
   }
 
-  /** As `write`. One chunk of requests can cause thousands of these. Gives up without room. */
+  /** As `write`, for small responses. Aborts the call if its client has no room for a batch. */
   writeSmall(bytes: Uint8Array): boolean {
     if (this.#stream.writableLength === 0) this.#batchBytes = 0;
     this.#batchBytes += bytes.length + PIECE_BYTES;

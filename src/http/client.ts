@@ -1,6 +1,6 @@
 /** The client at the other end of a connection. */
 import type { Socket } from "node:net";
-import { networkOf } from "../lib/node-network.ts";
+import { addressOf, networkOf } from "../lib/node-network.ts";
 
 const clients = new WeakMap<Socket, Client>();
 
@@ -24,7 +24,7 @@ export class Client {
 
   /** The IPv4 address or the IPv6 network. Limits for each client count by this. */
   get address(): string {
-    this.#address ??= networkOf(this.#socket.remoteAddress ?? "");
+    this.#address ??= networkOf(addressOf(this.#socket));
     return this.#address;
   }
 

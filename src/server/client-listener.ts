@@ -10,6 +10,7 @@ import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
 import { type ClientServerOptions, createClientServer } from "../http/server.ts";
 import { nodeClock } from "../lib/node-clock.ts";
+import { addressOf } from "../lib/node-network.ts";
 import { type Secure, tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Turns } from "../lib/turns.ts";
 import { ClientMemory } from "../service/client-memory.ts";
@@ -130,7 +131,7 @@ function httpServer(
       socket.on("error", () => socket.destroy());
       const refusal = tlsConnectionOf(socket)?.refusal ?? null;
       if (refusal !== null) {
-        tellRefused(socket.remoteAddress ?? "", refusal.text);
+        tellRefused(addressOf(socket), refusal.text);
         return void socket.destroy();
       }
       // Clients of etcd give up a write that is refused, so they wait while the node starts.

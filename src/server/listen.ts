@@ -1,8 +1,9 @@
 /** Opens the listeners of a node, and closes them when their requests are done. */
 import { once } from "node:events";
 import { lstatSync, rmSync } from "node:fs";
-import { connect, createServer } from "node:net";
+import { createServer } from "node:net";
 import type { FastifyInstance } from "fastify";
+import { isListening } from "../storage/node-lock.ts";
 import { type Address, addressText, type SocketFile } from "./config-values.ts";
 import { StartError } from "./lifetime.ts";
 
@@ -22,15 +23,8 @@ export async function listen(
 
 /** A node that was killed leaves its socket behind. */
 async function removeIfUnused({ path }: SocketFile): Promise<void> {
-  if (lstatSync(path, { throwIfNoEntry: false })?.isSocket() !== true) return;
-  const probe = connect({ path });
-  try {
-    await once(probe, "connect");
-    probe.destroy();
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ECONNREFUSED") throw error;
-    rmSync(path);
-  }
+  const isSocket = lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true;
+  if (isSocket && !(await isListening(path))) rmSync(path, { force: true });
 }
 
 /**

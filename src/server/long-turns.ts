@@ -103,8 +103,8 @@ export class LongTurns {
 }
 
 /**
- * Ends the piece of work in each iteration of the event loop, as work that has no name would add up
- * until the next check. An immediate without a reference does not wake an idle process.
+ * Ends the current piece of work in each iteration of the event loop. Otherwise unnamed work of
+ * many iterations would count as one piece. An unreferenced immediate wakes no idle process.
  */
 function splitAtIterations(turns: Turns): () => void {
   const split = () => {

@@ -9,8 +9,8 @@ import { Shares } from "../lib/shares.ts";
 import type { Clock } from "../lib/clock.ts";
 
 /**
- * Smaller data is not counted, and never refused. A connection has only a few such pieces, so they
- * add up to little.
+ * Smaller data is not counted, as a connection has only a few such pieces. Streams of gRPC can have
+ * many, and count them in batches.
  */
 export const UNCOUNTED_BYTES = 1024;
 /** This part of the limit must be free before waiting requests continue, not a single byte. */

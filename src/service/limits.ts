@@ -39,11 +39,11 @@ export function serviceLimits(
 /** Throws a ServiceError if a key or a value is too long, or a key is empty. */
 export function mustFit(change: PlainCommand | Operation, valueBytesMax: number): void {
   if (change.type === "txn") {
-    for (const compare of change.compares) mustBeRange(compare);
+    for (const compare of change.compares) mustFitKey(compare);
     for (const each of [...change.success, ...change.failure]) mustFit(each, valueBytesMax);
     return;
   }
-  if ("key" in change) mustBeRange(change);
+  if ("key" in change) mustFitKey(change);
   if (change.type === "put" && change.value.length > valueBytesMax) {
     const most = `a value has at most ${valueBytesMax} bytes`;
     throw new ServiceError("VALUE_TOO_LARGE", `${most}, and this one has ${change.value.length}`);
@@ -51,7 +51,7 @@ export function mustFit(change: PlainCommand | Operation, valueBytesMax: number)
 }
 
 /** A single key must be one that can be stored. The bounds of a range may have any length. */
-function mustBeRange({ key, end }: KeyRange): void {
+function mustFitKey({ key, end }: KeyRange): void {
   if (end !== undefined || isKeySize(key.length)) return;
   const text = `a key has 1 to ${KEY_BYTES_MAX} bytes, and this one has ${key.length}`;
   throw new ServiceError(key.length === 0 ? "INVALID_KEY" : "KEY_TOO_LONG", text);

@@ -206,7 +206,7 @@ export function tooManyWait(name: string): ServiceError {
   return new ServiceError("OVERLOADED", `${QUEUE_MAX} want the lock "${name}" already`);
 }
 
-/** The owner of a key in a queue, of at most OWNER_BYTES_MAX bytes of its value. */
+/** The owner of a key in a queue: its value, cut to OWNER_BYTES_MAX bytes. */
 export function ownerIn({ value }: KeyValue): string {
   return Buffer.from(value.subarray(0, OWNER_BYTES_MAX)).toString("utf8");
 }
@@ -274,8 +274,8 @@ export function wasHeld({ txn }: Done): boolean {
   return isFirst?.type === "txn" && isFirst.succeeded;
 }
 
-export function putOf(key: Key, owner: string, lease: LeaseChoice): Operation {
-  return { type: "put", key, value: Buffer.from(owner, "utf8"), lease, returnPrevious: false };
+export function putOf(key: Key, owner: string | Uint8Array, lease: LeaseChoice): Operation {
+  return { type: "put", key, value: Buffer.from(owner), lease, returnPrevious: false };
 }
 
 export function removalOf(key: Key) {

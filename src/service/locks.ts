@@ -179,9 +179,7 @@ export class Locks {
     const terms = this.#termsOf(call);
     const held = await this.#find(holding, terms);
     if (held === null) throw notHeld(holding.name);
-    const { key, value } = held;
-    const lease = { kind: "ttl", ttlMs } as const;
-    const put = { type: "put", key, value, lease, returnPrevious: false } as const;
+    const put = putOf(held.key, held.value, { kind: "ttl", ttlMs });
     if (await this.#guarded(sameEntry(held), put, terms)) return lockOf(held);
     throw notHeld(holding.name);
   }

@@ -88,7 +88,7 @@ function close(server: Server): Promise<void> {
 }
 
 /** After any error but a refusal, the other process may be running. */
-function isListening(path: string): Promise<boolean> {
+export function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);
     socket.once("connect", () => {

@@ -34,7 +34,7 @@ export interface WalCounters {
   readonly bytesOnDisk: number;
 }
 
-/** To encode so many bytes takes a slow processor 15 ms. A single write may be larger. */
+/** A slow processor encodes this much in 15 ms. A batch is larger only if one write is. */
 const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 /** The most that a write needs besides its entries. */
 const WRITE_OVERHEAD_BYTES = 128;

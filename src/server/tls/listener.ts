@@ -3,6 +3,7 @@ import { constants } from "node:crypto";
 import type { Server, Socket } from "node:net";
 import { createServer, type Server as TlsServer, type TLSSocket } from "node:tls";
 import { certificateProblem } from "../../client/tls-problem.ts";
+import { addressOf } from "../../lib/node-network.ts";
 import { noteTlsConnection, type Secure, type TlsRefusal } from "../../lib/node-tls.ts";
 import type { TlsCredentials } from "./credentials.ts";
 import { Handshakes } from "./handshakes.ts";
@@ -118,7 +119,7 @@ export class TlsListener {
     if (certificate !== null) this.#options.credentials.revocations.watch(socket, certificate);
     // Health checks often show none, and get their answer.
     const isBad = refusal !== null && shown !== null;
-    if (isBad) this.#options.onRefused(socket.remoteAddress ?? "", refusal.text);
+    if (isBad) this.#options.onRefused(addressOf(socket), refusal.text);
     this.#pass(socket);
   }
 

@@ -94,7 +94,7 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/limits.ts",
-        from: "    for (const compare of change.compares) mustBeRange(compare);\n",
+        from: "    for (const compare of change.compares) mustFitKey(compare);\n",
         to: "",
       },
     ],
@@ -132,8 +132,8 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/grpc/gateway.ts",
-        from: "response).length > RESPONSE_BYTES_MAX",
-        to: "response).length < 0",
+        from: "message).length > RESPONSE_BYTES_MAX",
+        to: "message).length < 0",
       },
     ],
     tests: ["test/grpc/gateway-bounds.test.ts"],

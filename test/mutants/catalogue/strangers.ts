@@ -120,7 +120,7 @@ export const strangers: readonly Mutation[] = [
   {
     id: "E15-socket-is-taken-over",
     breaks: "A second node takes the Unix socket of one that runs, and gets its clients.",
-    edits: [{ file: "src/server/listen.ts", from: "probe.destroy();", to: "rmSync(path);" }],
+    edits: [{ file: "src/server/listen.ts", from: " && !(await isListening(path))", to: "" }],
     tests: ["test/integration/unix-socket.test.ts"],
   },
   {
