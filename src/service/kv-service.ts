@@ -137,7 +137,7 @@ export class KvService {
     const freshness = new Freshness({ ...deps, readIndexes, load: this.load });
     this.#freshness = freshness;
     const forwarding = forwardCalls({ ...deps, callTimeoutMs });
-    const spaceAlarm = new SpaceAlarm(store);
+    const spaceAlarm = new SpaceAlarm(store, clock);
     this.spaceAlarm = spaceAlarm;
     const writer = new Writer({
       ...deps,
