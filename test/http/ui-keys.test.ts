@@ -5,7 +5,7 @@ import { keyFromPath } from "../../src/http/request.ts";
 test("a key has a path that neither browsers nor nodes take for that of another key", async () => {
   vi.stubGlobal("sessionStorage", { getItem: () => null });
   type Page = { readonly keyPath: (key: string) => string };
-  const { keyPath } = await vi.importActual<Page>("../../src/ui/api.js");
+  const { keyPath } = (await import(import.meta.resolve("../../src/ui/api.js"))) as Page;
   for (const key of [
     "app/name",
     "x/../victim",
