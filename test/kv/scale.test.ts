@@ -7,6 +7,7 @@ import { bytesOf } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { processorMs } from "../../src/server/long-turns.ts";
+import { collect } from "../memory-in-use.ts";
 import { compact, del, key } from "./fixtures.ts";
 
 const KEYS = 300_000;
@@ -21,6 +22,8 @@ class Steps {
 
   constructor(name: string) {
     this.name = name;
+    // To collect the store of an earlier test takes longer than any step.
+    collect();
   }
 
   run<Result>(step: () => Result): Result {
