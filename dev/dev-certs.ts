@@ -1,5 +1,5 @@
 /** Certificates for `make run CERTS=certs`, which `quorate certs create` has made before. */
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
 import { CertsFolder } from "../src/certs/folder.ts";
@@ -44,6 +44,8 @@ export class DevCerts {
       "trusted-ca-file": join(this.#folder, "ca.crt"),
     };
     const forPeers = Object.entries(files).map(([flag, file]) => [`peer-${flag}`, file]);
-    return { ...files, ...Object.fromEntries(forPeers) };
+    const list = join(this.#folder, "ca.crl");
+    const revoked = existsSync(list) && { "client-crl-file": list, "peer-crl-file": list };
+    return { ...files, ...Object.fromEntries(forPeers), ...revoked };
   }
 }
