@@ -1,7 +1,8 @@
 /** Opens the listeners of a node, and closes them when their requests are done. */
 import { once } from "node:events";
-import { lstatSync, rmSync } from "node:fs";
+import { existsSync, lstatSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
+import { dirname } from "node:path";
 import type { FastifyInstance } from "fastify";
 import { isListening } from "../storage/node-lock.ts";
 import { type Address, addressText, type SocketFile } from "./config-values.ts";
@@ -14,15 +15,17 @@ export async function listen(
   flag: string,
 ): Promise<void> {
   try {
-    if ("path" in address) await removeIfUnused(address);
+    if ("path" in address) await prepareSocket(address);
     await app.listen("path" in address ? address : bindingOf(address));
   } catch (cause) {
     throw refused(address, { flag, cause });
   }
 }
 
-/** A node that was killed leaves its socket behind. */
-async function removeIfUnused({ path }: SocketFile): Promise<void> {
+/** Removes the socket that a killed node has left behind. */
+async function prepareSocket({ path }: SocketFile): Promise<void> {
+  // Node would report a missing folder as a lack of permission.
+  if (!existsSync(dirname(path))) throw new Error("its folder does not exist");
   const isSocket = lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true;
   if (isSocket && !(await isListening(path))) rmSync(path, { force: true });
 }

@@ -23,7 +23,7 @@ const AUTH_TEXTS = {
   ROLE_NOT_FOUND: "there is no such role",
   ROLE_NOT_GRANTED: "the user does not have this role",
   PERMISSION_NOT_GRANTED: "the role has no permission for just these keys",
-  TOKEN_NOT_FOUND: "there is no such token",
+  TOKEN_NOT_FOUND: "no token has this id: take an id from the list of tokens, not the token itself",
   ROOT_NOT_FOUND: "first make the user root, or give a password for it",
   ROOT_WITHOUT_ROLE: "first grant the role root to the user root",
   ROOT_PROTECTED: "root stays as it is while users are needed",

@@ -54,6 +54,8 @@ test("users, roles and tokens say who may do what", async () => {
   expect(documents(await site.run(["token", "list"], ann))).toMatchObject([
     { id: made["id"], user: "ann", purpose: "deploy" },
   ]);
+  const mistaken = await site.run(["token", "revoke", String(made["token"])], ann);
+  expect(mistaken.stderr).toContain("take an id from the list of tokens");
   expect((await site.run(["token", "revoke", String(made["id"])], ann)).code).toBe(0);
   expect(await site.run(["get", "app/a"], program)).toEqual({
     code: 3,

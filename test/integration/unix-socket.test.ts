@@ -46,6 +46,13 @@ test("it takes its socket back after a kill, and no other node takes it meanwhil
   await ready();
 });
 
+test("a missing folder is named as the problem", async () => {
+  path = join(path, "client.sock");
+  const process = node.start(onSocket());
+  await process.exited;
+  expect(process.messages("fatal").join()).toContain("its folder does not exist");
+});
+
 test("a file that is no socket stays", async () => {
   writeFileSync(path, "precious");
   expect(await node.start(onSocket()).exited).toEqual({ code: 1, signal: null });
