@@ -80,8 +80,10 @@ test("a transaction that compares too long a key is refused, also within another
 });
 
 test("a stream of the gateway ends once, however many of its requests are refused", async () => {
-  const url = `${cluster.members[0]?.url}/v3/maintenance/snapshot`;
-  const reply = await fetch(url, { method: "POST", body: "{}{}", headers: NOBODY });
+  await post("/v3/lease/grant", { ID: 77, TTL: 600 });
+  await post("/v3/kv/put", { key: btoa("leased"), lease: 77 });
+  const url = `${cluster.members[0]?.url}/v3/lease/keepalive`;
+  const reply = await fetch(url, { method: "POST", body: '{"ID":77}{"ID":77}', headers: NOBODY });
   expect(await reply.json()).toMatchObject({ error: { code: Code.permissionDenied } });
   expect((await ask("/v1/auth", { headers: NOBODY })).status).toBe(200);
 });
