@@ -9,7 +9,7 @@ export const ROUNDS = Number(process.env["STRANGE_ROUNDS"] ?? 4);
 export const SEED = process.env["STRANGE_SEED"] ?? "1";
 
 /**
- * Ends the calls when some writes have gone by without an answer, as many would wait for ever. A
+ * Ends the calls when some writes have gone by without an answer, as many would never end. A
  * few are cancelled earlier, while they are at work.
  */
 export async function answerOrWait(calls: readonly Writable[], { service }: EtcdSite) {

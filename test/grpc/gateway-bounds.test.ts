@@ -21,7 +21,7 @@ async function post(site: EtcdSite, path: string, messages: readonly object[]) {
   return response as IncomingMessage;
 }
 
-/** The beginnings of the first lines, as a stream may go on for ever. */
+/** The beginnings of the first lines, as a stream may never end. */
 async function linesOf(response: IncomingMessage, count: number): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of createInterface(response)) {
