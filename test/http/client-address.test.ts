@@ -11,7 +11,7 @@ test.each([
   ["2001:db8::", "2001:db8:0:0"],
   ["::1", "0:0:0:0"],
   ["fe80::1%eth0", "fe80:0:0:0"],
-  [undefined, ""],
+  [undefined, "unknown"],
 ])("%s counts as %s", (remoteAddress, expected) => {
   expect(Client.of({ remoteAddress } as Socket).address).toBe(expected);
 });
