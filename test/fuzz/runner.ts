@@ -2,10 +2,9 @@
  * Feeds targets with damaged inputs, watches what must hold for all of them, and reduces an input
  * that breaks something to the part that matters.
  */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { assert } from "../../src/lib/assert.ts";
 import { processorMs } from "../../src/server/long-turns.ts";
+import { collect } from "../memory-in-use.ts";
 import { Prng } from "../prng.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
@@ -14,8 +13,6 @@ import type { Target } from "./target.ts";
 export const STALL_MS = 50;
 /** A machine that does other things too may be slow once, but not every time. */
 const STALL_TRIES = 4;
-setFlagsFromString("--expose-gc");
-const collect = runInNewContext("gc") as () => void;
 const BATCH = 200;
 const REDUCTION_MS = 5_000;
 const SHOWN_BYTES = 1_000;

@@ -1,12 +1,11 @@
 /** Where the state holds as much as it may, what adds is refused, and all else goes on. */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
 import type { LeaseChoice, Operation } from "../../src/kv/operation.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
 import { KvStore } from "../../src/kv/store.ts";
+import { collect } from "../memory-in-use.ts";
 import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
 
 const MIB = 1024 * 1024;
@@ -221,8 +220,6 @@ test("replies have room of their own, which is free again a minute later", () =>
 });
 
 test("a key with a lease takes about the memory that it counts as, also after a restore", () => {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
   const heapBytes = () => {
     collect();
     return process.memoryUsage().heapUsed;
