@@ -107,7 +107,7 @@ export const strangers: readonly Mutation[] = [
   },
   {
     id: "E15-old-address-gets-plain-text",
-    breaks: "A node with TLS trusts whoever answers at an address with http://.",
+    breaks: "A node with TLS trusts any server at an address with http://.",
     edits: [
       {
         file: "src/server/tls/connector.ts",
