@@ -1,6 +1,7 @@
 /**
  * Logs what blocked the event loop for long, as heartbeats and clients wait meanwhile. Only the
- * processor time of this process counts, and not that of a busy or sleeping machine.
+ * processor time of this process counts, and not that of a busy or sleeping machine. Some virtual
+ * machines add their steal time to it, which a process cannot tell from its own work.
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { Histogram } from "../lib/histogram.ts";
@@ -10,7 +11,7 @@ import type { Log } from "./log.ts";
 /** The time between two checks. A check is late if the event loop was blocked. */
 const LOOK_MS = 50;
 /** No piece of work should take longer. The shortest election timeout is a few times as long. */
-const PIECE_MS = 50;
+export const PIECE_MS = 50;
 /** How long the longest turn is remembered. */
 const KEPT_MS = 5 * 60_000;
 /** The time between two lines in the log, unless a turn was longer than the one before. */

@@ -14,6 +14,8 @@ export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 /** A line of the log. */
 export interface LogLine {
   readonly level: string;
+  /** As in ISO 8601. */
+  readonly time: string;
   readonly msg: string;
 }
 

@@ -6,7 +6,7 @@ import { type Command, encodeCommand, LEASES_MAX } from "../../src/kv/command.ts
 import { TABLE_SIZE_SOFT } from "../../src/kv/idempotency.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { EXPIRED_KEYS_MAX } from "../../src/service/leases.ts";
-import { processorMs } from "../../src/server/long-turns.ts";
+import { workMs } from "../stalls.ts";
 import { chunksOf, key } from "./fixtures.ts";
 
 const LEASES = 100_000;
@@ -21,9 +21,8 @@ const PAGE_MS_MAX = 20;
 function longest(name: string, count: number, step: (at: number) => void): number {
   let max = 0;
   for (let at = 0; at < count; at++) {
-    const start = processorMs();
-    step(at);
-    max = Math.max(max, processorMs() - start);
+    const ms = workMs(() => step(at));
+    max = Math.max(max, ms);
   }
   console.log(`${name}: ${count} steps, the longest ${max.toFixed(1)} ms`);
   return max;

@@ -6,8 +6,8 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { processorMs } from "../../src/server/long-turns.ts";
 import { collect } from "../memory-in-use.ts";
+import { workMs } from "../stalls.ts";
 import { compact, del, key } from "./fixtures.ts";
 
 const KEYS = 300_000;
@@ -27,9 +27,10 @@ class Steps {
   }
 
   run<Result>(step: () => Result): Result {
-    const start = processorMs();
-    const result = step();
-    const ms = processorMs() - start;
+    let result!: Result;
+    const ms = workMs(() => {
+      result = step();
+    });
     this.max = Math.max(this.max, ms);
     this.total += ms;
     this.count++;
