@@ -269,6 +269,15 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command;
 }
 
+/** The type of a command, also if it has an author. Reads nothing more. Throws MalformedError. */
+export function decodeType(bytes: Uint8Array): Command["type"] {
+  const source = new ByteReader(bytes);
+  const type = decodeOp(source);
+  if (type !== "as") return type;
+  decodeAuthor(source);
+  return decodeOp(source);
+}
+
 function decodePlainOrOnce(
   type: (PlainCommand | Once)["type"],
   source: ByteReader,
@@ -351,10 +360,14 @@ function decodeOnce(source: ByteReader): Omit<Once, "type"> {
   return { key, command: decodePlain(type, source) };
 }
 
-function decodeAs(source: ByteReader): Omit<As, "type"> {
+function decodeAuthor(source: ByteReader): As["author"] {
   const [user, authRevision, token] = [source.sizedString(), source.varint(), source.sizedString()];
   if (!isUserSize(user.length)) throw new MalformedError("an impossible name of a user");
-  const author = { user, authRevision, ...(token !== "" && { token }) };
+  return { user, authRevision, ...(token !== "" && { token }) };
+}
+
+function decodeAs(source: ByteReader): Omit<As, "type"> {
+  const author = decodeAuthor(source);
   const type = decodeOp(source);
   if (!mayHaveAuthor(type)) throw new MalformedError(`${type} with an author`);
   return { author, command: decodePlainOrOnce(type, source) };

@@ -9,14 +9,14 @@ export interface Piece {
   readonly ms: number;
 }
 
-/** All work between two measurements. */
+/** The work of one iteration of the event loop. */
 export interface Round {
   readonly ms: number;
   readonly longest: Piece;
 }
 
 /** Work for which `begin` was not called. */
-export const UNNAMED = "something else";
+const UNNAMED = "something else";
 const NOTHING: Piece = { what: UNNAMED, ms: 0 };
 
 export class Turns {
@@ -46,11 +46,10 @@ export class Turns {
     this.#what = what;
   }
 
-  /** Returns the work since the last call. */
+  /** Returns the work since the last call, of which the last few milliseconds may be missing. */
   endRound(): Round {
-    this.#measure(this.#now());
+    this.begin(UNNAMED);
     const round = { ms: this.#ms, longest: this.#longest };
-    this.#what = UNNAMED;
     this.#ms = 0;
     this.#longest = NOTHING;
     return round;

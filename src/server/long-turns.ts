@@ -5,7 +5,7 @@
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { Histogram } from "../lib/histogram.ts";
-import { type Piece, type Round, type Turns, UNNAMED } from "../lib/turns.ts";
+import type { Piece, Round, Turns } from "../lib/turns.ts";
 import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */
@@ -31,8 +31,8 @@ export class LongTurns {
   readonly #roundMs: number;
   #longest: LongTurn | null = null;
   #logged: LongTurn | null = null;
-  /** The last long piece, until it is known how much of its time was garbage collection. */
-  #open: Piece | null = null;
+  /** A long turn, until it is known how much of its time was garbage collection. */
+  #open: LongTurn | null = null;
   #collectingMs = 0;
   /** How late the checks are, and so all timers. */
   readonly delay = new Histogram(1);
@@ -57,20 +57,25 @@ export class LongTurns {
     observer.observe({ entryTypes: ["gc"] });
     this.#turns.endRound();
     this.#turns.begin("the start");
-    const stopSplitting = splitAtIterations(this.#turns);
+    const stopRounds = inEachIteration(() => this.#endRound());
     let last = performance.now();
     const timer = setInterval(() => {
       const now = performance.now();
       this.delay.observe(now, Math.max(0, now - last - LOOK_MS));
       last = now;
       this.#settle(now);
-      this.#open = this.#heldBy(this.#turns.endRound());
     }, LOOK_MS);
     return () => {
       clearInterval(timer);
-      stopSplitting();
+      stopRounds();
       observer.disconnect();
     };
+  }
+
+  #endRound(): void {
+    const held = this.#heldBy(this.#turns.endRound());
+    if (held === null || held.ms <= (this.#open?.ms ?? 0)) return;
+    this.#open = { ms: Math.round(held.ms), by: held.what, at: performance.now() };
   }
 
   /**
@@ -83,14 +88,14 @@ export class LongTurns {
   }
 
   #settle(now: number): void {
-    const collectingMs = this.#collectingMs;
-    this.#collectingMs = 0;
-    if (this.#open === null) return;
-    const { ms, what } = this.#open;
+    const [open, collectingMs] = [this.#open, this.#collectingMs];
+    // The observer hears of a collection only in the next iterations.
+    if (open !== null && now - open.at < LOOK_MS) return;
     this.#open = null;
-    const by = collectingMs > ms / 2 ? "garbage collection" : what;
-    const turn = { ms: Math.round(ms), by, at: now };
-    if (ms >= (this.longest?.ms ?? 0)) this.#longest = turn;
+    this.#collectingMs = 0;
+    if (open === null) return;
+    const turn = collectingMs > open.ms / 2 ? { ...open, by: "garbage collection" } : open;
+    if (turn.ms >= (this.longest?.ms ?? 0)) this.#longest = turn;
     this.#report(turn);
   }
 
@@ -103,16 +108,13 @@ export class LongTurns {
   }
 }
 
-/**
- * Ends the current piece of work in each iteration of the event loop. Otherwise unnamed work of
- * many iterations would count as one piece. An unreferenced immediate wakes no idle process.
- */
-function splitAtIterations(turns: Turns): () => void {
-  const split = () => {
-    turns.begin(UNNAMED);
-    next = setImmediate(split).unref();
+/** Returns how to stop the calls. An unreferenced immediate wakes no idle process. */
+function inEachIteration(run: () => void): () => void {
+  const again = () => {
+    run();
+    next = setImmediate(again).unref();
   };
-  let next = setImmediate(split).unref();
+  let next = setImmediate(again).unref();
   return () => clearImmediate(next);
 }
 

@@ -3,7 +3,7 @@
  * users or changes of their rights: those in the log since its snapshot, and those that were made
  * while the node was down. A stale read would ask no other node.
  */
-import { decodeCommand } from "../kv/command.ts";
+import { decodeType } from "../kv/command.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { OpenNode } from "../node/open-node.ts";
 import { asIndex } from "../raft/types.ts";
@@ -64,8 +64,7 @@ function hasUsersAhead({ raft }: Started["opened"]): boolean {
 
 function isAboutUsers(bytes: Uint8Array): boolean {
   try {
-    const command = decodeCommand(bytes);
-    return (command.type === "as" ? command.command : command).type === "auth";
+    return decodeType(bytes) === "auth";
   } catch (error) {
     // It ends the node when it is applied, with an error that says more.
     if (error instanceof MalformedError) return true;

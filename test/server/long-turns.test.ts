@@ -3,26 +3,32 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { Turns } from "../../src/lib/turns.ts";
 import { LongTurns, processorMs } from "../../src/server/long-turns.ts";
 import { eventually } from "../eventually.ts";
+import { collect } from "../memory-in-use.ts";
 
 const ELECTION_MS = 400;
 const warn = vi.fn<(line: string) => void>();
 let turns: Turns;
 let long: LongTurns;
-let stop: () => void;
+let stop = () => {};
+/** Only `work` adds to it, so a stall of the machine changes no result. */
+let workedMs = 0;
 
-beforeEach(() => {
+function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
+  stop();
   warn.mockClear();
-  turns = new Turns(() => performance.now(), processorMs);
-  long = new LongTurns(turns, { warn } as never, ELECTION_MS);
+  turns = new Turns(() => performance.now(), worked);
+  long = new LongTurns(turns, { warn } as never, electionMs);
   stop = long.start();
-});
+}
 
+beforeEach(() => start());
 afterEach(() => stop());
 
-/** Uses the processor for so long, however busy the machine is. */
+/** Blocks the event loop, with so much processor time. */
 function work(ms: number): void {
-  const endsAt = processorMs() + ms;
-  while (processorMs() < endsAt);
+  const endsAt = performance.now() + ms;
+  while (performance.now() < endsAt);
+  workedMs += ms;
 }
 
 const nextTurn = () => new Promise((resolve) => setTimeout(resolve, 0));
@@ -49,6 +55,15 @@ test("the one who held it most is named, in the status and once in the log", asy
   expect(warn).toHaveBeenCalledOnce();
 });
 
+test("work is not blamed for a garbage collection in the middle of it", async () => {
+  await nextTurn();
+  turns.begin("a list");
+  const endsAt = performance.now() + 60;
+  while (performance.now() < endsAt) collect();
+  workedMs += 60;
+  await eventually(() => expect(long.longest).toMatchObject({ by: "garbage collection" }));
+});
+
 test("many small pieces at once count when they take half an election timeout", async () => {
   const workOften = (times: number) => {
     for (let i = 0; i < times; i++) {
@@ -60,7 +75,7 @@ test("many small pieces at once count when they take half an election timeout", 
   workOften(40);
   await looks();
   expect(long.longest).toBeNull();
-  workOften(ELECTION_MS / 2 / 2 + 1);
+  workOften(ELECTION_MS / 2 / 2 + 3);
   await eventually(() => expect(long.longest).toMatchObject({ by: "much at once, as a put" }));
 });
 
@@ -73,7 +88,19 @@ test("pieces without names do not add up if the event loop goes on between them"
   expect(long.longest).toBeNull();
 });
 
+test("a node that is busy all the time has held nothing, if the event loop goes on", async () => {
+  start(50);
+  for (let i = 0; i < 30; i++) {
+    await new Promise(setImmediate);
+    turns.begin("a put");
+    work(15);
+  }
+  await looks();
+  expect(long.longest).toBeNull();
+});
+
 test("a process that stood still has held nothing", async () => {
+  start(ELECTION_MS, processorMs);
   await nextTurn();
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
   await looks();

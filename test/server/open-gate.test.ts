@@ -1,6 +1,6 @@
 /** When a node that starts lets clients in, who may be users that it does not know yet. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
+import { encodeCommand, type Command } from "../../src/kv/command.ts";
 import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
 
@@ -10,8 +10,8 @@ beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 /** A node that has this command in its log, and may hear a leader. */
-function start(command: PlainCommand, lastContactMs: number | null) {
-  const entryAt = () => ({ kind: "command", data: encodeCommand(command) });
+function start(command: Command, lastContactMs: number | null, bytesMax?: number) {
+  const entryAt = () => ({ kind: "command", data: encodeCommand(command).slice(0, bytesMax) });
   const raft = { core: { log: { applied: 0, lastIndex: 1, entryAt } } };
   let catchUp = () => {};
   const whenCaughtUp = (run: () => void) => {
@@ -60,4 +60,15 @@ test("who hears none serves what it has, unless its log tells of changes of user
   const other = start(enable, null);
   vi.advanceTimersByTime(LONG_MS);
   expect(other.gate.service).toBe(null);
+});
+
+test("only the types of the commands are read, as a long log would hold the event loop", () => {
+  const author = { user: "root", authRevision: 1 };
+  const change = start({ type: "as", author, command: enable }, null);
+  const typeOnly = start({ type: "compact", revision: 7 }, null, 2);
+  const noType = start(clock, null, 1);
+  vi.advanceTimersByTime(LONG_MS);
+  expect(change.gate.service).toBe(null);
+  expect(typeOnly.gate.service).not.toBe(null);
+  expect(noType.gate.service).toBe(null);
 });

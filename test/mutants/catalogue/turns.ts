@@ -87,8 +87,32 @@ export const turns: readonly Mutation[] = [
   {
     id: "T2-iterations-add-up",
     breaks: "Short pieces of work in many iterations of the event loop are reported as a long one.",
-    edits: [{ file: "src/server/long-turns.ts", from: "turns.begin(UNNAMED);", to: "" }],
+    edits: [
+      {
+        file: "src/server/long-turns.ts",
+        from: "next = setImmediate(again).unref();\n  };",
+        to: "setTimeout(again, LOOK_MS).unref();\n  };",
+      },
+    ],
     tests: ["test/server/long-turns.test.ts"],
+  },
+  {
+    id: "T2-busy-is-held",
+    breaks: "A busy node says that it held its event loop, although timers ran all the time.",
+    edits: [{ file: "src/lib/turns.ts", from: "this.#ms = 0;", to: "" }],
+    tests: ["test/server/long-turns.test.ts"],
+  },
+  {
+    id: "T1-whole-log-decoded",
+    breaks: "A node without a leader decodes all commands of its log in one turn.",
+    edits: [
+      {
+        file: "src/kv/command.ts",
+        from: 'if (type !== "as") return type;',
+        to: 'if (type !== "as") return decodeCommand(bytes).type;',
+      },
+    ],
+    tests: ["test/server/open-gate.test.ts"],
   },
   {
     id: "T1-large-batches",
