@@ -78,7 +78,7 @@ export const NEXT_REVISION = 2;
 export const LEASED_OR_EXPIRED = 4;
 
 /** A chunk ends with the record that reaches this size: about a millisecond of work. */
-const CHUNK_BYTES = 64 * 1024;
+const CHUNK_BYTES = 32 * 1024;
 /**
  * Room for a chunk and one more record of the usual kind, so that nothing is copied, and nothing
  * left behind, as it grows: the collector would look through all the memory far more often.

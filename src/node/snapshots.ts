@@ -74,7 +74,7 @@ interface Healing {
 }
 
 /** A received chunk is read in parts of this size, one in each turn. */
-const READ_BYTES = 64 * 1024;
+const READ_BYTES = 32 * 1024;
 /** The next snapshot waits so long after one that did not fit on the disk. */
 const FULL_PAUSE_MS = 10_000;
 const EVERYTHING = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };

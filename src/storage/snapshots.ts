@@ -16,7 +16,7 @@ export interface SnapshotSource {
 }
 
 /** Limits the chunks of a slice, as even a small one takes time to encode. */
-const SLICE_CHUNKS_MAX = 4;
+const SLICE_CHUNKS_MAX = 8;
 
 /**
  * Writes a snapshot file in slices. Each slice is encoded when the one before is on disk, which

@@ -166,7 +166,7 @@ test("a large part is read over some turns, and once though it comes twice", () 
     turn();
     turns += 1;
   }
-  expect(turns).toBe(2);
+  expect(turns).toBe(5);
   rig.pump.settle();
   expect(answers).toEqual([{ type: "want", offset: data.length }]);
   expect(rig.disk.read(snapshotName(meta(5, 1)))).toEqual(data);

@@ -146,7 +146,7 @@ describe("writing", () => {
     const chunks = Array.from({ length: 100 }, () => text("small")).values();
     new SnapshotWriter(disk, "x.tmp", { meta: meta(1, 1), chunks }).start(() => {});
     pump.settle();
-    expect(pump.began.length).toBe(26);
+    expect(pump.began.length).toBe(13);
   });
 
   test("can be given up, and leaves nothing", () => {
