@@ -5,6 +5,8 @@
  * applies it once. The client does not look for the leader: every node forwards writes, in one hop.
  */
 import { randomUUID } from "node:crypto";
+// The global one would load a second copy of undici, at each start of a command.
+import { Headers } from "undici";
 import { type Endpoint, endpointOf, type Identity } from "./endpoint.ts";
 import { badAnswer, isTransient, type Outcome, QuorateError } from "./error.ts";
 import { HttpClient, type HttpRequest, type HttpResponse, type HttpStream } from "./http-client.ts";

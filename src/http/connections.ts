@@ -1,11 +1,7 @@
 /** Limits connections, and responds to input that is not a valid HTTP request. */
-import {
-  type IncomingMessage,
-  STATUS_CODES as REASONS,
-  type Server,
-  type ServerResponse,
-} from "node:http";
+import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import { STATUS_CODES as REASONS } from "../lib/node-http.ts";
 import { ServiceError } from "../service/errors.ts";
 import { Shares } from "../lib/shares.ts";
 import { Client } from "./client.ts";

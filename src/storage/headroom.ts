@@ -33,6 +33,8 @@ const RESERVE_SHARE = 1 / 32;
 /** After the disk was low, it needs so many times the space. */
 const HYSTERESIS = 1.25;
 const PIECE_BYTES = MIB;
+/** The words of 32 bits in the smallest block of a file system. */
+const BLOCK_WORDS = 128;
 
 /** All properties are as of the last `look`. */
 export class Headroom {
@@ -120,9 +122,12 @@ export class Headroom {
     const end = () => {
       this.isMakingReserve = false;
     };
+    const noise = incompressible();
     const write = (left: number): void => {
       if (left === 0) return disk.rename(temporary, RESERVE, end);
-      const piece = incompressible(Math.min(left, PIECE_BYTES), left);
+      // Some file systems store equal blocks only once.
+      for (let at = 0; at < noise.length; at += BLOCK_WORDS) noise[at] = left;
+      const piece = new Uint8Array(noise.buffer, 0, Math.min(left, PIECE_BYTES));
       disk.tryAppend(temporary, [piece], (isThere) => {
         if (isThere) return write(left - piece.length);
         disk.remove(temporary);
@@ -138,14 +143,14 @@ function reserveBytes({ total }: DiskSpace): number {
 }
 
 /** Some file systems compress, and zeros would reserve nothing. */
-function incompressible(length: number, seed: number): Uint8Array {
-  const words = new Uint32Array(Math.ceil(length / 4));
-  let word = seed | 1;
+function incompressible(): Uint32Array {
+  const words = new Uint32Array(PIECE_BYTES / 4);
+  let word = 1;
   for (let at = 0; at < words.length; at++) {
     word ^= word << 13;
     word ^= word >>> 17;
     word ^= word << 5;
     words[at] = word;
   }
-  return new Uint8Array(words.buffer, 0, length);
+  return words;
 }

@@ -1,9 +1,9 @@
 /** Accepts streams of other nodes, and answers the requests on them (peer-stream.ts). */
-import { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import { MalformedError } from "../lib/bytes.ts";
+import { ServerResponse } from "../lib/node-http.ts";
 import type { NodeId } from "../raft/types.ts";
 import { type Frame, FrameReader, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";

@@ -1,4 +1,5 @@
 /** When a disk is low, and what a node does to have room again (docs/adr/019-full-disks.md). */
+import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
 import { RESERVE } from "../../src/storage/disk.ts";
 import { Headroom } from "../../src/storage/headroom.ts";
@@ -53,6 +54,18 @@ test("the reserve is made at the first look, and again when it was used", () => 
   expect(headroom.isLow).toBe(false);
   look();
   expect(rig.disk.list()).toContain(RESERVE);
+});
+
+test("the reserve takes its space also where a file system compresses or shares blocks", () => {
+  const [bytes, blockBytes] = [3 * 1024 * 1024, 4096];
+  rig.disk.resize(32 * bytes);
+  look();
+  const reserve = Buffer.from(rig.disk.read(RESERVE));
+  const blocks = Array.from({ length: bytes / blockBytes }, (_, at) =>
+    reserve.toString("hex", at * blockBytes, (at + 1) * blockBytes),
+  );
+  expect(new Set(blocks).size).toBe(blocks.length);
+  expect(gzipSync(reserve).length).toBeGreaterThan(0.99 * bytes);
 });
 
 test("the reserve of a start with a larger quota is cut to what fits the present one", () => {
