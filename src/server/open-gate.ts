@@ -31,7 +31,7 @@ export function openGate(gate: Gate, { opened, service }: Started, electionMs: n
   const open = () => {
     clearTimeout(timer);
     gate.waitsFor = null;
-    gate.serve(service);
+    gate.serve(service, setImmediate);
   };
   const timer = setTimeout(() => {
     const isAlone = service.raftStatus().lastContactMs === null;

@@ -16,13 +16,20 @@ export class Gate {
   /** Why all requests are refused: the cluster has removed this node. Null: it has not. */
   removed: string | null = null;
   #service: KvService | null = null;
-  #untilStarted: (() => void)[] = [];
+  readonly #untilStarted: (() => void)[] = [];
   #isStopping = false;
 
-  /** The node runs, so requests are served from now on. */
-  serve(service: KvService): void {
+  /**
+   * The node runs, so requests are served from now on. The callers of `whenStarted` go on one by
+   * one, each after `defer`: hundreds of connections at once would block the event loop.
+   */
+  serve(service: KvService, defer = (run: () => void) => run()): void {
     this.#service = service;
-    this.#endStart();
+    const releaseNext = () => {
+      this.#untilStarted.shift()?.();
+      if (this.#untilStarted.length > 0) defer(releaseNext);
+    };
+    defer(releaseNext);
   }
 
   /** Calls `run` at once, or when the node has started. */
@@ -34,7 +41,7 @@ export class Gate {
   /** Refuses new requests, except those for the node's status. */
   stop(): void {
     this.#isStopping = true;
-    this.#endStart();
+    for (const run of this.#untilStarted.splice(0)) run();
   }
 
   /** Null: the node is starting. */
@@ -72,9 +79,5 @@ export class Gate {
 
   get #waiting(): string | null {
     return this.waitsFor === null ? null : `waiting for ${this.waitsFor}`;
-  }
-
-  #endStart(): void {
-    for (const run of this.#untilStarted.splice(0)) run();
   }
 }

@@ -31,6 +31,7 @@ test("requests wait until the node has caught up, and after a while are told why
   const quick = start(clock, 0);
   const wait = quick.gate.catchingUp?.();
   quick.catchUp();
+  vi.advanceTimersToNextTimer();
   await wait;
   expect(quick.gate.open()).toBe(quick.gate.service);
   expect(gate.catchingUp).not.toBe(null);
@@ -46,10 +47,23 @@ test("those that have waited go on one by one, as together they would hold the l
   const gone: string[] = [];
   for (const name of ["a", "b", "c"]) void gate.catchingUp?.().then(() => gone.push(name));
   catchUp();
+  vi.advanceTimersToNextTimer();
   await Promise.resolve();
   expect(gone).toEqual(["a"]);
   await vi.advanceTimersByTimeAsync(LONG_MS);
   expect(gone).toEqual(["a", "b", "c"]);
+});
+
+test("connections that have waited are accepted one by one, and all at a stop", async () => {
+  vi.useRealTimers();
+  const { gate, catchUp } = start(clock, 0);
+  let accepted = 0;
+  for (let i = 0; i < 100; i++) gate.whenStarted(() => void accepted++);
+  catchUp();
+  for (let i = 0; i < 3; i++) await new Promise(setImmediate);
+  expect(accepted).toBeOneOf([1, 2, 3]);
+  gate.stop();
+  expect(accepted).toBe(100);
 });
 
 test("who hears none serves what it has, unless its log tells of changes of users", () => {

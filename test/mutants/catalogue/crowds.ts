@@ -123,6 +123,12 @@ export const crowds: readonly Mutation[] = [
     tests: ["test/http/pipelines.test.ts"],
   },
   {
+    id: "B7-all-accepted-at-once",
+    breaks: "All connections of gRPC that came while the node started are set up in one turn.",
+    edits: [{ file: "src/server/open-gate.ts", from: "(service, setImmediate)", to: "(service)" }],
+    tests: ["test/server/open-gate.test.ts"],
+  },
+  {
     id: "B7-all-let-in-at-once",
     breaks: "All requests that came while the node started are begun in one turn.",
     edits: [
