@@ -17,6 +17,8 @@ export interface SnapshotSource {
 
 /** Limits the chunks of a slice, as even a small one takes time to encode. */
 const SLICE_CHUNKS_MAX = 8;
+/** Up to here, slices have half as many: code that is not optimised yet is four times slower. */
+const WARM_UP_BYTES = 2 * 1024 * 1024;
 
 /**
  * Writes a snapshot file in slices. Each slice is encoded when the one before is on disk, which
@@ -62,8 +64,9 @@ export class SnapshotWriter {
 
   /** Adds chunks until the slice is full. Returns whether the snapshot is complete. */
   private fill(parts: Uint8Array[]): boolean {
+    const chunksMax = this.bytes < WARM_UP_BYTES ? SLICE_CHUNKS_MAX / 2 : SLICE_CHUNKS_MAX;
     let bytes = 0;
-    for (let count = 0; count < SLICE_CHUNKS_MAX && bytes < SLICE_BYTES; count++) {
+    for (let count = 0; count < chunksMax && bytes < SLICE_BYTES; count++) {
       const chunk = this.chunks.next();
       if (chunk.done === true) {
         parts.push(this.encoder.end());

@@ -140,13 +140,16 @@ describe("writing", () => {
     expect(scan(disk.read("x.tmp")).chunks.length).toBe(10);
   });
 
-  test("takes only a few chunks a slice, however small they are", () => {
+  test.each([
+    ["however small they are", text("small"), 26],
+    ["and twice as many after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
+  ])("takes only a few chunks a slice, %s", (_how, chunk, slices) => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);
-    const chunks = Array.from({ length: 100 }, () => text("small")).values();
+    const chunks = Array.from({ length: 100 }, () => chunk).values();
     new SnapshotWriter(disk, "x.tmp", { meta: meta(1, 1), chunks }).start(() => {});
     pump.settle();
-    expect(pump.began.length).toBe(13);
+    expect(pump.began.length).toBe(slices);
   });
 
   test("can be given up, and leaves nothing", () => {
