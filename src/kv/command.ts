@@ -269,7 +269,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command;
 }
 
-/** The type of a command, also if it has an author. Reads nothing more. Throws MalformedError. */
+/** Reads only the type of a command; for `as`, that of the inner one. Throws MalformedError. */
 export function decodeType(bytes: Uint8Array): Command["type"] {
   const source = new ByteReader(bytes);
   const type = decodeOp(source);

@@ -317,7 +317,7 @@ export class Keyspace {
 export type Step<Found extends Version> = Found | "passed" | "pause";
 
 /** Deleted and compacted keys, not yet purged, that are passed over at once. */
-const PAUSE_KEYS = 4096;
+const PAUSE_KEYS = 2048;
 
 /** A frozen keyspace: what it was before its compaction revision, and every change since. */
 export class View {

@@ -85,7 +85,7 @@ const CHUNK_BYTES = 32 * 1024;
  */
 const CHUNK_CAPACITY = CHUNK_BYTES + 8 * 1024;
 /** A chunk ends after this many steps, even where few of them had anything to write. */
-const STEPS_MAX = 2048;
+const STEPS_MAX = 1024;
 /** Larger values travel in parts, so that no chunk grows much beyond its size. */
 export const INLINE_BYTES_MAX = 32 * 1024;
 export const PART_BYTES_MAX = 128 * 1024;

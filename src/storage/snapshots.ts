@@ -17,7 +17,7 @@ export interface SnapshotSource {
 
 /** Limits the chunks of a slice, as even a small one takes time to encode. */
 const SLICE_CHUNKS_MAX = 8;
-/** Up to here, slices have half as many: code that is not optimised yet is four times slower. */
+/** In the first bytes of a snapshot, slices have half as many chunks: cold code is much slower. */
 const WARM_UP_BYTES = 2 * 1024 * 1024;
 
 /**

@@ -92,7 +92,7 @@ describe("the same state has the same bytes", () => {
     }
     expect(sums(chunksOf(kept))).toEqual(sums(chunksOf(purged)));
     // What is deleted and not purged takes time, and a purge leaves nothing of it.
-    expect(pausesOf(kept)).toBe(Math.floor(7499 / 4096));
+    expect(pausesOf(kept)).toBe(Math.floor(7499 / 2048));
     expect(pausesOf(purged)).toBe(0);
     view.release();
   });
