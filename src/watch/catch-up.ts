@@ -4,6 +4,9 @@ import { DeleteRun, type EventRun } from "./delete-run.ts";
 import type { Live, WatchContext } from "./live.ts";
 import type { Group, PartialBatch, Watcher } from "./watcher.ts";
 
+/** The first changes are read in small slices, as code that is not optimised yet is slow. */
+const WARM_UP = { changes: 4_000, sliceChanges: 250 };
+
 /** A part of the history. */
 interface Slice {
   /** It has the changes after `from`, up to and including `to`. */
@@ -33,6 +36,7 @@ export class CatchUp {
   /** The revision that the scan has reached. */
   #position = 0;
   #isTurnOfPartials = false;
+  #changesRead = 0;
 
   constructor(context: WatchContext, live: Live) {
     this.#context = context;
@@ -102,15 +106,16 @@ export class CatchUp {
   #read(from: number): Slice {
     const { store, groups, limits } = this.#context;
     const events = new Map<Group, EventRun[]>();
-    let count = 0;
+    const { sliceChanges } = this.#changesRead < WARM_UP.changes ? WARM_UP : limits;
+    const endsAt = this.#changesRead + Math.min(sliceChanges, limits.sliceChanges);
     let bytes = 0;
     let bytesMax = Number.POSITIVE_INFINITY;
     let to = from;
     for (const change of store.changesFrom(from + 1)) {
-      const isFull = count >= limits.sliceChanges || bytes >= bytesMax;
+      const isFull = this.#changesRead >= endsAt || bytes >= bytesMax;
       if (isFull && change.modRevision > to) return { from, to, events };
       to = change.modRevision;
-      count += 1;
+      this.#changesRead += 1;
       groups.eventsOf(change, store.compactRevision, (group, run) => {
         if (group.synced.size === group.size) return;
         // What is more than a message stays in memory until the client has read that.

@@ -32,8 +32,8 @@ export const watchLimits: WatchLimits = {
   roundMs: 10,
   // This takes a few milliseconds, so that heartbeats are not delayed.
   writesPerTurn: 500,
-  // Just after a start, when no code is optimised yet, 1,000 took 30 ms.
-  sliceChanges: 250,
+  // With fewer than the node applies in one turn, a watcher might never catch up.
+  sliceChanges: 1_000,
   sliceBytes: 256 * 1024,
   progressMs: 10_000,
   keepAliveMs: 15_000,

@@ -397,4 +397,18 @@ describe("many", () => {
       expect(world.problems(asked, world.store.revision)).toEqual([]);
     }
   });
+
+  test("the first slices are small, and later ones overtake 600 changes in each turn", () => {
+    const world = new World();
+    const turn = () => {
+      for (let i = 0; i < 600; i++) world.put(i % 100 === 0 ? "k" : "other", "v");
+      world.clock.turn();
+    };
+    turn();
+    const late = world.open(prefixRange(key("k")), 1);
+    turn();
+    expect(eventsOf(late).length).toBe(3);
+    for (let left = 40; left > 0 && world.hub.slowCount > 0; left--) turn();
+    expect(world.hub.slowCount).toBe(0);
+  });
 });

@@ -103,6 +103,12 @@ export const turns: readonly Mutation[] = [
     tests: ["test/server/long-turns.test.ts"],
   },
   {
+    id: "T1-watch-slices-stay-small",
+    breaks: "A late watcher reads the history more slowly than it grows, and never catches up.",
+    edits: [{ file: "src/watch/catch-up.ts", from: "changes: 4_000", to: "changes: Infinity" }],
+    tests: ["test/watch/hub.test.ts"],
+  },
+  {
     id: "T1-whole-log-decoded",
     breaks: "A node without a leader decodes all commands of its log in one turn.",
     edits: [
