@@ -43,7 +43,7 @@ function readable(
 ): DestinationStream & Pick<LogSink, "flushSync"> {
   const format = prettyFactory({
     colorize,
-    ignore: "pid,hostname,node",
+    ignore: "pid,hostname,node,during",
     translateTime: "SYS:HH:MM:ss.l",
     singleLine: true,
   });

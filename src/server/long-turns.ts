@@ -21,7 +21,8 @@ export interface LongTurn {
   readonly ms: number;
   /** The longest piece of work in the turn. */
   readonly by: string;
-  /** When the turn ended, by `performance.now()`. */
+  /** When the turn began and ended, by `performance.now()`. */
+  readonly from: number;
   readonly at: number;
 }
 
@@ -34,6 +35,7 @@ export class LongTurns {
   /** A long turn, until it is known how much of its time was garbage collection. */
   #open: LongTurn | null = null;
   #collectingMs = 0;
+  #roundAt = 0;
   /** How late the checks are, and so all timers. */
   readonly delay = new Histogram(1);
 
@@ -57,6 +59,7 @@ export class LongTurns {
     observer.observe({ entryTypes: ["gc"] });
     this.#turns.endRound();
     this.#turns.begin("the start");
+    this.#roundAt = performance.now();
     const stopRounds = inEachIteration(() => this.#endRound());
     let last = performance.now();
     const timer = setInterval(() => {
@@ -74,8 +77,10 @@ export class LongTurns {
 
   #endRound(): void {
     const held = this.#heldBy(this.#turns.endRound());
+    const from = this.#roundAt;
+    this.#roundAt = performance.now();
     if (held === null || held.ms <= (this.#open?.ms ?? 0)) return;
-    this.#open = { ms: Math.round(held.ms), by: held.what, at: performance.now() };
+    this.#open = { ms: Math.round(held.ms), by: held.what, from, at: this.#roundAt };
   }
 
   /**
@@ -103,8 +108,11 @@ export class LongTurns {
     const last = this.#logged;
     if (last !== null && turn.ms <= last.ms && turn.at - last.at < PAUSE_MS) return;
     this.#logged = turn;
-    const { ms, by } = turn;
-    this.#log.warn(`the event loop was held for ${ms} ms by ${by}: heartbeats and clients waited`);
+    const { ms, by, from, at } = turn;
+    // The line comes later than the turn, and operators compare its time with that of other events.
+    const during = [from, at].map((time) => new Date(Date.now() - performance.now() + time));
+    const line = `the event loop was held for ${ms} ms by ${by}: heartbeats and clients waited`;
+    this.#log.warn({ during }, line);
   }
 }
 

@@ -10,7 +10,7 @@ import { Agent } from "undici";
 import { Prng } from "../prng.ts";
 import { Cluster, type Member } from "../integration/cluster.ts";
 import { type Answer, Caller, type Ground, type Question } from "./ask.ts";
-import { longTurnsIn } from "./long-turns.ts";
+import { HELD_LINE } from "./chaos-node.ts";
 import { ProcessorShare } from "./machine.ts";
 import { callers, Crew, type Feat } from "./workload.ts";
 import { tooLittle } from "./workloads.ts";
@@ -100,7 +100,8 @@ async function keep(members: readonly Member[]): Promise<string> {
 
 /** In which its process has kept everybody waiting. */
 function longTurns({ name, process }: Member): readonly string[] {
-  return longTurnsIn(process.lines).map((line) => `${name}: ${line}`);
+  const lines = process.messages("warn").filter((line) => HELD_LINE.test(line));
+  return lines.map((line) => `${name}: ${line}`);
 }
 
 async function restart(member: Member): Promise<void> {

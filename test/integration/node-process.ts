@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { stalls } from "../stalls.ts";
 import { until } from "./until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
@@ -14,9 +15,9 @@ export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 /** A line of the log. */
 export interface LogLine {
   readonly level: string;
-  /** As in ISO 8601. */
-  readonly time: string;
   readonly msg: string;
+  /** When a long turn began and ended, as in ISO 8601. */
+  readonly during?: readonly [string, string];
 }
 
 /** How a process ended. */
@@ -74,9 +75,10 @@ export class NodeProcess {
     await this.exited;
   }
 
-  /** The messages of all lines of a level. */
+  /** The messages of a level, except long turns that a stall of this machine explains. */
   messages(level: string): string[] {
-    return this.lines.flatMap((line) => (line.level === level ? [line.msg] : []));
+    const lines = this.lines.filter((line) => line.level === level && !stalls.explain(line));
+    return lines.map(({ msg }) => msg);
   }
 
   /** Waits for a line that matches. */

@@ -1,12 +1,14 @@
 /** Who held the event loop: measured by the processor time of this process alone. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { must } from "../../src/lib/assert.ts";
 import { Turns } from "../../src/lib/turns.ts";
 import { LongTurns, processorMs } from "../../src/server/long-turns.ts";
 import { eventually } from "../eventually.ts";
 import { collect } from "../memory-in-use.ts";
 
 const ELECTION_MS = 400;
-const warn = vi.fn<(line: string) => void>();
+const NEVER = new Int32Array(new SharedArrayBuffer(4));
+const warn = vi.fn<(fields: { during: Date[] }, line: string) => void>();
 let turns: Turns;
 let long: LongTurns;
 let stop = () => {};
@@ -15,6 +17,8 @@ let workedMs = 0;
 
 function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
   stop();
+  // A collection of older garbage would take the blame for the work of a test.
+  collect();
   warn.mockClear();
   turns = new Turns(() => performance.now(), worked);
   long = new LongTurns(turns, { warn } as never, electionMs);
@@ -24,10 +28,9 @@ function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
 beforeEach(() => start());
 afterEach(() => stop());
 
-/** Blocks the event loop, with so much processor time. */
+/** Blocks the event loop, and counts as so much processor time. It makes no garbage. */
 function work(ms: number): void {
-  const endsAt = performance.now() + ms;
-  while (performance.now() < endsAt);
+  Atomics.wait(NEVER, 0, 0, ms + 1);
   workedMs += ms;
 }
 
@@ -41,12 +44,16 @@ async function looks(): Promise<void> {
 test("the one who held it most is named, in the status and once in the log", async () => {
   await nextTurn();
   turns.begin("a snapshot");
-  work(100);
+  work(50);
+  const midway = Date.now();
+  work(50);
   turns.begin("a list");
   work(20);
   await eventually(() => expect(long.longest).toMatchObject({ by: "a snapshot" }));
   expect(long.longest?.ms).toBeGreaterThanOrEqual(100);
-  expect(warn.mock.calls).toEqual([[expect.stringMatching(/held for \d+ ms by a snapshot/)]]);
+  const [{ during }, line] = must(warn.mock.calls[0], "a warning");
+  expect(line).toMatch(/held for \d+ ms by a snapshot/);
+  expect(during.map((time) => Math.sign(time.getTime() - midway))).toEqual([-1, 1]);
   turns.begin("a list");
   work(60);
   await nextTurn();
@@ -102,7 +109,7 @@ test("a node that is busy all the time has held nothing, if the event loop goes 
 test("a process that stood still has held nothing", async () => {
   start(ELECTION_MS, processorMs);
   await nextTurn();
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 200);
+  Atomics.wait(NEVER, 0, 0, 200);
   await looks();
   expect(long.longest).toBeNull();
   expect(warn).not.toHaveBeenCalled();
