@@ -1,5 +1,6 @@
 /** How many passwords are checked, and in which order. */
 import { expect, onTestFinished, test } from "vitest";
+import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { hashPassword } from "../../src/service/auth/node-secrets.ts";
 import { Passwords } from "../../src/service/auth/passwords.ts";
@@ -23,15 +24,13 @@ test("who guesses does not hold up those who sign in from elsewhere", async () =
 });
 
 test("an address has ten guesses, also if it makes them all at once", async () => {
-  const passwords = new Passwords({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
+  // The time stands still, as each second would allow one more guess.
+  const passwords = new Passwords({ ...nodeClock, now: () => 0 as Millis });
   const guesses = Array.from({ length: 30 }, (_, at) =>
     passwords.check(ofAnn(`${at}`), null, "guesser"),
   );
   const ends = await Promise.allSettled(guesses);
-  const checked = ends.filter(({ status }) => status === "fulfilled").length;
-  // One more for each second that this takes.
-  expect(checked).toBeGreaterThanOrEqual(10);
-  expect(checked).toBeLessThan(30);
+  expect(ends.filter(({ status }) => status === "fulfilled")).toHaveLength(10);
 });
 
 test("many requests of one client at once need one check, and none is refused", async () => {
