@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-protected screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-protected screenshots proto site site-preview npm docker
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -72,11 +72,17 @@ docker:
 quick: $(stamp) ## Types, lint and unit tests of what has changed: make quick SINCE=main
 	@node_modules/.bin/node dev/quick.ts $(SINCE)
 
-check: $(stamp) ## Format, types, lint, boundaries and unit tests
+check: $(stamp) ## Check format, types, lint and imports, then run `make test`
 	npm run check
 
-test: $(stamp) ## All tests: unit, integration, and docker where an engine answers
+test: $(stamp) ## Run the in-process tests and a smoke set of real processes
 	npm test
+
+test-e2e: $(stamp) ## Test real processes, the command line, the browser and containers
+	npm run test:e2e
+
+test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model checker and packaging
+	npm run test:full
 
 # Each commit has seeds of its own, so that every run of a new one looks elsewhere.
 sim: $(stamp) ## Simulate clusters in trouble: make sim SECONDS=600 JOBS=2

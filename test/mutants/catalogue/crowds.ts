@@ -174,7 +174,7 @@ export const crowds: readonly Mutation[] = [
         to: "now < 0",
       },
     ],
-    tests: ["test/integration/audit.test.ts"],
+    tests: ["test/integration/audit.e2e.test.ts"],
   },
   {
     id: "B2-large-headers-are-kept",

@@ -156,7 +156,7 @@ export const elections: readonly Mutation[] = [
         to: "  becomeCandidate(core);\n",
       },
     ],
-    tests: ["test/integration/partition.test.ts"],
+    tests: ["test/integration/partition.e2e.test.ts"],
   },
   {
     id: "E6-prevote-despite-leader",
@@ -202,7 +202,7 @@ export const elections: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/integration/partition.test.ts"],
+    tests: ["test/integration/partition.e2e.test.ts"],
   },
   {
     id: "E10-refusal-resets-timer",
@@ -325,7 +325,7 @@ export const elections: readonly Mutation[] = [
         to: 'if (cluster === "") {',
       },
     ],
-    tests: ["test/transport", "test/integration/start-and-stop.test.ts"],
+    tests: ["test/transport", "test/integration/start-and-stop.e2e.test.ts"],
   },
   {
     id: "E15-meant-for-another",

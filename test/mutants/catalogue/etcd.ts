@@ -14,7 +14,7 @@ export const etcd: readonly Mutation[] = [
         to: "const isNew = node.status().lastIndex < 1;",
       },
     ],
-    tests: ["test/integration/start-and-stop.test.ts"],
+    tests: ["test/integration/start-and-stop.e2e.test.ts"],
   },
   {
     id: "I3-etcd-clients-come-too-early",
@@ -26,7 +26,7 @@ export const etcd: readonly Mutation[] = [
         to: "grpc.accept(socket);",
       },
     ],
-    tests: ["test/integration/start-and-stop.test.ts"],
+    tests: ["test/integration/start-and-stop.e2e.test.ts"],
   },
   {
     id: "I2-watches-cancelled-too-fast",
@@ -38,7 +38,7 @@ export const etcd: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/grpc/bounds.test.ts"],
+    tests: ["test/grpc/bounds.e2e.test.ts"],
   },
   {
     id: "R1-etcd-reads-are-stale",
@@ -98,13 +98,13 @@ export const etcd: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B8-gateway-writes-after-the-end",
     breaks: "A stream of the gateway in which two requests fail ends the node.",
     edits: [{ file: "src/grpc/gateway.ts", from: "    if (this.isOver) return true;\n", to: "" }],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B8-snapshot-is-read-after-the-end",

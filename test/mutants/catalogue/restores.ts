@@ -17,7 +17,7 @@ export const restores: readonly Mutation[] = [
         to: "const revision = 0;",
       },
     ],
-    tests: ["test/server/offline/restore.test.ts"],
+    tests: ["test/server/offline/restore.e2e.test.ts"],
   },
   {
     id: "K5-old-place-fits",

@@ -15,7 +15,7 @@ export const room: readonly Mutation[] = [
         to: "if (snapshot === undefined) {",
       },
     ],
-    tests: ["test/server/offline/restore.test.ts"],
+    tests: ["test/server/offline/restore.e2e.test.ts"],
   },
   {
     id: "Q1-quota-beyond-memory",

@@ -61,7 +61,7 @@ export const strangers: readonly Mutation[] = [
     edits: [
       { file: peerServer, from: "if (isFor(certificate, [from, ...hosts])) return", to: "return" },
     ],
-    tests: ["test/integration/tls-cluster.test.ts"],
+    tests: ["test/integration/tls-cluster.e2e.test.ts"],
   },
   {
     id: "E15-bad-certificate-is-good-enough",
@@ -79,7 +79,7 @@ export const strangers: readonly Mutation[] = [
     id: "E15-last-list-counts",
     breaks: "Of the revocation lists of two authorities, only one closes connections.",
     edits: [{ file: revoked, from: "    lists.flatMap(", to: "    lists.slice(-1).flatMap(" }],
-    tests: ["test/cli/certs.test.ts"],
+    tests: ["test/cli/certs.e2e.test.ts"],
   },
   {
     id: "E15-early-upgrade-ends-the-node",
@@ -115,13 +115,13 @@ export const strangers: readonly Mutation[] = [
         to: "asked",
       },
     ],
-    tests: ["test/integration/tls-cluster.test.ts"],
+    tests: ["test/integration/tls-cluster.e2e.test.ts"],
   },
   {
     id: "E15-socket-is-taken-over",
     breaks: "A second node takes the Unix socket of one that runs, and gets its clients.",
     edits: [{ file: "src/server/listen.ts", from: " && !(await isListening(path))", to: "" }],
-    tests: ["test/integration/unix-socket.test.ts"],
+    tests: ["test/integration/unix-socket.e2e.test.ts"],
   },
   {
     id: "E15-token-for-a-removed-member",
@@ -145,13 +145,13 @@ export const strangers: readonly Mutation[] = [
     id: "E15-cacert-without-tls",
     breaks: "A password goes to host:port in plain text, in spite of --cacert.",
     edits: [{ file: "src/cli/session.ts", from: '? "https" : "http"', to: '? "http" : "http"' }],
-    tests: ["test/integration/tls-cluster.test.ts"],
+    tests: ["test/integration/tls-cluster.e2e.test.ts"],
   },
   {
     id: "E15-long-list-ends-the-node",
     breaks: "A long revocation list ends the node that reads it anew.",
     edits: [{ file: "src/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
-    tests: ["test/cli/certs.test.ts"],
+    tests: ["test/cli/certs.e2e.test.ts"],
   },
   {
     id: "B8-token-ends-the-node",

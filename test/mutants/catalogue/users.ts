@@ -47,7 +47,7 @@ export const userRights: readonly Mutation[] = [
     edits: [
       { file: "src/service/auth/checks.ts", from: "name.length <= USER_BYTES_MAX", to: "true" },
     ],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "X13-old-password-still-counts",
@@ -146,7 +146,7 @@ export const userRights: readonly Mutation[] = [
     edits: [
       { file: "src/server/audit-log.ts", from: "bound.slice(0, BOUND_BYTES_MAX)", to: "bound" },
     ],
-    tests: ["test/integration/audit.test.ts"],
+    tests: ["test/integration/audit.e2e.test.ts"],
   },
   {
     id: "X12-unknown-users-share-a-check",
@@ -166,7 +166,7 @@ export const userRights: readonly Mutation[] = [
         to: "if (reply.raw.destroyed) return;",
       },
     ],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B9-decompression-is-free",
@@ -178,7 +178,7 @@ export const userRights: readonly Mutation[] = [
         to: "< 0 ? freeBytes : bytesMax",
       },
     ],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B9-observer-piles-up",
@@ -186,31 +186,31 @@ export const userRights: readonly Mutation[] = [
     edits: [
       { file: "src/grpc/election.ts", from: "if (!takesMore) await", to: "if (!takesMore) void" },
     ],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B9-watch-keeps-long-bounds",
     breaks: "Each watch keeps megabytes that no limit counts.",
     edits: [{ file: "src/grpc/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" }],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B9-fields-are-not-counted",
     breaks: "One request with a million fields holds up the event loop.",
     edits: [{ file: "src/grpc/requests.ts", from: "checkFieldCount(input, bytes);", to: "" }],
-    tests: ["test/grpc/bad-input.test.ts"],
+    tests: ["test/grpc/bad-input.e2e.test.ts"],
   },
   {
     id: "B9-waiting-calls-are-not-counted",
     breaks: "Each call that waits for a lock or observes an election keeps megabytes.",
     edits: [{ file: "src/grpc/access.ts", from: "if (!WAITING.has(method)) ", to: "" }],
-    tests: ["test/integration/hostile-users.test.ts"],
+    tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "X12-write-hides-from-the-audit",
     breaks: "A node that must record everything drops the line of a write behind many others.",
     edits: [{ file: "src/server/audit-log.ts", from: "sink.writeAlways(", to: "sink.write(" }],
-    tests: ["test/integration/audit.test.ts"],
+    tests: ["test/integration/audit.e2e.test.ts"],
   },
   {
     id: "X12-cache-answers-guesses",
