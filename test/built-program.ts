@@ -1,12 +1,21 @@
-/** Builds the program once for all tests, which start it more than a thousand times. */
+/** Builds the program once for all tests that start it: the bundle starts twice as fast. */
 import { rmSync } from "node:fs";
-import { join } from "node:path";
-import { bundle } from "../dev/bundle.ts";
+import { join, relative } from "node:path";
+import type { TestProject } from "vitest/node";
+import { reachOf } from "./reach.ts";
+
+const ROOT = join(import.meta.dirname, "..");
+
+function startsProgram(testFile: string): boolean {
+  return reachOf(ROOT, relative(ROOT, testFile)).has("test/integration/node-process.ts");
+}
 
 /** Vitest calls this before the tests. Their processes inherit the environment. */
-export default async function setup(): Promise<() => void> {
+export default async function setup({ vitest }: TestProject): Promise<(() => void) | undefined> {
+  if (!vitest.state.getPaths().some(startsProgram)) return;
+  const { bundle } = await import("../dev/bundle.ts");
   // Its packages are looked up from there, too.
-  const folder = join(import.meta.dirname, "..", ".quorate", `program-${process.pid}`);
+  const folder = join(ROOT, ".quorate", `program-${process.pid}`);
   process.env["TEST_PROGRAM"] = await bundle(folder);
   return () => rmSync(folder, { recursive: true, force: true });
 }

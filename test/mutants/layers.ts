@@ -1,10 +1,10 @@
 /** The layers of tests, each of which may find a planted bug. */
-import { readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { type CommandResult, run } from "./command.ts";
 import { filesOf, type Mutation } from "./mutation.ts";
-import { reachOf } from "./reach.ts";
+import { reachOf } from "../reach.ts";
 
 /** In the order of what they cost. */
 export const LAYERS = ["script", "unit", "storage", "simulator", "integration"] as const;
@@ -27,14 +27,21 @@ export interface LayerRun {
   readonly cwd: string;
   /** Test files or folders; for the simulator, nothing. */
   readonly files: readonly string[];
+  /** Runs only the tests with these full names. */
+  readonly titles?: readonly string[];
   /** How long the simulator looks for a seed. */
   readonly simulatorSeconds: number;
 }
 
+/** In place of the name of a test, if vitest had to be killed. */
+export const NEVER_ENDS = "a test never ends";
+
 const ROOT = join(import.meta.dirname, "../..");
 const SIMULATOR = "test/sim/main.ts";
-/** No layer takes half of that when it finds nothing, but for the simulator. */
+/** For each test file or folder: a bug can cause an endless loop, which vitest cannot interrupt. */
 const TIMEOUT_MS = 120_000;
+/** Many bugs make a test wait for something that never happens. */
+const TEST_TIMEOUT_MS = 45_000;
 /** Errors of a program that makes no sense, which any test would find. */
 const SENSELESS = /^(SyntaxError|ReferenceError|TypeError)\b/;
 
@@ -94,17 +101,21 @@ const report = z.object({
   ),
 });
 
-async function runVitest({ cwd, files }: LayerRun): Promise<Verdict> {
+async function runVitest({ cwd, files, titles }: LayerRun): Promise<Verdict> {
   const name = "mutant-report.json";
   rmSync(join(cwd, name), { force: true });
-  const vitest = join(cwd, "node_modules/vitest/vitest.mjs");
-  const args = [vitest, "run", "--bail", "1", "--reporter", "json", "--outputFile", name, ...files];
-  const result = await run(nodeIn(cwd), args, { cwd, timeoutMs: TIMEOUT_MS });
+  const args = [
+    ...[join(cwd, "node_modules/vitest/vitest.mjs"), "run", ...files, "--bail", "1"],
+    ...["--testTimeout", String(TEST_TIMEOUT_MS), "--reporter", "json", "--outputFile", name],
+    ...(titles === undefined ? [] : ["--testNamePattern", titles.map(patternOf).join("|")]),
+  ];
+  const result = await run(nodeIn(cwd), args, { cwd, timeoutMs: TIMEOUT_MS * files.length });
   const { code, seconds } = result;
   if (code === 0) return { kind: "survived", seconds };
-  // Without the bug they take half of that at most, and wait for something that never comes now.
-  if (code === null)
-    return { kind: "killed", by: "a test never ends", file: files.join(), seconds };
+  if (code === null) {
+    return { kind: "killed", by: titles?.[0] ?? NEVER_ENDS, file: files.join(), seconds };
+  }
+  if (!existsSync(join(cwd, name))) return broken(result, result.output);
   const { testResults } = report.parse(JSON.parse(readFileSync(join(cwd, name), "utf8")));
   for (const { name: file, assertionResults } of testResults) {
     for (const { status, fullName, failureMessages } of assertionResults) {
@@ -115,6 +126,12 @@ async function runVitest({ cwd, files }: LayerRun): Promise<Verdict> {
   }
   const why = testResults.map(({ message }) => message).find((message) => message !== "");
   return broken(result, why ?? "no test failed");
+}
+
+/** The report joins the names of suite and test by a space, the filter by " > ". */
+function patternOf(title: string): string {
+  const escaped = title.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+  return `^\\s*${escaped.replaceAll(" ", " (?:> )?")}$`;
 }
 
 function broken({ code, seconds }: CommandResult, what: string): Verdict {

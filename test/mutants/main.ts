@@ -1,19 +1,22 @@
 /**
  * Plants one bug after another and sees that the tests find it: `make mutants`.
  *
- * By default each bug meets the cheapest layer that is on record as finding it, and the simulator
- * where that is too: both must find it again. `--record` asks every layer that runs the code, and
- * writes down what it said. Exits with 1, and the names, if a bug is not found.
+ * The record is a shortcut: it names the test that found each bug, and that test runs first. If it
+ * was renamed or no longer fails, the layers run in the order of their cost until one finds the
+ * bug. A bug that the simulator found must be found by it again. `--record` runs every layer that
+ * reaches the code. Each run updates the record and writes test/mutants/MUTANTS.md. Exits with 1
+ * if a bug is not found.
  */
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { z } from "zod";
 import { catalogue } from "./catalogue.ts";
 import { killAll } from "./command.ts";
-import { filesFor, LAYERS, type Layer, runLayer, type Verdict } from "./layers.ts";
+import { filesFor, LAYERS, type Layer, NEVER_ENDS, runLayer, type Verdict } from "./layers.ts";
 import type { Mutation } from "./mutation.ts";
 import { asFinding, killersOf, type MutantRecord, readRecord, writeRecord } from "./record.ts";
 import { Scratch } from "./scratch.ts";
+import { writeTable } from "./table.ts";
 
 const { values } = parseArgs({
   options: {
@@ -28,6 +31,8 @@ const { values } = parseArgs({
   },
 });
 
+const FAST_TIER = /(?<!\.e2e|\.full)\.test\.ts$/;
+
 const root = join(import.meta.dirname, "../..");
 const simulatorSeconds = z.coerce.number().positive().max(3_600).parse(values.seconds);
 const jobs = z.coerce.number().int().min(1).max(16).parse(values.jobs);
@@ -36,53 +41,54 @@ const prefixes = values.only.split(",");
 const known: MutantRecord = readRecord(root);
 const chosen = catalogue
   .filter(({ id }) => prefixes.some((prefix) => id.startsWith(prefix)))
-  .filter((mutation) => values.layer === undefined || plan(mutation).length > 0);
+  .filter((mutation) => layers.some((layer) => filesFor(layer, mutation) !== null));
 
 /** What was found out about one bug. */
 interface Result {
   readonly id: string;
+  readonly isFound: boolean;
   readonly verdicts: readonly { readonly layer: Layer; readonly verdict: Verdict }[];
 }
 
-interface Step {
-  readonly layer: Layer;
-  readonly files: readonly string[];
-}
-
-/** The layers to ask about a bug, and the files of each. */
-function plan(mutation: Mutation): readonly Step[] {
-  if (!values.record && values.layer === undefined) return recordedPlan(mutation);
-  return layers.flatMap((layer) => {
-    const files = filesFor(layer, mutation);
-    return files === null ? [] : [{ layer, files }];
-  });
-}
-
-function recordedPlan({ id }: Mutation): readonly Step[] {
-  const killers = killersOf(id, known);
-  const wanted = killers.filter((layer) => layer === killers[0] || layer === "simulator");
-  return wanted.flatMap((layer) => {
-    const file = known[id]?.[layer]?.file;
-    return file === undefined ? [] : [{ layer, files: [file] }];
-  });
-}
-
 async function examine(mutation: Mutation, cwd: string): Promise<Result> {
+  const { id } = mutation;
   const verdicts: { layer: Layer; verdict: Verdict }[] = [];
-  for (const { layer, files } of plan(mutation)) {
-    const verdict = await runLayer(layer, { cwd, files, simulatorSeconds });
+  const killers = values.record ? [] : killersOf(id, known).filter((l) => layers.includes(l));
+  const isRequired = (layer: Layer) => layer === "simulator" && killers.includes(layer);
+  let isFound = false;
+  for (const layer of new Set([...killers, ...layers])) {
+    if (isFound && !values.record && !isRequired(layer)) continue;
+    const verdict = await ask(layer, mutation, cwd);
+    if (verdict === null) continue;
     verdicts.push({ layer, verdict });
+    isFound ||= verdict.kind === "killed";
   }
-  return { id: mutation.id, verdicts };
+  const isLost = verdicts.some((each) => isRequired(each.layer) && each.verdict.kind !== "killed");
+  return { id, isFound: isFound && !isLost, verdicts };
 }
 
-/** Without a bug everything must pass, or nothing that follows means anything. */
+/** Null: the layer does not run the code of this bug. */
+async function ask(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdict | null> {
+  const { by, file = "" } = known[mutation.id]?.[layer] ?? {};
+  if (typeof by === "string" && by !== NEVER_ENDS && layer !== "simulator") {
+    const verdict = await runLayer(layer, { cwd, files: [file], titles: [by], simulatorSeconds });
+    if (verdict.kind === "killed") return verdict;
+  }
+  const files = filesFor(layer, mutation);
+  return files === null ? null : runLayer(layer, { cwd, files, simulatorSeconds });
+}
+
+/** A test that also fails without a bug has found nothing. */
 async function checkSound({ path: cwd }: Scratch): Promise<void> {
   for (const layer of layers) {
-    const steps = chosen.flatMap((mutation) => plan(mutation).filter((s) => s.layer === layer));
-    const files = [...new Set(steps.flatMap((step) => step.files))];
-    if (files.length === 0) continue;
-    const verdict = await runLayer(layer, { cwd, files, simulatorSeconds: 5 });
+    const kills = results
+      .flatMap(({ verdicts }) => verdicts.filter((each) => each.layer === layer))
+      .flatMap(({ verdict }) => (verdict.kind === "killed" ? [verdict] : []));
+    if (kills.length === 0) continue;
+    const files = [...new Set(kills.flatMap(({ file }) => file.split(",")))];
+    const titles = kills.map(({ by }) => by);
+    const only = titles.includes(NEVER_ENDS) ? {} : { titles };
+    const verdict = await runLayer(layer, { cwd, files, ...only, simulatorSeconds: 5 });
     if (verdict.kind !== "survived") {
       const why = verdict.kind === "killed" ? verdict.by : verdict.why;
       throw new Error(`the ${layer} layer fails without any bug: ${why}`);
@@ -96,12 +102,12 @@ async function work(scratch: Scratch, queue: Mutation[]): Promise<void> {
     const mutation = next;
     const result = await scratch.with(mutation, () => examine(mutation, scratch.path));
     results.push(result);
-    if (values.record) keep(result);
+    if (result.isFound) keep(result);
     say(`${results.length}/${chosen.length} ${line(result)}`);
   }
 }
 
-/** What failed without testing anything is not worth keeping. */
+/** A run that failed without testing anything is not recorded. */
 function keep({ id, verdicts }: Result): void {
   const found = { ...known[id] };
   for (const { layer, verdict } of verdicts) {
@@ -109,18 +115,13 @@ function keep({ id, verdicts }: Result): void {
     else found[layer] = asFinding(verdict);
   }
   known[id] = found;
-  writeRecord(root, catalogue, known);
 }
 
-/** One layer that finds it is enough to begin with; one that found it must go on finding it. */
-function isFound({ verdicts }: Result): boolean {
-  const isKilled = ({ verdict }: { readonly verdict: Verdict }) => verdict.kind === "killed";
-  if (values.record) return verdicts.some(isKilled);
-  return verdicts.length > 0 && verdicts.every(isKilled);
+function isFoundByMakeTest({ verdicts }: Result): boolean {
+  return verdicts.some(({ verdict }) => verdict.kind === "killed" && FAST_TIER.test(verdict.file));
 }
 
 function line({ id, verdicts }: Result): string {
-  if (verdicts.length === 0) return `${id}\n    not on record: --record asks every layer`;
   const texts = verdicts.map(({ layer, verdict }) => {
     const time = `${layer} ${verdict.seconds.toFixed(1)} s`;
     if (verdict.kind === "killed") return `${time}: ${verdict.by.slice(0, 90)}`;
@@ -133,8 +134,6 @@ function say(text: string): void {
   process.stderr.write(`${text}\n`);
 }
 
-// The table also shows what the catalogue says, which may have changed.
-if (values.record) writeRecord(root, catalogue, known);
 const startedAt = performance.now();
 const results: Result[] = [];
 const queue = [...chosen];
@@ -146,19 +145,22 @@ for (const signal of ["SIGINT", "SIGTERM"] as const) {
 }
 const scratches = Array.from({ length: jobs }, () => new Scratch(root));
 try {
-  for (const scratch of scratches.slice(0, 1)) await checkSound(scratch);
   await Promise.all(scratches.map((scratch) => work(scratch, queue)));
+  for (const scratch of scratches.slice(0, 1)) await checkSound(scratch);
 } finally {
   for (const scratch of scratches) scratch.remove();
 }
 const seconds = Math.round((performance.now() - startedAt) / 1_000);
 const survivors = chosen
   .map(({ id }) => id)
-  .filter((id) => !results.some((result) => result.id === id && isFound(result)));
+  .filter((id) => !results.some((result) => result.id === id && result.isFound));
+writeRecord(root, catalogue, known);
+writeTable(root, chosen, { known, survivors });
 if (!process.stdout.isTTY) {
   process.stdout.write(`${JSON.stringify({ seconds, survivors, results }, null, 2)}\n`);
 }
 say(`${chosen.length - survivors.length} of ${chosen.length} bugs found in ${seconds} s`);
+say(`${results.filter(isFoundByMakeTest).length} of them by tests of make test`);
 if (survivors.length > 0) {
   say(`not found: ${survivors.join(", ")}`);
   process.exitCode = 1;

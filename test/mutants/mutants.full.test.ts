@@ -1,11 +1,10 @@
-/** The planted bugs still fit the sources, and the record tells of each who found it. */
+/** The planted bugs still fit the sources. */
 import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { catalogue } from "./catalogue.ts";
 import { filesOf, mutate, hazardOf } from "./mutation.ts";
-import { killersOf, mutantsTable, readRecord, TABLE_FILE } from "./record.ts";
 
 const root = join(import.meta.dirname, "../..");
 const ids = catalogue.map(({ id }) => id);
@@ -29,20 +28,5 @@ describe("fits the sources, which then still parse", () => {
         expect(stripTypeScriptTypes(mutant)).not.toBe("");
       }
     },
-  );
-});
-
-// One that was added since the last record is not there: `make mutants` fails until it is.
-test("every bug on record was found, and is still in the catalogue", () => {
-  const known = readRecord(root);
-  const recorded = Object.keys(known);
-  expect(recorded.filter((id) => killersOf(id, known).length === 0)).toEqual([]);
-  expect(recorded.filter((id) => !ids.includes(id))).toEqual([]);
-  expect(recorded.length).toBeGreaterThan(100);
-});
-
-test("the table shows the record", () => {
-  expect(readFileSync(join(root, TABLE_FILE), "utf8")).toBe(
-    mutantsTable(catalogue, readRecord(root)),
   );
 });
