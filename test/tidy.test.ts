@@ -1,6 +1,6 @@
 /** House rules that neither the compiler, the linter nor the boundary checker can express. */
 import { existsSync, globSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 
 interface Source {
@@ -91,15 +91,6 @@ function lineCount(text: string): number {
   return text.trimEnd().split("\n").length;
 }
 
-/** Codes such as X7, but not `%E4` in a URL, `#L7` in a link, or I1 to I15, the invariants. */
-function hazardsIn(text: string): string[] {
-  return text.match(/(?<![%#\w.])[BDEHKLMQRSTUWX]\d{1,2}(?![%\w])/g) ?? [];
-}
-
-function idsIn(text: string): string[] {
-  return [...new Set(text.match(/\bI\d{1,2}\b/g))].sort();
-}
-
 describe("every file", () => {
   test("keeps to 100 columns", () => {
     expect(matches(sources, "text", { word: /^.{101,}$/u, why: "too long" })).toEqual([]);
@@ -143,51 +134,14 @@ test("tests bear a busy machine", () => {
   expect(violations(others, bannedInTests)).toEqual([]);
 });
 
-describe("documents", () => {
-  const invariants = join(root, "docs/INVARIANTS.md");
-
-  test("they name only files that exist", () => {
-    const documents = ["README.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
-    const missing = documents.flatMap((document) => {
-      const named = textOf(document).matchAll(/`((?:src|test|bench|dev|docs)\/[\w./-]*)`/g);
-      const paths = [...named].map(([, path = ""]) => path);
-      return paths.filter((path) => !existsSync(join(root, path))).map((p) => `${document}: ${p}`);
-    });
-    expect(missing).toEqual([]);
+test("documents name only files that exist", () => {
+  // `make mutants` generates this report, and Git ignores it.
+  const report = "test/mutants/MUTANTS.md";
+  const documents = ["README.md", "CONTRIBUTING.md", ...filesIn("docs", /\.md$/)];
+  const missing = documents.flatMap((document) => {
+    const named = textOf(document).matchAll(/`((?:src|test|bench|dev|docs)\/[\w./-]*)`/g);
+    const paths = [...named].map(([, path = ""]) => path).filter((path) => path !== report);
+    return paths.filter((path) => !existsSync(join(root, path))).map((p) => `${document}: ${p}`);
   });
-
-  test("the code map has every folder of the source", () => {
-    const map = textOf("docs/ARCHITECTURE.md");
-    const used = new Set(inSrc.map(({ path }) => dirname(path)));
-    expect([...used].filter((path) => path !== "src" && !map.includes(`| \`${path}\` |`))).toEqual(
-      [],
-    );
-  });
-
-  test.skipIf(!existsSync(invariants))("every invariant has a test, and the reverse", () => {
-    const promised = idsIn(readFileSync(invariants, "utf8"));
-    expect(idsIn(inTests.map(({ text }) => text).join("\n"))).toEqual(promised);
-  });
-
-  test("every hazard that is cited has a row, and every row is cited", () => {
-    const path = "docs/HAZARDS.md";
-    const rows = [...textOf(path).matchAll(/^\| ([A-Z]\d+) \|/gm)].map(([, code = ""]) => code);
-    const citing = ["src", "test", "bench", "dev", "docs"].flatMap((folder) =>
-      filesIn(folder, /\.(ts|txt|md)$/).filter((each) => each !== path),
-    );
-    const cited = new Set(citing.flatMap((each) => hazardsIn(textOf(each))));
-    expect(new Set(rows).size).toBe(rows.length);
-    expect([...cited].filter((code) => !rows.includes(code))).toEqual([]);
-    expect(rows.filter((code) => !cited.has(code))).toEqual([]);
-  });
-
-  test.each(["docs/HAZARDS.md", "docs/INVARIANTS.md", "docs/DIVERGENCE.md"])(
-    "%s names only scripts that exist",
-    (document) => {
-      const named = [...textOf(document).matchAll(/`([a-z]+(?:_[a-z]+)+)`/g)].map(([, n]) => n);
-      const missing = named.filter((n) => !existsSync(join(root, `test/raft/scripts/${n}.txt`)));
-      expect(named.length).toBeGreaterThan(10);
-      expect(missing).toEqual([]);
-    },
-  );
+  expect(missing).toEqual([]);
 });

@@ -1,4 +1,4 @@
-/** Histories: what clients did, when, and what they were told. docs/HISTORY.md tells the format. */
+/** Histories: what clients did, when, and what they were told. README.md has the format. */
 
 /**
  * What every operation has. `call` and `return` are moments of one monotonic clock, in any unit,

@@ -125,6 +125,10 @@ describe.skipIf(toolMissing !== null)(
   },
 );
 
+test("the first screen of the README names the test command", () => {
+  expect(readme.split("\n## ")[0]).toMatch(/^make test\b/m);
+});
+
 test("every make target and npm script that a document names exists", () => {
   const makefile = textOf("Makefile");
   const files = [...readdirSync(ROOT), ...readdirSync(join(ROOT, "docs")).map((n) => `docs/${n}`)];
@@ -135,10 +139,10 @@ test("every make target and npm script that a document names exists", () => {
   const named = (pattern: RegExp) => {
     return new Set([...all.matchAll(pattern)].map(([, name = ""]) => name));
   };
-  const targets = named(/(?:`|^|\$ )make ([a-z-]+)/gm);
+  const targets = named(/(?:`|^|\$ )make ([a-z][a-z0-9-]*)/gm);
   expect(targets.size).toBeGreaterThan(10);
   for (const target of targets) expect(makefile).toMatch(new RegExp(`^${target}:`, "m"));
-  const scripts = named(/npm run (?:--silent )?([a-z][a-z:-]*)/g);
+  const scripts = named(/npm run (?:--silent )?([a-z][a-z0-9:-]*)/g);
   expect(Object.keys(about.scripts)).toEqual(expect.arrayContaining([...scripts]));
 });
 

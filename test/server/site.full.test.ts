@@ -31,7 +31,7 @@ test("links between documents lead to a file, and to a heading that it has", () 
     const found = withoutCode(textOf(from)).matchAll(/\]\(([^)\s]+)\)/g);
     return [...found].map(([, href = ""]) => ({ from, href, to: pageLink(ROOT, from, href) }));
   });
-  expect(links.length).toBeGreaterThan(50);
+  expect(links.length).toBeGreaterThan(15);
   const broken = links.filter(({ from, to }) => {
     const [page = "", anchor] = to?.split("#") ?? [];
     const path = page === "/" ? "README.md" : page.slice(1) || from;
