@@ -17,7 +17,7 @@ MAKEFLAGS += --no-print-directory
 .PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-protected screenshots proto site site-preview npm docker
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 install: $(stamp) ## Install the pinned dependencies, when they are missing or outdated
 
