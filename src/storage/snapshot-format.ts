@@ -95,6 +95,8 @@ export interface SnapshotEvents {
   readonly onMeta?: (meta: SnapshotMeta) => void;
   /** The chunk can share memory with the bytes that were pushed. */
   readonly onChunk?: (chunk: Uint8Array) => void;
+  /** Gets the bytes after the end, unchecked. Without it, such bytes are an error. */
+  readonly onTrailer?: (bytes: Uint8Array) => void;
 }
 
 /** Decodes and checks a snapshot that arrives in pieces of any size. */
@@ -120,8 +122,10 @@ export class SnapshotScanner {
     this.pieces.push(bytes);
     this.available += bytes.length;
     while (this.available >= this.wanted && this.next !== "nothing") this.step(this.take());
-    if (this.next === "nothing" && this.available > 0)
-      throw new MalformedError("bytes after the end");
+    if (this.next !== "nothing" || this.available === 0) return;
+    if (this.events.onTrailer === undefined) throw new MalformedError("bytes after the end");
+    this.available = 0;
+    for (const piece of this.pieces.splice(0)) this.events.onTrailer(piece);
   }
 
   /** Throws MalformedError unless the whole snapshot was pushed. */

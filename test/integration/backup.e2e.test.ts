@@ -71,7 +71,6 @@ async function nextOf(events: AsyncIterator<WatchEvent>, type: WatchEvent["type"
 }
 
 test("a backup under writes becomes a new cluster, and nobody waits for the old one", async () => {
-  const startedAt = Date.now();
   const old = await start({ settings: { "snapshot-entries": 200 } });
   const [first, second, third] = old.members;
   if (first === undefined || second === undefined || third === undefined) throw new Error("none");
@@ -122,10 +121,10 @@ test("a backup under writes becomes a new cluster, and nobody waits for the old 
     }
   }
   const { headers } = await put(one, "w/new", "1");
-  expect(Number(headers["quorate-revision"])).toBeGreaterThan(startedAt * 1_000);
+  expect(Number(headers["quorate-revision"])).toBeGreaterThan(seen + 1e12);
   // The watch of the client has got over, and says so; then it goes on.
   const reset = await nextOf(watch, "reset");
-  expect(reset.revision).toBeGreaterThan(startedAt * 1_000);
+  expect(reset.revision).toBeGreaterThan(seen + 1e12);
   const { items } = await client.list({ prefix: "w/", limit: 1 });
   expect(await nextOf(watch, "put")).toMatchObject({ key: items[0]?.key });
   await nextOf(watch, "synced");

@@ -1,15 +1,15 @@
-/** Reads backups: files that `quorate backup` has written, and what `--backup-to` has kept. */
-import { createReadStream, statSync } from "node:fs";
+/** Finds and reads a backup: a file, standard input, or what `--backup-to` has kept. */
+import { createReadStream, existsSync, statSync } from "node:fs";
 import type { Readable } from "node:stream";
-import { KvStore } from "../../kv/store.ts";
+import type { KvStore } from "../../kv/store.ts";
 import { MalformedError } from "../../lib/bytes.ts";
 import type { SnapshotMeta } from "../../raft/types.ts";
 import { reason } from "../../storage/node-files.ts";
 import { SLICE_BYTES } from "../../storage/snapshot-files.ts";
-import { SnapshotScanner } from "../../storage/snapshot-format.ts";
 import { isS3, openTarget } from "../backup/open-target.ts";
 import { clusterOf, type StoredBackup } from "../backup/target.ts";
 import { StartError } from "../lifetime.ts";
+import { decodeBackup } from "./backup-bytes.ts";
 
 /** The names of backups have the time of the machine that made them. */
 const CLOCKS_DIFFER_MS = 60_000;
@@ -31,7 +31,7 @@ export async function readBackup(from: string): Promise<BackupContent> {
   try {
     const found = await open(from);
     file = found.file;
-    return { file, ...(await readContent(found.bytes)) };
+    return { file, ...(await decodeBackup(found.bytes, file)) };
   } catch (cause) {
     if (cause instanceof StartError) throw cause;
     if (!(cause instanceof MalformedError)) {
@@ -51,6 +51,10 @@ interface Source {
 }
 
 async function open(from: string): Promise<Source> {
+  if (from === "-" && !existsSync(from)) {
+    if (process.stdin.isTTY) throw new StartError("standard input is a terminal: name a file");
+    return { file: "standard input", bytes: process.stdin };
+  }
   const isPlace = isS3(from) || statSync(from).isDirectory();
   if (!isPlace)
     return { file: from, bytes: createReadStream(from, { highWaterMark: SLICE_BYTES }) };
@@ -79,14 +83,4 @@ async function open(from: string): Promise<Source> {
 
 function newestOf(stored: readonly StoredBackup[]): StoredBackup | null {
   return stored.toSorted((one, other) => one.at - other.at).at(-1) ?? null;
-}
-
-async function readContent(bytes: Readable): Promise<Omit<BackupContent, "file">> {
-  const store = new KvStore();
-  const restorer = store.restorer();
-  const scanner = new SnapshotScanner({ onChunk: (chunk) => restorer.feed(chunk) });
-  for await (const piece of bytes) scanner.push(piece as Uint8Array);
-  const meta = scanner.finish();
-  restorer.commit();
-  return { meta, store };
 }

@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { addSettings, type Config, resolveOfflineConfig } from "../config.ts";
 import { offline } from "./offline-command.ts";
+import type { RestoreOptions } from "./restore.ts";
 
 const NOTES = `
 Of a folder or s3://bucket/prefix, as in --backup-to, the newest backup is taken.
@@ -9,7 +10,7 @@ Every member is restored from the same file, with the same --initial-cluster, an
 directory of its own that is empty. Only then start them, with the same settings.
 
 Examples:
-  zcat monday.backup.gz | quorate restore /dev/stdin --name n1 --data-dir n1
+  zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
   quorate restore monday.backup --name n1 --data-dir n1 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
@@ -17,20 +18,22 @@ export function addRestoreCommand(program: Command): void {
   const command = program
     .command("restore")
     .description("Make the data directory of a member of a new cluster out of a backup.")
-    .argument("<file>", "what quorate backup or --backup-to has written");
+    .argument("<file>", "a backup, a place of --backup-to, or - for standard input");
   addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
+    .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
     .addHelpText("after", NOTES)
-    .action((from: string, _flags: unknown, self: Command) => {
-      return restoreAndPrint(from, resolveOfflineConfig(self));
+    .action((from: string, { keepRevisions = false }: RestoreOptions, self: Command) => {
+      return restoreAndPrint(from, resolveOfflineConfig(self), { keepRevisions });
     });
 }
 
-function restoreAndPrint(from: string, config: Config): Promise<void> {
+function restoreAndPrint(from: string, config: Config, options: RestoreOptions): Promise<void> {
   return offline(async (output) => {
     // Imported here, as the other commands start faster without it.
     const { restore } = await import("./restore.ts");
     const { name, dataDir } = config;
-    const { file, cluster, revision, compactRevision, keys, index } = await restore(from, config);
+    const restored = await restore(from, config, options);
+    const { file, cluster, revision, compactRevision, keys, index } = restored;
     output.say(
       `${dataDir} holds node ${name} of a new cluster: revision ${revision}, ${keys} keys.\n` +
         `Restore every other member from ${file}, too, then start them all; this one with:\n` +

@@ -24,8 +24,16 @@ export interface Restored {
   readonly index: number;
 }
 
-/** Revisions for each millisecond since 1970: no cluster makes so many, so none overtakes it. */
-const REVISIONS_PER_MS = 1_000;
+export interface RestoreOptions {
+  /** Continue from the revision of the backup, with its history, instead of bumping it. */
+  readonly keepRevisions?: boolean;
+}
+
+/** Lua prints 14 digits of a number, so its clients cannot use revisions from this one on. */
+const LONG_REVISION = 1e14;
+/** No cluster sustains this rate, and revisions stay below LONG_REVISION until 2056. */
+const REVISIONS_PER_MS = 100;
+const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
 
 /**
  * Makes the data directory of the member `name`. Its first snapshot is the state of the backup, at
@@ -39,12 +47,15 @@ const REVISIONS_PER_MS = 1_000;
 export async function restore(
   from: string,
   config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster">,
+  { keepRevisions = false }: RestoreOptions = {},
 ): Promise<Restored> {
   const { file, meta: backedUp, store } = await readBackup(from);
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
-  const beginning = `${backedUp.index} ${store.revision} ${store.digest}`;
+  const state = `${backedUp.index} ${store.revision} ${store.digest}`;
+  // Members that disagree on the bump must not form a cluster, where an election would decide it.
+  const beginning = keepRevisions ? `${state} kept` : state;
   // The node has a log already, so it need not ask the others whether it may start.
   const identity = { ...founder(name, founders, beginning), joined: true };
   const meta = { ...backedUp, configuration: identity.bootstrap };
@@ -61,7 +72,9 @@ export async function restore(
         `the disk of ${config.dataDir} has no space for the backup: make room, and begin again`,
       );
     }
-    const log = firstLog(meta, { name, members: [...founders.keys()] });
+    const log = keepRevisions
+      ? { hardState: { term: meta.term, vote: null }, entries: [] }
+      : firstLog(meta, { name, members: [...founders.keys()] }, store.revision);
     await durable((done) => storage.wal.write({ number: 0, reset: meta, ...log }, done));
     await durable((done) => writeIdentity(disk, identity, done));
   });
@@ -77,18 +90,25 @@ export async function restore(
 function firstLog(
   { index, term, time }: SnapshotMeta,
   { name, members }: { readonly name: NodeId; readonly members: readonly NodeId[] },
+  revision: number,
 ) {
   const own = asTerm(term + 1 + members.toSorted().indexOf(name));
   const hardState = { term: asTerm(term + members.length), vote: null };
-  return { hardState, entries: [bumpEntry({ index: asIndex(index + 1), term: own, time })] };
+  const bump = bumpEntry({ index: asIndex(index + 1), term: own, time }, revision);
+  return { hardState, entries: [bump] };
 }
 
 /**
  * Raises the revision far above all that clients of the old cluster have seen, as they may know
- * later revisions than the restored state has: docs/adr/017-bumped-revisions.md.
+ * later revisions than the restored state has: docs/adr/017-bumped-revisions.md. `from` is the
+ * revision of that state, where it is known.
  */
-export function bumpEntry(position: Pick<EntryFields, "index" | "term" | "time">): Entry {
-  const revision = Date.now() * REVISIONS_PER_MS;
+export function bumpEntry(position: Pick<EntryFields, "index" | "term" | "time">, from = 0): Entry {
+  const now = Date.now();
+  // Long revisions come from a bump to the microseconds since 1970, and only that clock is ahead.
+  const byClock =
+    from >= LONG_REVISION ? now * 1_000 : (now - REVISION_EPOCH_MS) * REVISIONS_PER_MS;
+  const revision = Math.max(0, byClock);
   const data = encodeCommand({ type: "bump", revision });
   return makeEntry({ ...position, kind: "command", data });
 }

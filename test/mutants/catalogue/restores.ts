@@ -13,7 +13,7 @@ export const restores: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/offline/restore.ts",
-        from: "const revision = Date.now() * REVISIONS_PER_MS;",
+        from: "const revision = Math.max(0, byClock);",
         to: "const revision = 0;",
       },
     ],

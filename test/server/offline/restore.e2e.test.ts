@@ -1,12 +1,15 @@
 /** `quorate restore`: members of a new cluster out of one backup (http-api.md, section 2). */
+import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
 import { backupName } from "../../../src/server/backup/target.ts";
 import { StartError } from "../../../src/server/lifetime.ts";
 import { readBackup } from "../../../src/server/offline/backup-file.ts";
 import { clusterIdOf } from "../../../src/server/members/first-start.ts";
-import { restore } from "../../../src/server/offline/restore.ts";
+import { bumpEntry, restore } from "../../../src/server/offline/restore.ts";
+import { decodeCommand } from "../../../src/kv/command.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import { openNodeDisk } from "../../../src/storage/node-disk.ts";
 import { StorageError } from "../../../src/storage/storage-error.ts";
@@ -84,7 +87,6 @@ test("members of one backup have the same state to the byte, and are others", as
 
 test("whoever leads first, its revisions go on far above all that were ever seen", async () => {
   const { meta } = await readBackup(backup.file);
-  const before = Date.now() * 1_000;
   const terms: number[] = [];
   for (const name of ["n1", "n2", "n3"]) {
     const config = configOf(name);
@@ -99,14 +101,67 @@ test("whoever leads first, its revisions go on far above all that were ever seen
     const { store } = await readBackup(backup.file);
     const old = store.revision;
     store.apply(entry?.data ?? new Uint8Array(), meta.time);
-    expect(store.revision).toBeGreaterThanOrEqual(before);
+    expect(store.revision).toBeGreaterThan(1e12);
+    // Lua prints numbers with 14 digits.
+    expect(store.revision).toBeLessThan(1e14);
     expect(store.checkRevision(old)).toBe("compacted");
   }
   expect(terms).toEqual([meta.term + 1, meta.term + 2, meta.term + 3]);
 });
 
-test("a file that is damaged or cut off anywhere makes nothing", async () => {
-  const whole = readFileSync(backup.file);
+test("a revision of 16 digits is bumped to the microseconds since 1970", async () => {
+  const { meta } = await readBackup(backup.file);
+  const before = Date.now() * 1_000;
+  const bump = decodeCommand(bumpEntry(meta, before - 86_400_000_000).data);
+  expect(bump.type === "bump" && bump.revision).toBeGreaterThanOrEqual(before);
+});
+
+test("with kept revisions, the log is empty and the cluster is another one", async () => {
+  const config = configOf("n1");
+  const { cluster } = await restore(backup.file, config, { keepRevisions: true });
+  const { saved } = await contentsOf(config.dataDir);
+  expect(saved.entries).toEqual([]);
+  expect(cluster).not.toBe((await restore(backup.file, configOf("n2"))).cluster);
+});
+
+/** The backup as `etcdctl snapshot save` writes it. */
+function withChecksum(bytes: Buffer): Buffer {
+  const padded = Buffer.concat([bytes], Math.ceil(bytes.length / 512) * 512);
+  return Buffer.concat([padded, createHash("sha256").update(padded).digest()]);
+}
+
+test("only etcd's padding and checksum may follow a backup", async () => {
+  const plain = readFileSync(backup.file);
+  const saved = withChecksum(plain);
+  const file = join(folder, "saved");
+  writeFileSync(file, saved);
+  expect((await readBackup(file)).store.digest).toBe(backup.store.digest);
+  const wrong = [
+    saved.subarray(0, -32),
+    Buffer.concat([saved, Buffer.alloc(1)]),
+    Buffer.concat([plain, plain]),
+    withChecksum(Buffer.concat([plain, Buffer.from("x")])),
+  ];
+  for (const bytes of wrong) {
+    writeFileSync(file, bytes);
+    await expect(readBackup(file)).rejects.toThrow("is damaged");
+  }
+});
+
+test.for([
+  ["compressed with gzip", gzipSync("anything")],
+  ["JSON", Buffer.from('{"result":{"blob":"UVNOUA=="}}')],
+  ["a snapshot of etcd", Buffer.from(`${"00".repeat(16)}edda0ced02000000`, "hex")],
+] as const)("a file that is %s is named as such", async ([kind, bytes]) => {
+  writeFileSync(backup.file, bytes);
+  await expect(readBackup(backup.file)).rejects.toThrow(`${backup.file} is ${kind}`);
+});
+
+test.for([
+  ["file", (bytes: Buffer) => bytes],
+  ["file of etcdctl", withChecksum],
+] as const)("a %s that is damaged or cut off anywhere makes nothing", async ([, saved]) => {
+  const whole = saved(readFileSync(backup.file));
   const bad = join(folder, "bad");
   const config = configOf("n1");
   const places = Array.from({ length: 40 }, (_, at) => Math.floor((at * whole.length) / 40));
