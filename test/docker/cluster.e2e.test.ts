@@ -1,11 +1,8 @@
 /** The image, as three containers: killed, cut off, replaced. */
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { until } from "../integration/until.ts";
-import { documents } from "../cli/run.ts";
-import { endureChaos } from "./chaos.ts";
-import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";
+import { DockerCluster } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
-import { compose, Hosts } from "./hosts.ts";
 
 describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () => {
   let cluster: DockerCluster;
@@ -14,25 +11,18 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
-  function others(node: DockerNode): readonly DockerNode[] {
-    return cluster.nodes.filter((other) => other !== node);
-  }
-
   test("become healthy, and what one writes the others read", async () => {
     await cluster.healthy();
     for (const node of cluster.nodes) {
       await node.put("written by", node.name);
-      for (const other of others(node)) expect(await other.get("written by")).toBe(node.name);
+      for (const other of cluster.others(node))
+        expect(await other.get("written by")).toBe(node.name);
     }
-  });
-
-  test("tell no client anything that is not so, whatever happens to them", async () => {
-    await endureChaos(cluster);
   });
 
   test("one that does not lead sends clients to the leader, not to itself", async () => {
     const leader = await cluster.leader();
-    for (const { url } of others(leader)) {
+    for (const { url } of cluster.others(leader)) {
       const response = await fetch(`${url}/keys/sent/`, {
         method: "PUT",
         headers: { "content-type": "application/json", "quorate-forward": "never" },
@@ -42,44 +32,11 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     }
   });
 
-  test("the image says that it must be told how clients reach it", async () => {
-    const container = await cluster.alone({});
-    expect(await container.wait()).toEqual(expect.objectContaining({ StatusCode: 2 }));
-    const logs = await container.logs({ stderr: true });
-    expect(logs.toString()).toMatch(/--client-url is needed where a node listens on 0\.0\.0\.0/);
-  });
-
-  test("the image runs as any user, on another port and a read-only file system", async () => {
-    const container = await cluster.alone({
-      User: "12345",
-      Env: [
-        "QUORATE_CLIENT_URL=http://127.0.0.1:6001",
-        "QUORATE_CLIENT_LISTEN=0.0.0.0:6001",
-        "QUORATE_INSECURE=true",
-      ],
-      HostConfig: { ReadonlyRootfs: true },
-    });
-    const isHealthy = async () => (await container.inspect()).State.Health?.Status === "healthy";
-    await until("it is healthy", isHealthy);
-    await container.stop();
-    expect((await container.inspect()).State.ExitCode).toBe(0);
-  });
-
-  test.skipIf(compose === null)("three hosts make a cluster with compose, and TLS", async () => {
-    const hosts = new Hosts();
-    onTestFinished(() => hosts.remove());
-    await hosts.start(IMAGE);
-    const isWritten = async () => (await hosts.quorate("put", "k", "v")).code === 0;
-    await until("the hosts take writes", isWritten);
-    const nodes = documents(await hosts.quorate("status"));
-    expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
-  });
-
   test("the leader's container is killed: another one leads, and it comes back", async () => {
     const old = await cluster.leader();
     await old.put("k", "before");
     await old.kill();
-    const next = await cluster.leader(others(old));
+    const next = await cluster.leader(cluster.others(old));
     expect(await next.get("k")).toBe("before");
     await next.put("k", "after");
 
@@ -92,7 +49,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   test("the leader is cut off: the others go on, and it follows when it is back", async () => {
     const old = await cluster.leader();
     await cluster.unplug(old);
-    const next = await cluster.leader(others(old));
+    const next = await cluster.leader(cluster.others(old));
     await next.put("k", "while it was away");
     const hasSteppedDown = async () => (await old.status()).role !== "leader";
     await until("it no longer thinks that it leads", hasSteppedDown);
@@ -115,36 +72,5 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
       const reads = async () => (await node.get("durable")) === "yes";
       await until(`${node.name} has its data`, reads);
     }
-  });
-
-  test("from three to five and back, with the leader among those who go (M4, M9)", async () => {
-    const founders = cluster.nodes;
-    const five = ["n1", "n2", "n3", "n4", "n5"];
-    const votersAre = (node: DockerNode, names: readonly string[]) => {
-      const areThese = async () => (await node.voters()).join() === names.join();
-      return until(`${node.name} knows ${names.join()} as voters`, areThese);
-    };
-    await cluster.nodes[0]?.put("k", "of three");
-    const joined = [await cluster.join("n4"), await cluster.join("n5")];
-    for (const node of joined) {
-      await votersAre(node, five);
-      expect(await node.get("k")).toBe("of three");
-    }
-    await joined[1]?.put("k", "of five");
-
-    const old = await cluster.leader(founders);
-    const names = five.filter((name) => name !== old.name);
-    const [stays = old] = joined;
-    expect(await stays.quorate("member", "remove", old.name)).toMatchObject({ code: 0 });
-    for (const node of others(old)) await votersAre(node, names);
-    const isTold = async () => (await old.quorate("get", "k")).code !== 0;
-    await until("the removed one is told so, and answers no more", isTold);
-    await cluster.remove(old);
-    expect(await stays.quorate("member", "remove", "n5")).toMatchObject({ code: 0 });
-    await votersAre(
-      stays,
-      names.filter((name) => name !== "n5"),
-    );
-    expect(await stays.get("k")).toBe("of five");
   });
 });

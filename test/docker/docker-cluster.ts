@@ -146,6 +146,10 @@ export class DockerCluster {
     if (found.length > 0) await dockerode.getImage(IMAGE).remove({ force: true, noprune: true });
   }
 
+  others(node: DockerNode): readonly DockerNode[] {
+    return this.nodes.filter((other) => other !== node);
+  }
+
   /** New containers, with the volumes that are there. */
   async startContainers(): Promise<void> {
     const starting = this.#seats.map((seat) => this.#startContainer(seat, FOUNDER));

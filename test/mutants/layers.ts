@@ -104,11 +104,9 @@ const report = z.object({
 async function runVitest({ cwd, files, titles }: LayerRun): Promise<Verdict> {
   const name = "mutant-report.json";
   rmSync(join(cwd, name), { force: true });
-  const args = [
-    ...[join(cwd, "node_modules/vitest/vitest.mjs"), "run", ...files, "--bail", "1"],
-    ...["--testTimeout", String(TEST_TIMEOUT_MS), "--reporter", "json", "--outputFile", name],
-    ...(titles === undefined ? [] : ["--testNamePattern", titles.map(patternOf).join("|")]),
-  ];
+  const args = [join(cwd, "node_modules/vitest/vitest.mjs"), "run", ...files, "--bail=1"];
+  args.push(`--testTimeout=${TEST_TIMEOUT_MS}`, "--reporter=json", `--outputFile=${name}`);
+  if (titles !== undefined) args.push("--testNamePattern", titles.map(patternOf).join("|"));
   const result = await run(nodeIn(cwd), args, { cwd, timeoutMs: TIMEOUT_MS * files.length });
   const { code, seconds } = result;
   if (code === 0) return { kind: "survived", seconds };

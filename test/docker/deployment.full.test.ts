@@ -1,0 +1,84 @@
+/** The image under faults and load, with other settings, with compose, and as members change. */
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { until } from "../integration/until.ts";
+import { documents } from "../cli/run.ts";
+import { endureChaos } from "./chaos.ts";
+import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";
+import { engineMissing } from "./engine.ts";
+import { compose, Hosts } from "./hosts.ts";
+
+describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () => {
+  let cluster: DockerCluster;
+  beforeAll(async () => {
+    cluster = await DockerCluster.start();
+  });
+  afterAll(() => cluster[Symbol.asyncDispose]());
+
+  test("tell no client anything that is not so, whatever happens to them", async () => {
+    await endureChaos(cluster);
+  });
+
+  test("the image says that it must be told how clients reach it", async () => {
+    const container = await cluster.alone({});
+    expect(await container.wait()).toEqual(expect.objectContaining({ StatusCode: 2 }));
+    const logs = await container.logs({ stderr: true });
+    expect(logs.toString()).toMatch(/--client-url is needed where a node listens on 0\.0\.0\.0/);
+  });
+
+  test("the image runs as any user, on another port and a read-only file system", async () => {
+    const container = await cluster.alone({
+      User: "12345",
+      Env: [
+        "QUORATE_CLIENT_URL=http://127.0.0.1:6001",
+        "QUORATE_CLIENT_LISTEN=0.0.0.0:6001",
+        "QUORATE_INSECURE=true",
+      ],
+      HostConfig: { ReadonlyRootfs: true },
+    });
+    const isHealthy = async () => (await container.inspect()).State.Health?.Status === "healthy";
+    await until("it is healthy", isHealthy);
+    await container.stop();
+    expect((await container.inspect()).State.ExitCode).toBe(0);
+  });
+
+  test.skipIf(compose === null)("three hosts make a cluster with compose, and TLS", async () => {
+    const hosts = new Hosts();
+    onTestFinished(() => hosts.remove());
+    await hosts.start(IMAGE);
+    const isWritten = async () => (await hosts.quorate("put", "k", "v")).code === 0;
+    await until("the hosts take writes", isWritten);
+    const nodes = documents(await hosts.quorate("status"));
+    expect(nodes.map(({ name }) => name)).toEqual(["n1", "n2", "n3"]);
+  });
+
+  test("from three to five and back, with the leader among those who go (M4, M9)", async () => {
+    const founders = cluster.nodes;
+    const five = ["n1", "n2", "n3", "n4", "n5"];
+    const votersAre = (node: DockerNode, names: readonly string[]) => {
+      const areThese = async () => (await node.voters()).join() === names.join();
+      return until(`${node.name} knows ${names.join()} as voters`, areThese);
+    };
+    await cluster.nodes[0]?.put("k", "of three");
+    const joined = [await cluster.join("n4"), await cluster.join("n5")];
+    for (const node of joined) {
+      await votersAre(node, five);
+      expect(await node.get("k")).toBe("of three");
+    }
+    await joined[1]?.put("k", "of five");
+
+    const old = await cluster.leader(founders);
+    const names = five.filter((name) => name !== old.name);
+    const [stays = old] = joined;
+    expect(await stays.quorate("member", "remove", old.name)).toMatchObject({ code: 0 });
+    for (const node of cluster.others(old)) await votersAre(node, names);
+    const isTold = async () => (await old.quorate("get", "k")).code !== 0;
+    await until("the removed one is told so, and answers no more", isTold);
+    await cluster.remove(old);
+    expect(await stays.quorate("member", "remove", "n5")).toMatchObject({ code: 0 });
+    await votersAre(
+      stays,
+      names.filter((name) => name !== "n5"),
+    );
+    expect(await stays.get("k")).toBe("of five");
+  });
+});
