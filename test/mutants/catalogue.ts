@@ -22,7 +22,7 @@ import { watch } from "./catalogue/watch.ts";
 import { webPages } from "./catalogue/web-pages.ts";
 import type { Mutation } from "./mutation.ts";
 
-/** In the order of docs/HAZARDS.md, more or less. */
+/** In the order of test/mutants/HAZARDS.md, more or less. */
 export const catalogue: readonly Mutation[] = [
   ...elections,
   ...replication,

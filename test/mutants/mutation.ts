@@ -20,7 +20,7 @@ export interface Mutation {
   readonly tests?: readonly string[];
 }
 
-/** The hazard, a row of docs/HAZARDS.md: the part of the id before the first hyphen. */
+/** The hazard, a row of HAZARDS.md: the part of the id before the first hyphen. */
 export function hazardOf({ id }: Mutation): string {
   return id.slice(0, id.indexOf("-"));
 }
