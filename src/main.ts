@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 /** The program `quorate`: the server (`serve`), and a client for people and scripts. */
-import { CommanderError } from "commander";
+import { CommanderError, InvalidArgumentError } from "commander";
 import about from "../package.json" with { type: "json" };
 import { AdvisingCommand } from "./cli/advising-command.ts";
 import { addBackupCommand } from "./cli/backup-command.ts";
@@ -17,13 +17,15 @@ import { addListCommand } from "./cli/list-command.ts";
 import { addLockCommand } from "./cli/lock-command.ts";
 import { addManCommand } from "./cli/man-command.ts";
 import { addMemberCommands } from "./cli/member-command.ts";
-import { endWithoutOutput } from "./cli/session.ts";
+import { oneLine } from "./cli/output.ts";
+import { endWithoutOutput, warn } from "./cli/session.ts";
 import { addStatusCommand } from "./cli/status-command.ts";
 import { addTopCommand } from "./cli/top-command.ts";
 import { addTxnCommand } from "./cli/txn-command.ts";
 import { addUserCommands } from "./cli/user-commands.ts";
+import { normalizeVariables, variableWarnings } from "./cli/variables.ts";
 import { addWatchCommand } from "./cli/watch-command.ts";
-import { ConfigError } from "./server/config.ts";
+import { InputError } from "./lib/node-text.ts";
 import { addInspectCommand } from "./server/offline/inspect-command.ts";
 import { addRecoverCommand } from "./server/offline/recover-command.ts";
 import { addRestoreCommand } from "./server/offline/restore-command.ts";
@@ -63,16 +65,33 @@ for (const add of commands) add(program);
 
 // If standard error is closed, the exit code still tells what went wrong.
 process.stderr.on("error", () => {});
+normalizeVariables(process.env);
+const warnings = variableWarnings(program, process.env);
+program.hook("preAction", (_program, command) => {
+  // A node writes them to its log, and completion must not print into the line being typed.
+  if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
+});
+process.once("beforeExit", exitUnfinished);
 try {
   await program.parseAsync();
 } catch (error) {
+  // A misspelled variable may be the cause.
+  if (error instanceof InputError) warnings.forEach(warn);
   process.exitCode = exitCodeOf(error);
+}
+process.off("beforeExit", exitUnfinished);
+
+/** The command waits for something that cannot happen. The single executable would exit with 0. */
+function exitUnfinished(): void {
+  process.exit(fail("the command stopped before it finished; check what it changed", EXIT.unknown));
 }
 
 /** Prints the error in one line, unless commander has printed it. */
 function exitCodeOf(error: unknown): number {
+  if (error instanceof InvalidArgumentError || error instanceof InputError) {
+    return fail(error.message, EXIT.usage);
+  }
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
-  if (error instanceof ConfigError) return fail(error.message, EXIT.usage);
   // Exits at once: output that nobody reads would keep the process alive.
   if (error instanceof Interrupted) process.exit(error.exitCode);
   if (error instanceof CommandError) return fail(error.message, error.exitCode);
@@ -80,7 +99,7 @@ function exitCodeOf(error: unknown): number {
 }
 
 function fail(message: string, exitCode: number): number {
-  process.stderr.write(`quorate: ${message}\n`);
+  warn(message);
   return exitCode;
 }
 
@@ -92,9 +111,10 @@ function printHelp(text: string): void {
 
 /** In the form of the other errors of this program. A bare complaint gets something to do. */
 function inOneLine(text: string): string {
-  return `${text
+  const line = text
     .replace(/^error: /, "quorate: ")
     .trim()
     .replaceAll("\n", " ")
-    .replace(/'$/, "'; see --help")}\n`;
+    .replace(/'$/, "'; see --help");
+  return `${oneLine(line)}\n`;
 }

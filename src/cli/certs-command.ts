@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
 import type { Subject } from "../certs/authority.ts";
 import type { CertsFolder } from "../certs/folder.ts";
+import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output } from "./output.ts";
 import { readMember, wholeNumber } from "./readers.ts";
@@ -93,14 +94,11 @@ async function withFolder({ dir, days }: CertsFlags, work: Work, mayMakeIt = fal
 /** Commander calls it for each argument, with what came before. */
 function readSubjects(text: string, before: readonly Subject[] | undefined): readonly Subject[] {
   const [name = "", ...rest] = text.split("=");
-  const hosts = rest
-    .join("=")
-    .split(",")
-    .filter((host) => host !== "");
   readMember(name);
   if (rest.length === 0) return [...(before ?? []), { name, hosts: [] }];
   const isHost = (host: string) => isIP(host) !== 0 || /^(\*\.)?[\w.-]+$/.test(host);
-  if (hosts.length === 0 || !hosts.every(isHost)) {
+  const hosts = parseList(rest.join("="), (host) => (isHost(host) ? host : null));
+  if (hosts === null) {
     throw new InvalidArgumentError(
       "Use name=host,host… with names or IP addresses, without ports.",
     );

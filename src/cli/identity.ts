@@ -20,7 +20,7 @@ export function userOption(): Option {
 export async function identityOf({
   user,
 }: IdentityFlags): Promise<Pick<ClientOptions, "user" | "password" | "token">> {
-  const token = process.env[TOKEN];
+  const token = process.env[TOKEN]?.trim();
   if (user === undefined || user === "") return token ? { token } : {};
   if (token && user === process.env[USER]) {
     throw new CommandError(`${USER} and ${TOKEN} name two users: unset one of them`, EXIT.usage);

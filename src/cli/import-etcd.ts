@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
+import { withScheme } from "../lib/node-url.ts";
 import {
   EtcdGateway,
   type GatewayEvent,
@@ -13,7 +14,7 @@ import {
   type WatchMessage,
 } from "./etcd-gateway.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
-import { readEndpoints, withScheme } from "./readers.ts";
+import { readEndpoints } from "./readers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface ImportFlags extends CommonOptions {
@@ -25,6 +26,7 @@ interface ImportFlags extends CommonOptions {
 /** Keys of one answer, and of one transaction. */
 const PAGE = 10_000;
 const KEYS_PER_TXN = 100;
+const ETCD_PORT = 2379;
 const RECONNECT_MS = 500;
 /** Bytes of one transaction, as base64: servers take 1.5 MiB. */
 const TXN_CHARS_MAX = 1_000_000;
@@ -70,7 +72,7 @@ async function importEtcd(
   signal: AbortSignal,
 ): Promise<void> {
   const { access } = session;
-  const old = flags.from.map((url) => endpointOf(withScheme(url, "http")));
+  const old = flags.from.map((url) => endpointOf(withScheme(url, "http", ETCD_PORT)));
   const own = access.endpoints.map((url) => endpointOf(url, access));
   const [from, to] = [new EtcdGateway(old, access), new EtcdGateway(own, access)];
   const sides = { from, to, range: rangeOf(flags.prefix) };

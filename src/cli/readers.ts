@@ -2,24 +2,14 @@
 import { Argument, InvalidArgumentError, Option } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
-import { originIn } from "../lib/node-url.ts";
+import { originIn, withScheme } from "../lib/node-url.ts";
+import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
 
-const TIME = /^(\d{1,9}(?:\.\d{1,3})?)(ms|s|m|h|d)$/;
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
 /** The shortest time to live that the servers accept. */
 export const TTL_MIN_MS = 100;
 
 /** A time to live, for a hundred years at most. */
 export const readTtl = duration({ minMs: TTL_MIN_MS, maxMs: 100 * 366 * 86_400_000 });
-
-/** The host and port of an endpoint without `http://`. */
-const HOST_AND_PORT = /^(\[[\d:a-fA-F.]+\]|[\w.-]+):\d{1,5}(?=\/|$)/;
 
 const KINDS: readonly WatchEventKind[] = ["put", "delete", "expire"];
 
@@ -53,14 +43,13 @@ export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
   };
 }
 
-/** A time such as `30s`, in milliseconds. */
+/** A time such as `30s`, in milliseconds. A bare number counts seconds. */
 export function duration(bounds: {
   readonly minMs: number;
   readonly maxMs: number;
 }): (text: string) => number {
   return (text) => {
-    const [, count = "", unit = ""] = TIME.exec(text) ?? [];
-    const ms = count === "" ? Number.NaN : Math.ceil(Number(count) * (UNIT_MS[unit] ?? 1));
+    const ms = Math.ceil(parseDuration(text, "s") ?? Number.NaN);
     if (Number.isNaN(ms)) throw new InvalidArgumentError("Use a time such as 500ms, 30s or 5m.");
     if (ms >= bounds.minMs && ms <= bounds.maxMs) return ms;
     const { minMs, maxMs } = bounds;
@@ -78,9 +67,8 @@ export function timeText(ms: number): string {
 
 /** Kinds of events, separated by commas. */
 export function readKinds(text: string): readonly WatchEventKind[] {
-  const kinds = text.split(",").map((part) => KINDS.find((kind) => kind === part.trim()));
-  const known = kinds.filter((kind) => kind !== undefined);
-  if (known.length === kinds.length) return known;
+  const kinds = parseList(text, (item) => parseChoice(item, KINDS));
+  if (kinds !== null) return kinds;
   throw new InvalidArgumentError("Use put, delete and expire, separated by commas.");
 }
 
@@ -101,14 +89,9 @@ export function timeoutOption(): Option {
     .argParser(duration({ minMs: 1, maxMs: 300_000 }));
 }
 
-/** As in other tools, the scheme of an endpoint can be left out. */
-export function withScheme(endpoint: string, scheme: "http" | "https"): string {
-  return endpoint.replace(HOST_AND_PORT, `${scheme}://$&`);
-}
-
 /** The endpoints as they were written: see `withScheme`. */
 export function readEndpoints(text: string): readonly string[] {
-  const urls = text.split(",").map((part) => part.trim());
+  const urls = parseList(text, (url) => url) ?? [text];
   try {
     for (const url of urls) endpointOf(withScheme(url, "http"));
     return urls;

@@ -4,9 +4,10 @@ import type { CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import { isForeign } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
+import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { Output, oneLine } from "./output.ts";
-import { endpointsOption, timeoutOption, withScheme } from "./readers.ts";
+import { endpointsOption, timeoutOption } from "./readers.ts";
 import { type IdentityFlags, identityEnvironment, identityOf, userOption } from "./identity.ts";
 import { readTlsFiles, type TlsFlags, tlsEnvironment, tlsOptions } from "./tls-flags.ts";
 
@@ -141,7 +142,8 @@ function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {
   return isUnknown ? EXIT.unknown : EXIT.failed;
 }
 
-function warn(text: string): void {
+/** Prints one line to standard error. */
+export function warn(text: string): void {
   process.stderr.write(`quorate: ${oneLine(text)}\n`);
 }
 

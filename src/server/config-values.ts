@@ -1,7 +1,15 @@
 /** Parsers for the values of settings. */
 import { resolve } from "node:path";
 import { z } from "zod";
-import { originIn, urlIn } from "../lib/node-url.ts";
+import { originIn, urlIn, withScheme } from "../lib/node-url.ts";
+import {
+  parseBoolean,
+  parseChoice,
+  parseDuration,
+  parseList,
+  parseSize,
+  UNIT_MS,
+} from "../lib/parse.ts";
 import { isNodeId, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
 
 /** Where to listen. */
@@ -19,10 +27,47 @@ export function nodeName() {
   return z.string().refine(isNodeId, `use ${NODE_ID_RULE}`);
 }
 
+/** A schema for a parser that returns null for invalid text. `must` says what is valid. */
+function parsedBy<T>(parse: (text: string) => T | null, must: string) {
+  return z.string().transform((text, context): T => {
+    const value = parse(text.trim());
+    if (value !== null) return value;
+    context.addIssue(must);
+    return z.NEVER;
+  });
+}
+
+function wholeWithin(number: number | null, min: number, max: number): number | null {
+  return number !== null && Number.isInteger(number) && number >= min && number <= max
+    ? number
+    : null;
+}
+
 export function wholeNumber(min: number, max: number) {
-  const must = `use a whole number from ${min} to ${max}`;
-  const text = z.string().regex(/^\d{1,15}$/, must);
-  return text.transform(Number).pipe(z.number().min(min, must).max(max, must));
+  const parse = (text: string) => wholeWithin(/^\d+$/.test(text) ? Number(text) : null, min, max);
+  return parsedBy(parse, `use a whole number from ${min} to ${max}`);
+}
+
+/** Reads a size, in bytes. */
+export function size(min: number, max: number) {
+  const must = `use a whole number from ${min} to ${max}, or such a size with a unit (MB, MiB, GB)`;
+  return parsedBy((text) => wholeWithin(parseSize(text), min, max), must);
+}
+
+/** Reads a duration as a whole number of `unit`, which is also the unit of a bare number. */
+export function timeIn(unit: "ms" | "s", min: number, max: number) {
+  const parse = (text: string) => {
+    const ms = parseDuration(text, unit);
+    return wholeWithin(ms === null ? null : ms / UNIT_MS[unit], min, max);
+  };
+  return parsedBy(
+    parse,
+    `use a whole number from ${min} to ${max} (${unit}), or a time such as 2s`,
+  );
+}
+
+export function oneOf<const T extends string>(choices: readonly T[]) {
+  return parsedBy((text) => parseChoice(text, choices), `use one of ${choices.join(", ")}`);
 }
 
 export function filePath() {
@@ -32,15 +77,14 @@ export function filePath() {
     .transform((path) => resolve(path));
 }
 
-const UNIT_MS = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
-
-/** Reads a time such as 6h, and leaves it as text: see `durationMs`. */
+/** Reads a time of at least a second, and leaves it as text: see `durationMs`. */
 export function duration() {
-  return z.string().regex(/^[1-9]\d{0,4}[smhd]$/, "use a time such as 30m, 6h or 1d");
+  const parse = (text: string) => (durationMs(text) >= UNIT_MS.s ? text : null);
+  return parsedBy(parse, "use a time such as 30m, 6h or 1d");
 }
 
 export function durationMs(text: string): number {
-  return Number.parseInt(text, 10) * UNIT_MS[text.slice(-1) as keyof typeof UNIT_MS];
+  return parseDuration(text) ?? Number.NaN;
 }
 
 /** Reads a folder, or the URL of a place in S3. */
@@ -53,33 +97,28 @@ export function backupPlace() {
 }
 
 export function yesOrNo() {
-  return z.enum(["true", "false"], "use true or false").transform((text) => text === "true");
+  return parsedBy(parseBoolean, "use true or false");
 }
 
-/** Reads `host:port`, with IPv6 hosts in brackets. */
 export function address() {
-  const must = "use host:port, such as 127.0.0.1:4001";
-  return z.string().transform((text, context): Address => {
-    const [, inBrackets, plain, port] =
-      /^(?:\[([0-9a-fA-F:.]+)\]|([^:\s]+)):(\d{1,5})$/.exec(text) ?? [];
-    const host = inBrackets ?? plain;
-    const number = Number(port);
-    if (host !== undefined && number >= 1 && number <= 65_535) return { host, port: number };
-    context.addIssue(must);
-    return z.NEVER;
-  });
+  return parsedBy(addressIn, "use host:port, such as 127.0.0.1:4001");
+}
+
+/** Reads `host:port`, with IPv6 hosts in brackets. `:port` stands for all IPv4 addresses. */
+function addressIn(text: string): Address | null {
+  const [, inBrackets, plain, digits] =
+    /^(?:\[([0-9a-fA-F:.]+)\]|([^:\s]+))?:(\d{1,5})$/.exec(text) ?? [];
+  const port = wholeWithin(Number(digits), 1, 65_535);
+  return port === null ? null : { host: inBrackets ?? plain ?? "0.0.0.0", port };
 }
 
 /** Reads `unix:path`, or else as `address`. */
 export function addressOrSocket() {
-  return z.string().transform((text, context): Address | SocketFile => {
+  const parse = (text: string): Address | SocketFile | null => {
     const [, path] = /^unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
-    if (path !== undefined) return { path };
-    const { data } = address().safeParse(text);
-    if (data !== undefined) return data;
-    context.addIssue("use host:port, such as 127.0.0.1:4001, or unix:path");
-    return z.NEVER;
-  });
+    return path === undefined ? addressIn(text) : { path };
+  };
+  return parsedBy(parse, "use host:port, such as 127.0.0.1:4001, or unix:path");
 }
 
 /** The reverse of `addressOrSocket`. */
@@ -101,25 +140,22 @@ export function isLoopback(host: string): boolean {
 
 /** Reads a URL without a path. */
 export function peerUrl() {
-  return urlBy(originIn, "use a URL without a path, such as http://127.0.0.1:5001");
+  return parsedBy(originIn, "use a URL without a path, such as http://127.0.0.1:5001");
 }
 
 /** Reads a URL that may have a path, as the node may be behind a proxy. */
 export function clientUrl() {
-  return urlBy(urlIn, "use a URL such as http://127.0.0.1:4001 or https://kv.example.org/n1");
+  const must = "use a URL such as http://127.0.0.1:4001 or https://kv.example.org/n1";
+  return parsedBy(clientUrlIn, must);
 }
 
-function urlBy(read: (text: string) => string | null, must: string) {
-  return z.string().transform((text, context) => {
-    const found = read(text);
-    if (found !== null) return found;
-    context.addIssue(must);
-    return z.NEVER;
-  });
+/** A URL without a scheme stays as it is: config.ts adds the scheme that the TLS settings imply. */
+function clientUrlIn(text: string): string | null {
+  return urlIn(withScheme(text, "http")) === null ? null : text;
 }
 
 export function clientUrls() {
-  return list(urlIn, "use URLs such as http://127.0.0.1:4001, separated by commas");
+  return list(clientUrlIn, "use URLs such as http://127.0.0.1:4001, separated by commas");
 }
 
 export function allowedOrigins() {
@@ -133,13 +169,7 @@ export function allowedHosts() {
 
 /** Reads a list with commas. `read` returns null for parts that are wrong. */
 function list(read: (part: string) => string | null, must: string) {
-  return z.string().transform((text, context): readonly string[] => {
-    const found = text.split(",").map((part) => read(part.trim()));
-    const whole = found.filter((each) => each !== null);
-    if (whole.length === found.length) return whole;
-    context.addIssue(must);
-    return z.NEVER;
-  });
+  return parsedBy((text): readonly string[] | null => parseList(text, read), must);
 }
 
 function hostOf(text: string): string | null {
@@ -150,18 +180,15 @@ function hostOf(text: string): string | null {
 /** Reads `n1=http://…,n2=…`. */
 export function cluster() {
   const must = "use name=url,name=url,… with each name and each URL once";
-  return z.string().transform((text, context): ReadonlyMap<NodeId, string> => {
-    const members = new Map<NodeId, string>();
-    const parts = text.split(",");
-    for (const part of parts) {
-      const [, id = "", address = ""] = /^\s*([^=\s]*)=(\S*)\s*$/.exec(part) ?? [];
-      const url = originIn(address);
-      if (isNodeId(id) && url !== null) members.set(id, url);
-    }
-    if (members.size === parts.length && new Set(members.values()).size === parts.length) {
-      return members;
-    }
-    context.addIssue(must);
-    return z.NEVER;
-  });
+  return parsedBy((text): ReadonlyMap<NodeId, string> | null => {
+    const listed = parseList(text, memberIn);
+    const members = new Map(listed);
+    return new Set(members.values()).size === listed?.length ? members : null;
+  }, must);
+}
+
+function memberIn(text: string): readonly [NodeId, string] | null {
+  const [, id = "", address = ""] = /^([^=\s]*)\s*=\s*(\S*)$/.exec(text) ?? [];
+  const url = originIn(address);
+  return isNodeId(id) && url !== null ? [id, url] : null;
 }

@@ -2,8 +2,12 @@
  * The configuration of a node. A flag comes before the environment variable, that before the file,
  * and that before the default.
  */
+import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { z } from "zod";
+import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts";
+import { urlIn, withScheme } from "../lib/node-url.ts";
+import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
 import {
   type Address,
@@ -24,7 +28,7 @@ export type Config = {
 };
 
 /** The configuration cannot be used. The message is one line that says what to do. */
-export class ConfigError extends Error {
+export class ConfigError extends InputError {
   override readonly name = "ConfigError";
 }
 
@@ -54,7 +58,7 @@ export function addSettings(command: Command, shown = [...settingsByFlag.keys()]
   return command;
 }
 
-/** Reads the options that `addSettings` has added, and the file. Throws ConfigError. */
+/** Reads the options that `addSettings` has added, and the file. Throws InputError. */
 export function resolveConfig(command: Command, file: ConfigFile | null = null): Config {
   const config = readSettings(command, file);
   checkRelations(config);
@@ -75,7 +79,11 @@ function readSettings(command: Command, file: ConfigFile | null): Config {
     const text = command.getOptionValue(key) as string;
     const source = command.getOptionValueSource(key);
     if (source === "cli") return { text, where: `--${flag}` };
-    if (source === "env" && text !== "") return { text, where: variableOf(flag) };
+    if (source === "env" && variableText(text) !== "") {
+      // A data directory whose name ends in a carriage return must not be left for an empty one.
+      const isExact = key === "dataDir" && existsSync(text);
+      return { text: isExact ? text : variableText(text), where: variableOf(flag) };
+    }
     const fromFile = inFile?.get(flag);
     return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
   };
@@ -89,7 +97,9 @@ function valueOf(key: Key, given: Given | null): unknown {
   const { text, where } = given ?? { text: byDefault, where: `--${flagOf(key)}` };
   const parsed = parse.safeParse(text);
   if (parsed.success) return parsed.data;
-  throw new ConfigError(`${where} cannot be "${text}": ${parsed.error.issues[0]?.message}`);
+  throw new ConfigError(
+    `${where} cannot be ${JSON.stringify(text)}: ${parsed.error.issues[0]?.message}`,
+  );
 }
 
 /** URLs and the heartbeat interval follow from the other settings if they were not given. */
@@ -97,10 +107,12 @@ function withDerived(config: Config): Config {
   const { name, clientListen, peerListen, initialCluster, electionMs } = config;
   const scheme = schemesOf(config);
   const heartbeatMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
+  const complete = (url: string) => urlIn(withScheme(url, scheme.clients)) ?? url;
   return Object.freeze({
     ...config,
     heartbeatMs: config.heartbeatMs || heartbeatMs,
-    clientUrl: config.clientUrl || urlOf(clientListen, scheme.clients, "--client-url"),
+    clientUrl: complete(config.clientUrl) || urlOf(clientListen, scheme.clients, "--client-url"),
+    join: config.join.map(complete),
     peerUrl:
       config.peerUrl ||
       (initialCluster?.get(name) ?? urlOf(peerListen, scheme.peers, "--peer-url")),
@@ -194,23 +206,31 @@ function checkFounders(
 
 /** The settings in a file, as text. */
 function readFile({ path, text }: ConfigFile): ReadonlyMap<string, string> {
-  let content: unknown;
-  try {
-    content = JSON.parse(text);
-  } catch (cause) {
-    throw new ConfigError(`${path} is not JSON: ${(cause as Error).message}`, { cause });
-  }
+  const content = parseJson(text, path);
   if (typeof content !== "object" || content === null || Array.isArray(content)) {
     throw new ConfigError(`${path} must hold an object such as {"name": "n1"}`);
   }
-  const texts = Object.entries(content).map(([key, value]: [string, unknown]) => {
-    if (!settingsByFlag.has(key)) {
-      throw new ConfigError(`${path} has an unknown key: remove "${key}"`);
+  const texts = new Map<string, string>();
+  for (const [key, value] of Object.entries(content) as [string, unknown][]) {
+    const line = () => `line ${lineAt(text, keyOffset(text, key))}`;
+    const placeholder = settingsByFlag.get(key)?.value;
+    if (placeholder === undefined) {
+      const advice = `did you mean ${nearestName(key, settingsByFlag.keys())}?`;
+      throw new ConfigError(`${path} has the unknown key "${key}" (${line()}): ${advice}`);
     }
-    if (typeof value !== "string" && typeof value !== "number") {
-      throw new ConfigError(`"${key}" in ${path} must be text or a number`);
+    const isList = Array.isArray(value) && placeholder.endsWith("…");
+    if (value === null || (isList && value.length === 0)) continue;
+    const items: readonly unknown[] = isList ? value : [value];
+    const types = ["string", "number", ...(placeholder === "bool" ? ["boolean"] : [])];
+    if (!items.every((item) => types.includes(typeof item))) {
+      throw new ConfigError(`"${key}" in ${path} must be text or a number (${line()})`);
     }
-    return [key, String(value)] as const;
-  });
-  return new Map(texts);
+    texts.set(key, items.join(","));
+  }
+  return texts;
+}
+
+function keyOffset(json: string, key: string): number {
+  const strings = [...json.matchAll(/("(?:[^"\\]|\\.)*")\s*(:?)/g)];
+  return strings.find(([, name = "", colon]) => colon && JSON.parse(name) === key)?.index ?? 0;
 }

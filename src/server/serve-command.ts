@@ -1,9 +1,10 @@
 /** `quorate serve`: reads the configuration, and runs a node. */
-import { readFileSync } from "node:fs";
 import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../package.json" with { type: "json" };
-import { addSettings, type Config, ConfigError, flagsOf, resolveConfig } from "./config.ts";
+import { variableWarnings } from "../cli/variables.ts";
+import { readTextFile } from "../lib/node-text.ts";
+import { addSettings, type Config, flagsOf, resolveConfig } from "./config.ts";
 import { variableOf } from "./settings.ts";
 import { portsWithTls } from "./tls/tls-settings.ts";
 
@@ -17,7 +18,7 @@ Examples:
   quorate serve --name n1 --data-dir n1 --client-listen 127.0.0.1:4001 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
-/** Adds `serve`. Its action rejects with ConfigError if the configuration cannot be used. */
+/** Adds `serve`. Its action rejects with InputError if the configuration cannot be used. */
 export function addServeCommand(program: Command): void {
   const command = program
     .command("serve")
@@ -30,11 +31,13 @@ export function addServeCommand(program: Command): void {
     .addOption(file.env(variableOf("config")))
     .addHelpText("after", NOTES)
     .action(({ config: path }: { readonly config?: string }, self: Command) => {
-      return start(resolveConfig(self, path ? { path, text: readText(path) } : null));
+      const text = path ? readTextFile(path, `--config ${path}`) : "";
+      const config = resolveConfig(self, path ? { path, text } : null);
+      return start(config, variableWarnings(program, process.env));
     });
 }
 
-async function start(config: Config): Promise<never> {
+async function start(config: Config, warnings: readonly string[]): Promise<never> {
   // Imported here, as the client commands start faster without it.
   const [{ setGcFlags }, { openLog }, { runUntilSignal }, { serve }] = await Promise.all([
     import("./gc-flags.ts"),
@@ -51,6 +54,7 @@ async function start(config: Config): Promise<never> {
   const log = openLog({ name, level, isPretty, isColourful, fd: STDOUT });
   // All the settings in force are many lines of a terminal.
   log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${flagsOf(config)}`}`);
+  for (const warning of warnings) log.warn(warning);
   const begin = (signal: AbortSignal) => serve({ config, log, signal });
   const { clients, peers } = portsWithTls(config);
   const hasTls = clients || peers;
@@ -62,12 +66,4 @@ async function start(config: Config): Promise<never> {
   return hasTls || isService
     ? runUntilSignal(log, begin, ["SIGINT", "SIGTERM"])
     : runUntilSignal(log, begin);
-}
-
-function readText(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch (cause) {
-    throw new ConfigError(`cannot read --config ${path}: ${(cause as Error).message}`, { cause });
-  }
 }

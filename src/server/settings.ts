@@ -14,13 +14,16 @@ import {
   duration,
   filePath,
   nodeName,
+  oneOf,
   peerUrl,
+  size,
+  timeIn,
   yesOrNo,
   wholeNumber,
 } from "./config-values.ts";
 
 export interface Setting {
-  /** The placeholder for the value in the help. */
+  /** The placeholder in the help. In the file, `bool` takes a boolean, and `…` an array. */
   readonly value: string;
   readonly help: string;
   /** Text that `parse` reads. If the setting has an `unset` value, a description of it. */
@@ -121,7 +124,7 @@ export const settings = {
     value: "token",
     help: "where the cluster has users: a token of an operator, for --join",
     byDefault: "none",
-    parse: z.string().min(1, "give a token"),
+    parse: z.string().trim().min(1, "give a token"),
     unset: null,
   },
   certFile: file("speak TLS to clients, with this certificate"),
@@ -141,14 +144,14 @@ export const settings = {
     value: "ms",
     help: "how often a leader shows that it is there",
     byDefault: "a fifth of --election-ms, at most 100",
-    parse: wholeNumber(10, 10_000),
+    parse: timeIn("ms", 10, 10_000),
     unset: 0,
   },
   electionMs: {
     value: "ms",
     help: "elect a new leader after a silence of once to twice this",
     byDefault: "500",
-    parse: wholeNumber(50, 100_000),
+    parse: timeIn("ms", 50, 100_000),
   },
   leaseDrift: {
     value: "percent",
@@ -156,6 +159,8 @@ export const settings = {
     byDefault: "off",
     parse: z
       .string()
+      .trim()
+      .toLowerCase()
       .regex(/^(off|[1-9]|[1-4]\d|50)$/, "use off, or a whole number from 1 to 50")
       .transform((text) => (text === "off" ? null : Number(text))),
   },
@@ -169,34 +174,34 @@ export const settings = {
     value: "bytes",
     help: "or after so many bytes of log",
     byDefault: String(64 * 1024 * 1024),
-    parse: wholeNumber(1024 * 1024, 1024 * 1024 * 1024),
+    parse: size(1024 * 1024, 1024 * 1024 * 1024),
   },
   diskQuotaBytes: {
     value: "bytes",
     help: "limit the data directory: near this, writes that need more are refused",
     byDefault: "all that its file system has",
-    parse: wholeNumber(16 * 1024 * 1024, 1024 ** 5),
+    parse: size(16 * 1024 * 1024, 1024 ** 5),
     unset: null,
   },
   quotaBytes: {
     value: "bytes",
     help: "limit the memory for keys and leases: beyond this, writes that need more are refused",
     byDefault: "a quarter of the memory, or of a smaller disk",
-    parse: wholeNumber(4 * 1024, 1024 ** 4),
+    parse: size(4 * 1024, 1024 ** 4),
     unset: null,
   },
   valueBytes: {
     value: "bytes",
     help: "the largest value that clients may write",
     byDefault: String(1.5 * 1024 * 1024),
-    parse: wholeNumber(1024, VALUE_BYTES_MAX),
+    parse: size(1024, VALUE_BYTES_MAX),
   },
   historySeconds: {
     value: "seconds",
     help: "keep old revisions for so long; 0: until clients compact them, and they use the quota",
     // A client that was disconnected for some minutes can still get all events since.
     byDefault: "300",
-    parse: wholeNumber(0, 366 * 86_400),
+    parse: timeIn("s", 0, 366 * 86_400),
   },
   backupTo: {
     value: "place",
@@ -249,25 +254,25 @@ export const settings = {
     value: "what",
     help: "while the audit log cannot be written: lose lines (ignore), or refuse requests (refuse)",
     byDefault: "ignore",
-    parse: z.enum(["ignore", "refuse"], "use ignore or refuse"),
+    parse: oneOf(["ignore", "refuse"]),
   },
   logLevel: {
     value: "level",
     help: `the least important lines to log: ${LOG_LEVELS.join(", ")}`,
     byDefault: "info",
-    parse: z.enum(LOG_LEVELS, `use one of ${LOG_LEVELS.join(", ")}`),
+    parse: oneOf(LOG_LEVELS),
   },
   logFormat: {
     value: "format",
     help: "json, pretty, or auto: pretty on a terminal",
     byDefault: "auto",
-    parse: z.enum(LOG_FORMATS, `use one of ${LOG_FORMATS.join(", ")}`),
+    parse: oneOf(LOG_FORMATS),
   },
   statusSeconds: {
     value: "seconds",
     help: "log how the node is doing so often; 0: never",
     byDefault: "10",
-    parse: wholeNumber(0, 86_400),
+    parse: timeIn("s", 0, 86_400),
   },
 } as const satisfies Record<string, Setting>;
 

@@ -21,7 +21,7 @@ test.each([
   ],
   [["get", "a", "-e", "http://a:1/?x=1"], "An endpoint has no query or fragment: leave ?x=1 out."],
   [["get", ""], "It must have at least one character."],
-  [["get", "a", "--timeout", "5"], "Use a time such as 500ms, 30s or 5m."],
+  [["get", "a", "--timeout", "5x"], "Use a time such as 500ms, 30s or 5m."],
   [["get", "a", "--timeout", "1h"], "Use a time of 1ms to 5m."],
   [["get", "a", "--revision", "-1"], "Use a whole number from 1."],
   [["get", "a", "--consistency", "weak"], "Allowed choices are linearizable, lease, stale."],

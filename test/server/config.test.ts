@@ -1,8 +1,11 @@
 /** Where settings come from, and what is said about those that cannot be. */
+import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
-import { ConfigError, flagsOf } from "../../src/server/config.ts";
+import { InputError } from "../../src/lib/node-text.ts";
+import { flagsOf } from "../../src/server/config.ts";
 import { settingsByFlag, variableOf } from "../../src/server/settings.ts";
 import { configWith } from "./configuration.ts";
+import { temporaryFolder } from "./offline/data-dirs.ts";
 
 type Values = Record<string, string>;
 
@@ -16,7 +19,7 @@ function complaint(given: Parameters<typeof resolve>[0]): string {
   try {
     resolve(given);
   } catch (error) {
-    if (error instanceof ConfigError) return error.message;
+    if (error instanceof InputError) return error.message;
     throw error;
   }
   return "(none)";
@@ -141,8 +144,12 @@ test.each([
   [{ "client-listen": "10.0.0.1:4001" }, "--client-listen 10.0.0.1 has no TLS: whoever reaches it"],
   [{ "peer-listen": "10.0.0.1:5001" }, "--peer-listen 10.0.0.1 has no TLS: whoever reaches it"],
   [{ "peer-listen": "127.0.0.1:4001" }, "--client-listen and --peer-listen both use port 4001"],
-  [{ "client-url": "127.0.0.1:4001" }, "--client-url cannot be"],
-  ...["a.example:80", "http://a.example", "a b", "", "a/b", "a,,b", "*"].map(
+  [{ "client-url": "4001" }, "--client-url cannot be"],
+  [{ "peer-url": "127.0.0.1:5001" }, "--peer-url cannot be"],
+  [{ "backup-every": "6" }, "--backup-every cannot be"],
+  [{ "history-seconds": "500ms" }, "--history-seconds cannot be"],
+  [{ "quota-bytes": "2,5GB" }, "--quota-bytes cannot be"],
+  ...["a.example:80", "http://a.example", "a b", "", "a/b", ",", "*"].map(
     (text): [Values, string] => [{ "allow-host": text }, `--allow-host cannot be "${text}": use`],
   ),
   ...["app.example", "https://a.example/x", "null", "", "*.a.example"].map(
@@ -184,13 +191,61 @@ test("the place of a bad value is named", () => {
 });
 
 test.each([
-  ["{", "q.json is not JSON"],
+  ["{", "q.json is not JSON (line 1)"],
+  ["name: n1\n", "q.json is not JSON (line 1): Unexpected token 'a'"],
+  ['{"name": "data_dir",\n"data_dir": "x"}', 'key "data_dir" (line 2): did you mean data-dir?'],
+  [{ "data-dir": ["a", "b"] }, '"data-dir" in q.json must be text or a number'],
   [[], 'q.json must hold an object such as {"name": "n1"}'],
-  [{ "data-dirr": "x" }, 'q.json has an unknown key: remove "data-dirr"'],
-  [{ dataDir: "x" }, 'q.json has an unknown key: remove "dataDir"'],
+  [{ "data-dirr": "x" }, 'q.json has the unknown key "data-dirr" (line 1): did you mean data-dir?'],
+  [{ dataDir: "x" }, 'q.json has the unknown key "dataDir" (line 1): did you mean data-dir?'],
   [{ name: true }, '"name" in q.json must be text or a number'],
 ])("the file %j is refused", (file, expected) => {
   expect(complaint({ file })).toContain(expected);
+  expect(complaint({ file })).not.toContain("\n");
+});
+
+test.each([
+  ["quota-bytes", "2GB", { quotaBytes: 2e9 }],
+  ["quota-bytes", "2Gi", { quotaBytes: 2 ** 31 }],
+  ["election-ms", "1s", { electionMs: 1_000 }],
+  ["history-seconds", "1h30m", { historySeconds: 5_400 }],
+  ["backup-every", "1h30m", { backupEvery: "1h30m" }],
+  ["log-level", "INFO", { logLevel: "info" }],
+  ["insecure", "TRUE", { insecure: true }],
+  ["join", "127.0.0.1:4001,b,", { join: ["http://127.0.0.1:4001", "http://b:4001"] }],
+  ["join-token", "quorate_x\n", { joinToken: "quorate_x" }],
+  ["client-url", "a:80/n1/", { clientUrl: "http://a/n1" }],
+  ["initial-cluster", "n1=http://a:1,", { initialCluster: new Map([["n1", "http://a:1"]]) }],
+])("--%s takes %j as a flag, as a variable and in the file", (flag, text, expected) => {
+  expect(resolve({ flags: { [flag]: text } })).toMatchObject(expected);
+  expect(resolve({ env: { [variableOf(flag)]: `${text}\r` } })).toMatchObject(expected);
+  expect(resolve({ file: { [flag]: text } })).toMatchObject(expected);
+});
+
+test("a port alone listens on all addresses, and still needs TLS or --insecure", () => {
+  const flags = { "client-listen": ":4001", "client-url": "a" };
+  expect(complaint({ flags })).toContain("--client-listen 0.0.0.0 has no TLS");
+  const { clientListen } = resolve({ flags: { ...flags, insecure: "1" } });
+  expect(clientListen).toEqual({ host: "0.0.0.0", port: 4001 });
+});
+
+test("a node with TLS completes URLs with https", () => {
+  const flags = { "auto-tls": "true", join: "a:1,http://b:1" };
+  expect(resolve({ flags }).join).toEqual(["https://a:1", "http://b:1"]);
+});
+
+test("the file takes booleans, lists and null", () => {
+  const file = { insecure: true, "allow-host": ["a.example", "b.example"], join: [], name: null };
+  const expected = { insecure: true, allowHost: ["a.example", "b.example"], join: [], name: "n1" };
+  expect(resolve({ file })).toMatchObject(expected);
+});
+
+test("a carriage return is dropped from QUORATE_DATA_DIR, unless that directory exists", () => {
+  const path = `${temporaryFolder()}/data`;
+  const env = { QUORATE_DATA_DIR: `${path}\r` };
+  expect(resolve({ env }).dataDir).toBe(path);
+  mkdirSync(`${path}\r`);
+  expect(resolve({ env }).dataDir).toBe(`${path}\r`);
 });
 
 test("hosts and origins are as browsers write them", () => {

@@ -1,0 +1,170 @@
+/**
+ * Reads the text that people supply. A byte order mark, CRLF, UTF-16 and a missing final line feed
+ * all give the same result as a clean UTF-8 file. Invalid bytes are reported, never replaced.
+ */
+import { Buffer, isUtf8 } from "node:buffer";
+import { readFileSync } from "node:fs";
+
+const LINE_FEED = 0x0a;
+const BOM = Buffer.from("\ufeff");
+
+/** Input that cannot be read. The message is one line that names the source. */
+export class InputError extends Error {
+  override readonly name: string = "InputError";
+}
+
+/** Without a byte order mark, UTF-16 shows by the zero byte of its first character. */
+function encodingOf([first, second]: Uint8Array): "UTF-8" | "UTF-16LE" | "UTF-16BE" {
+  if (first === undefined || second === undefined) return "UTF-8";
+  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "UTF-16LE";
+  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "UTF-16BE";
+  return "UTF-8";
+}
+
+/** Converts UTF-16 and drops a byte order mark. Other bytes are not checked. Throws InputError. */
+export function uncheckedUtf8(bytes: Uint8Array, source: string): Buffer {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const encoding = encodingOf(buffer);
+  if (encoding === "UTF-8") return withoutBom(buffer);
+  const units = Buffer.from(buffer.subarray(0, buffer.length - (buffer.length % 2)));
+  const text = (encoding === "UTF-16BE" ? units.swap16() : units).toString("utf16le");
+  if (text.isWellFormed() && units.length === buffer.length) return withoutBom(Buffer.from(text));
+  const line = lineAt(text, /\p{Surrogate}/u.exec(text)?.index ?? text.length);
+  throw new InputError(`${source} is not UTF-8 or UTF-16 (line ${line})`);
+}
+
+function withoutBom(bytes: Buffer): Buffer {
+  return bytes[0] === BOM[0] && BOM.equals(bytes.subarray(0, 3)) ? bytes.subarray(3) : bytes;
+}
+
+/** The text as valid UTF-8. `source` names it in errors. Throws InputError. */
+export function toUtf8(bytes: Uint8Array, source: string): Buffer {
+  const utf8 = uncheckedUtf8(bytes, source);
+  if (isUtf8(utf8)) return utf8;
+  const repaired = Buffer.from(utf8.toString());
+  let line = 1;
+  for (let at = 0; at < utf8.length && utf8[at] === repaired[at]; at++) {
+    if (utf8[at] === LINE_FEED) line++;
+  }
+  throw new InputError(`${source} is not UTF-8 (line ${line})`);
+}
+
+/** The text, with LF as its line ending. Throws InputError. */
+export function decodeText(bytes: Uint8Array, source: string): string {
+  return toUtf8(bytes, source).toString().replace(/\r\n?/g, "\n");
+}
+
+/** Throws InputError. */
+export function readFileBytes(path: string, source = path): Buffer {
+  try {
+    return readFileSync(path);
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const advice = code === "EACCES" ? "; give it to the user who runs this" : "";
+    throw new InputError(`cannot read ${source}: ${message}${advice}`, { cause });
+  }
+}
+
+/** Throws InputError. */
+export function readTextFile(path: string, source = path): string {
+  return decodeText(readFileBytes(path, source), source);
+}
+
+/** Whether the bytes end with a complete line feed in their encoding. */
+export function endsWithLineFeed(bytes: Uint8Array): boolean {
+  const encoding = encodingOf(bytes);
+  if (encoding === "UTF-8") return bytes.at(-1) === LINE_FEED;
+  const [low, high] = encoding === "UTF-16LE" ? [-2, -1] : [-1, -2];
+  return bytes.length % 2 === 0 && bytes.at(low) === LINE_FEED && bytes.at(high) === 0;
+}
+
+/**
+ * The lines of a stream of any length. Null stands for a line that is not UTF-8. Unlike
+ * node:readline, it does not split at U+2028 and U+2029, which JSON leaves unescaped.
+ */
+export async function* decodeLines(
+  chunks: AsyncIterable<Uint8Array>,
+  source: string,
+): AsyncGenerator<string | null> {
+  let parts: Uint8Array[] = [];
+  const takeLine = (): string | null => {
+    // Files that were concatenated have a byte order mark each.
+    const line = withoutBom(Buffer.concat(parts));
+    parts = [];
+    return isUtf8(line) ? line.toString().replace(/\r$/, "") : null;
+  };
+  for await (const chunk of utf8Chunks(chunks, source)) {
+    let start = 0;
+    for (let end; (end = chunk.indexOf(LINE_FEED, start)) !== -1; start = end + 1) {
+      parts.push(chunk.subarray(start, end));
+      yield takeLine();
+    }
+    if (start < chunk.length) parts.push(chunk.subarray(start));
+  }
+  if (parts.length > 0) yield takeLine();
+}
+
+/** Passes UTF-8 through. UTF-16 is rare, so it is collected and converted at once. */
+async function* utf8Chunks(
+  chunks: AsyncIterable<Uint8Array>,
+  source: string,
+): AsyncGenerator<Uint8Array> {
+  const held: Uint8Array[] = [];
+  let length = 0;
+  let isPassing = false;
+  for await (const chunk of chunks) {
+    held.push(chunk);
+    const wasUndecided = length < 2;
+    length += chunk.length;
+    if (wasUndecided && length >= 2) isPassing = encodingOf(Buffer.concat(held, 2)) === "UTF-8";
+    if (isPassing) yield* held.splice(0);
+  }
+  yield uncheckedUtf8(Buffer.concat(held), source);
+}
+
+/** The value of a variable that came from a file, without the file's BOM and line ending. */
+export function variableText(value: string): string {
+  return value.replace(/^\ufeff|[\r\n]+$/g, "");
+}
+
+/** The number of the line that contains the character at `offset`. */
+export function lineAt(text: string, offset: number): number {
+  let line = 1;
+  for (let at = 0; at < offset; at++) if (text.charCodeAt(at) === LINE_FEED) line++;
+  return line;
+}
+
+/** Throws InputError with the line of a syntax error. */
+export function parseJson(text: string, source: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (cause) {
+    const { message } = cause as SyntaxError;
+    // V8 quotes the text around the error, which may span lines or contain a secret.
+    const why = message.replace(/( in JSON)? at position .*|, (\.\.\.)?".*/s, "");
+    const line = lineAt(text, errorOffset(text, message));
+    throw new InputError(`${source} is not JSON (line ${line}): ${why}`, { cause });
+  }
+}
+
+/** V8 gives no position for an unexpected token, so this finds the shortest prefix with one. */
+function errorOffset(text: string, message: string): number {
+  const [, position] = / at position (\d+)/.exec(message) ?? [];
+  if (position !== undefined) return Number(position);
+  let [low, high] = [0, text.trimEnd().length];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (hasUnexpectedToken(text.slice(0, middle + 1))) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+function hasUnexpectedToken(json: string): boolean {
+  try {
+    JSON.parse(json);
+    return false;
+  } catch (error) {
+    return (error as SyntaxError).message.startsWith("Unexpected token");
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Parsers for the values that people type. Flags, variables, the settings file and HTTP parameters
+ * all use them. Each returns null for text that it cannot read.
+ */
+
+const SIZE = /^(\d{1,16}(?:\.\d{1,9})?) ?(?:([kmgtp])(i?))?b?$/i;
+
+/** A size in bytes, such as `4096`, `2GB` (powers of 1000) or `2Gi` (powers of 1024). */
+export function parseSize(text: string): number | null {
+  const [, count, prefix, binary] = SIZE.exec(text) ?? [];
+  if (count === undefined) return null;
+  if (prefix === undefined) return count.includes(".") ? null : Number(count);
+  const power = "kmgtp".indexOf(prefix.toLowerCase()) + 1;
+  return Math.round(Number(count) * (binary === "" ? 1000 : 1024) ** power);
+}
+
+export const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+export type TimeUnit = keyof typeof UNIT_MS;
+
+const NUMBER = /^\d{1,15}(?:\.\d{1,9})?$/;
+const TIME_PARTS = /(\d{1,15}(?:\.\d{1,9})?) ?(ms|s|m|h|d) ?/gy;
+
+/**
+ * A duration such as `500ms`, `2.5s` or `1h30m`, in milliseconds. A number without a unit is
+ * accepted only if `bareUnit` says what it counts.
+ */
+export function parseDuration(text: string, bareUnit?: TimeUnit): number | null {
+  const whole = NUMBER.test(text) ? `${text}${bareUnit ?? ""}` : text;
+  let ms = 0;
+  let length = 0;
+  for (const [part, count, unit] of whole.matchAll(TIME_PARTS)) {
+    // Binary fractions are inexact: without rounding, 4.03s would be more than 4030 ms.
+    ms += Number((Number(count) * UNIT_MS[unit as TimeUnit]).toPrecision(15));
+    length += part.length;
+  }
+  return length > 0 && length === whole.length ? ms : null;
+}
+
+export function parseBoolean(text: string): boolean | null {
+  if (/^(true|t|yes|y|on|1)$/i.test(text)) return true;
+  return /^(false|f|no|n|off|0)$/i.test(text) ? false : null;
+}
+
+/**
+ * A comma-separated list of at least one item, each read by `parseItem`. Spaces around items are
+ * ignored, and so are empty items, such as after a trailing comma.
+ */
+export function parseList<T>(text: string, parseItem: (item: string) => T | null): T[] | null {
+  const parts = text.split(",").map((part) => part.trim());
+  const items = parts.filter((part) => part !== "").map((part) => parseItem(part));
+  return items.length > 0 && items.every((item) => item !== null) ? items : null;
+}
+
+/** One of `choices`, which are in lower case. The text may be in any case. */
+export function parseChoice<T extends string>(text: string, choices: readonly T[]): T | null {
+  return choices.find((choice) => choice === text.toLowerCase()) ?? null;
+}
+
+/** The known name that takes the fewest edits to reach from a misspelled one. */
+export function nearestName(name: string, known: Iterable<string>): string {
+  const ranked = [...known].map((each) => ({ each, edits: editDistance(name, each) }));
+  return ranked.toSorted((a, b) => a.edits - b.edits)[0]?.each ?? "";
+}
+
+/** The Levenshtein distance, ignoring case. */
+function editDistance(from: string, to: string): number {
+  const [a, b] = [from.toLowerCase(), to.toLowerCase()];
+  let row = Array.from({ length: b.length + 1 }, (_, at) => at);
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1];
+    for (let j = 0; j < b.length; j++) {
+      const replaced = (row[j] ?? 0) + (a[i] === b[j] ? 0 : 1);
+      next.push(Math.min(replaced, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
+    }
+    row = next;
+  }
+  return row[b.length] ?? 0;
+}
