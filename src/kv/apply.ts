@@ -7,17 +7,16 @@ import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
 import { type Command, encodeCommand, type PlainCommand } from "./command.ts";
 import { failure } from "./compare.ts";
 import { labelOf } from "./idempotency.ts";
+import { withOldTtl } from "./old-ttl.ts";
 import { NO_LEASE, type Txn } from "./operation.ts";
-import { hasRoom, responsesMax, type State } from "./quota.ts";
+import { hasRoom, responsesMax, rulesOf, type State } from "./quota.ts";
 import type { Done, KvRefusal, KvResult } from "./result.ts";
+import { FIXED } from "./rules.ts";
 import { runTxn } from "./txn.ts";
 import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "./version.ts";
 
 /** The command of this type. */
 type Of<Type extends PlainCommand["type"]> = Extract<PlainCommand, { readonly type: Type }>;
-
-/** The least by which a bump raises the revision, even if it was made with a wrong clock. */
-const BUMP_MIN = 1_000_000_000;
 
 /** Carries the command out at this cluster time. */
 export function applyCommand(state: State, command: Command, time: number): KvResult {
@@ -44,11 +43,15 @@ function once(
 ): KvResult {
   const { responses } = state;
   const fingerprint = crc32c(encodeCommand(command));
-  const known = responses.find(label, fingerprint, time);
+  const rules = rulesOf(state);
+  let known = responses.find(label, fingerprint, time);
+  if (known === "conflict" && rules.matchesOldTtl) {
+    known = responses.find(label, crc32c(encodeCommand(withOldTtl(command))), time);
+  }
   if (known === "conflict") return refusal(state, "IDEMPOTENCY_CONFLICT", null);
   if (known !== null) return known;
   if (!hasRoom(state, command)) return refusal(state, "NO_SPACE", null);
-  const hasPlace = responses.makeRoom(time, responsesMax(state));
+  const hasPlace = responses.makeRoom(time, rules, responsesMax(state));
   if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
   const result = plain(state, command, time);
   responses.add(label, { fingerprint, time }, result);
@@ -126,7 +129,7 @@ function compact(state: State, { revision }: Of<"compact">): KvResult {
 /** Clients also know lease ids from before: new ids must be greater than all of those. */
 function bump(state: State, { revision }: Of<"bump">): KvResult {
   const { keyspace, leases } = state;
-  keyspace.bump(Math.max(revision, keyspace.revision + BUMP_MIN));
+  keyspace.bump(Math.max(revision, keyspace.revision + FIXED.bumpMin));
   leases.nextId = Math.max(leases.nextId, keyspace.revision);
   return done(state, {});
 }

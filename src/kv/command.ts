@@ -2,7 +2,7 @@
  * What can be asked of the store through the log, and its bytes.
  *
  * ```
- * command    = format (u8, 1 or 2: see format.ts), op (u8), then by op:
+ * command    = format (u8, 1 to 3: see format.ts), op (u8), then by op:
  *   1 put      flags (u8), [lease,] conditions, key (sized), [value (sized)]
  *   2 delete   flags (u8), conditions, key (sized)
  *   3 compact  revision (varint)
@@ -15,7 +15,7 @@
  *  10 once     idempotency key (sized), then another command, its format and op included: none of
  *              renew, expire, bump, quota, format, auth, as and once
  *  11 bump     revision (varint)
- *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept)
+ *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept; 4: inherited)
  *  13 format   format (varint)
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a
  *              command as of `once`, once or auth
@@ -34,7 +34,7 @@ import type { AuthChange } from "./auth/change.ts";
 import { changeCodec } from "./auth/codec.ts";
 import { type Author, USER_BYTES_MAX } from "./auth/users.ts";
 import { type Condition, decodeConditions, encodeConditions } from "./compare.ts";
-import { CommandWriter, FORMAT } from "./format.ts";
+import { CommandWriter, FORMAT, formatOf } from "./format.ts";
 import type { Key } from "./key.ts";
 import {
   decodeLease,
@@ -51,6 +51,7 @@ import {
   type ValueChoice,
 } from "./operation.ts";
 import { decodeFlags, decodeKey, encodeKey } from "./query.ts";
+import { FIXED } from "./rules.ts";
 import { validateTxn } from "./txn.ts";
 import type { LeaseId } from "./version.ts";
 
@@ -78,6 +79,8 @@ export interface Quota {
   readonly isDiskLow: boolean;
   /** History counts as used until a client compacts it, as in etcd. By default it gives way. */
   readonly keepsHistory?: true;
+  /** Above the capacity of the members, for data that the cluster held before it had a quota. */
+  readonly isInherited?: true;
 }
 
 /** A command without an idempotency key and an author. */
@@ -127,9 +130,9 @@ export type As = {
 export type Command = PlainCommand | Once | As;
 
 /** An idempotency key is no longer than that. */
-export const IDEMPOTENCY_KEY_MAX = 128;
+export const IDEMPOTENCY_KEY_MAX = FIXED.idempotencyKeyMax;
 /** Leases in one command. */
-export const LEASES_MAX = 10_000;
+export const LEASES_MAX = FIXED.commandLeasesMax;
 
 const HAS_LEASE = 2;
 const OPS = [
@@ -203,6 +206,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
       return;
     case "quota":
       if (command.keepsHistory) out.isNew();
+      if (command.isInherited) out.isNew(3);
       return encodeQuota(out, command);
     case "once":
       assert(isIdempotencyKey(command.key), "an impossible idempotency key");
@@ -210,7 +214,8 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.sizedString(command.key);
       return encodeInner(out, command.command);
     case "format":
-      out.isNew();
+      // A node that lacks the rules of this format must stop here, and not go on with its own.
+      out.isNew(Math.max(2, command.format));
       return out.varint(command.format);
     case "auth":
       out.isNew();
@@ -231,7 +236,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
 /** A command inside another one, whose format is at least as new. */
 function encodeInner(out: CommandWriter, command: PlainCommand | Once): void {
   const bytes = encodeCommand(command);
-  if (bytes[0] !== 1) out.isNew();
+  out.isNew(formatOf(bytes));
   out.bytes(bytes);
 }
 
@@ -319,7 +324,7 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
     case "quota":
       return { type, ...decodeQuota(source) };
     case "format":
-      return { type, format: source.varint() };
+      return { type, format: decodeFormat(source) };
     case "auth":
       return { type, change: changeCodec.decode(source) };
     default:
@@ -327,15 +332,27 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
   }
 }
 
-export function encodeQuota(out: ByteWriter, { bytes, isDiskLow, keepsHistory }: Quota): void {
+function decodeFormat(source: ByteReader): number {
+  const format = source.varint();
+  if (format > FORMAT) throw new NewerError(`a command of format ${format}`);
+  return format;
+}
+
+export function encodeQuota(out: ByteWriter, quota: Quota): void {
+  const { bytes, isDiskLow, keepsHistory, isInherited } = quota;
   out.varint(bytes);
-  out.u8((isDiskLow ? 1 : 0) | (keepsHistory ? 2 : 0));
+  out.u8((isDiskLow ? 1 : 0) | (keepsHistory ? 2 : 0) | (isInherited ? 4 : 0));
 }
 
 export function decodeQuota(source: ByteReader): Quota {
   const [bytes, flags] = [source.varint(), source.u8()];
-  if (flags > 3) throw new NewerError(`a quota of flags ${flags}`);
-  return { bytes, isDiskLow: (flags & 1) !== 0, ...((flags & 2) !== 0 && { keepsHistory: true }) };
+  if (flags > 7) throw new NewerError(`a quota of flags ${flags}`);
+  return {
+    bytes,
+    isDiskLow: (flags & 1) !== 0,
+    ...((flags & 2) !== 0 && { keepsHistory: true }),
+    ...((flags & 4) !== 0 && { isInherited: true }),
+  };
 }
 
 function decodeWholeTxn(source: ByteReader): Txn {

@@ -14,6 +14,7 @@ import { assert } from "../lib/assert.ts";
 import { type ByteReader, byteString, MalformedError, type Uint64 } from "../lib/bytes.ts";
 import type { CommandWriter } from "./format.ts";
 import { decodeRange, encodeRange, type KeyRange, oneOf } from "./query.ts";
+import { FIXED } from "./rules.ts";
 import type { LiveVersion, Stored } from "./version.ts";
 
 /** Order is their number. A missing key has zeros, and no value: that holds in no relation. */
@@ -51,7 +52,7 @@ const KINDS: readonly (Omit<Condition, "number"> & { readonly number?: number })
 ];
 
 /** More conditions than there are kinds, but few enough to judge at once. */
-export const CONDITIONS_MAX = 16;
+export const CONDITIONS_MAX = FIXED.conditionsMax;
 
 export function encodeConditions(out: CommandWriter, conditions: readonly Condition[]): void {
   assert(conditions.length <= CONDITIONS_MAX, "too many conditions");

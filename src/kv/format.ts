@@ -1,8 +1,8 @@
 /**
  * Formats of commands, so that members of different versions can share a log. A cluster begins with
- * format 1, that of version 0.1. The leader raises the number in the replicated state: at once in a
- * new cluster, and otherwise when all members can read a later one. Nobody writes commands of a
- * later format before.
+ * format 1. The leader raises the number in the replicated state: at once in a new cluster, and
+ * otherwise when all members can read a later one. No node writes commands of a later format before
+ * that. The number also selects the rules by which commands are applied: see rules.ts.
  */
 import { ByteWriter } from "../lib/bytes.ts";
 import type { LeaseId } from "./version.ts";
@@ -11,18 +11,15 @@ import type { LeaseId } from "./version.ts";
  * The newest format that this version reads and writes. The first new part after a release needs
  * the next one.
  */
-export const FORMAT = 2;
-
-/** The largest value in format 1. */
-export const OLD_VALUE_BYTES_MAX = 1024 * 1024;
+export const FORMAT = 3;
 
 /** Writes a command, and notes the oldest format that has all of its parts. */
 export class CommandWriter extends ByteWriter {
   format = 1;
 
-  /** To be called for each part that format 1 does not have. */
-  isNew(): void {
-    this.format = 2;
+  /** To be called for each part that format 1 does not have, with the format that added it. */
+  isNew(format = 2): void {
+    this.format = Math.max(this.format, format);
   }
 
   lease(id: LeaseId): void {

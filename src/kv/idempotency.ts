@@ -4,8 +4,6 @@
  */
 import { assert } from "../lib/assert.ts";
 import { ByteReader, bytesOf, byteString, ByteWriter } from "../lib/bytes.ts";
-import { USER_BYTES_MAX } from "./auth/users.ts";
-import { IDEMPOTENCY_KEY_MAX } from "./command.ts";
 import {
   decodeResult,
   encodeResult,
@@ -13,6 +11,7 @@ import {
   type OperationResult,
   type TxnResult,
 } from "./result.ts";
+import { FIXED, type Rules } from "./rules.ts";
 import { BTree } from "./tree.ts";
 
 /** Immutable. */
@@ -31,26 +30,21 @@ export interface CachedResponse {
 export type ResponseTree = BTree<number, CachedResponse>;
 
 /** How long a response is kept, unless there are too many. */
-export const RESPONSE_TTL_MS = 10 * 60_000;
+export const RESPONSE_TTL_MS = FIXED.responseTtlMs;
 /** With more responses, each is dropped as soon as it is older than RESPONSE_MIN_MS. */
-export const TABLE_SIZE_SOFT = 200_000;
+export const TABLE_SIZE_SOFT = FIXED.responsesSoft;
 /** The same limit in bytes: what 200,000 usual responses take. */
-export const TABLE_BYTES_SOFT = 96 * 1024 * 1024;
+export const TABLE_BYTES_SOFT = FIXED.responsesBytesSoft;
 /** No response is dropped earlier: a new command is refused instead. */
-export const RESPONSE_MIN_MS = 60_000;
+export const RESPONSE_MIN_MS = FIXED.responseMinMs;
 /** The table never grows beyond this: 14,800 usual responses a second for RESPONSE_MIN_MS. */
-export const TABLE_BYTES_MAX = 256 * 1024 * 1024;
+export const TABLE_BYTES_MAX = FIXED.responsesBytesMax;
 const USUAL_SHARE = TABLE_BYTES_SOFT / TABLE_BYTES_MAX;
 /**
  * The most bytes that an outcome has. The largest is that of a transaction of 128 increments: each
  * 1 for its type, 9 for the value and 32 for the metadata, and 55 around them.
  */
-export const RESPONSE_BYTES_MAX = 6 * 1024;
-/** What a response takes besides its bytes, about: so much was measured. */
-const ENTRY_BYTES = 250;
-const ENTRY_BYTES_MAX = ENTRY_BYTES + IDEMPOTENCY_KEY_MAX + 1 + USER_BYTES_MAX + RESPONSE_BYTES_MAX;
-/** Dropped at once: enough to make room for the largest response, in a short time. */
-const DROPPED_MAX = 64;
+export const RESPONSE_BYTES_MAX = FIXED.responseBytesMax;
 
 /** Bounded by bytes, count and cluster time: the oldest response is dropped first. */
 export class IdempotencyTable {
@@ -60,6 +54,7 @@ export class IdempotencyTable {
   );
   private readonly places = new Map<string, number>();
   private next = 0;
+  /** Of labels and results. */
   private bytes = 0;
 
   get size(): number {
@@ -84,16 +79,18 @@ export class IdempotencyTable {
    * Drops some of what need not be kept any more. Returns whether there is room for one more,
    * however large it will be, where all may take `bytesMax`. To be asked before each `add`.
    */
-  makeRoom(time: number, bytesMax = TABLE_BYTES_MAX): boolean {
-    for (let dropped = 0; dropped < DROPPED_MAX; dropped++) {
+  makeRoom(time: number, rules: Rules, bytesMax = TABLE_BYTES_MAX): boolean {
+    const { responseOverheadBytes: overhead, responseLabelBytesMax } = rules;
+    const used = () => this.bytes + this.size * overhead;
+    for (let dropped = 0; dropped < FIXED.responsesDroppedMax; dropped++) {
       const oldest = this.tree.minKey();
       const response = oldest === undefined ? undefined : this.tree.get(oldest);
       if (oldest === undefined || response === undefined) break;
-      const isMany = this.tree.size >= TABLE_SIZE_SOFT || this.bytes >= bytesMax * USUAL_SHARE;
+      const isMany = this.tree.size >= TABLE_SIZE_SOFT || used() >= bytesMax * USUAL_SHARE;
       if (response.time + (isMany ? RESPONSE_MIN_MS : RESPONSE_TTL_MS) >= time) break;
       this.drop(oldest);
     }
-    return this.bytes + ENTRY_BYTES_MAX <= bytesMax;
+    return used() + overhead + responseLabelBytesMax + RESPONSE_BYTES_MAX <= bytesMax;
   }
 
   /** Replaces an expired response of the same key. */
@@ -135,7 +132,7 @@ export class IdempotencyTable {
 }
 
 function sizeOf({ label, result }: CachedResponse): number {
-  return ENTRY_BYTES + label.length + result.length;
+  return label.length + result.length;
 }
 
 /** `user`: null if the client was anonymous. */

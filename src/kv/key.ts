@@ -1,6 +1,7 @@
 /** Keys, and how large keys and values may be. */
 import type { Brand } from "../lib/brand.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
+import { FIXED } from "./rules.ts";
 
 /**
  * A byte string: one character a byte, so that `<` compares bytewise and short keys cost little
@@ -9,14 +10,14 @@ import { byteString, endOfPrefix } from "../lib/bytes.ts";
 export type Key = Brand<string, "Key">;
 
 /** The longest key: longer ones are data, and every comparison reads them. */
-export const KEY_BYTES_MAX = 4096;
+export const KEY_BYTES_MAX: number = FIXED.keyBytesMax;
 /** A bound of a range may be longer, but its further bytes do not change which keys are in it. */
 export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 /**
  * The largest value that commands and snapshots take: one is copied, hashed and sent whole. What
  * serves clients sets smaller bounds.
  */
-export const VALUE_BYTES_MAX = 8 * 1024 * 1024;
+export const VALUE_BYTES_MAX = FIXED.valueBytesMax;
 
 /** The first of all keys, as the start of a range. Not itself storable. */
 export const FIRST_KEY = "" as Key;

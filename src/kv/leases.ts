@@ -5,6 +5,7 @@
 import { assert, must } from "../lib/assert.ts";
 import { compareUint64 } from "../lib/bytes.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
+import { FIXED } from "./rules.ts";
 import { BTree, compareKeys } from "./tree.ts";
 import type { LeaseId, Version } from "./version.ts";
 
@@ -22,7 +23,7 @@ export interface Lease {
  * The first id of leases that belong to one key, which are exact as numbers and positive as int64.
  * Where a client has chosen one of these, the next is taken.
  */
-export const TTL_LEASE_ID_MIN = 2 ** 52;
+export const TTL_LEASE_ID_MIN = FIXED.ttlLeaseIdMin;
 
 /** By id, and as they were when it was made. */
 export type LeaseTree = BTree<LeaseId, Lease>;

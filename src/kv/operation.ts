@@ -13,7 +13,7 @@
  * compare    = see compare.ts
  * end, query = see query.ts
  * lease      = 0 (u8): none; 1: as before; 2, id (varint); 4, ttlMs (varint): one of its own;
- *              3, ttlMs (varint), in old logs only: the same, with an id among those of clients;
+ *              3, ttlMs (varint), see old-ttl.ts: the same, with an id among those of clients;
  *              5: as before, of a key that must be there
  * flags      = 1: return what was before; 4: no value follows, it stays (put)
  * ```
@@ -21,7 +21,7 @@
 import { assert, unreachable } from "../lib/assert.ts";
 import { type ByteReader, type ByteWriter, MalformedError } from "../lib/bytes.ts";
 import { type Compare, decodeCompare, encodeCompare } from "./compare.ts";
-import { type CommandWriter, OLD_VALUE_BYTES_MAX } from "./format.ts";
+import type { CommandWriter } from "./format.ts";
 import { type Key, VALUE_BYTES_MAX } from "./key.ts";
 import {
   decodeFlags,
@@ -35,6 +35,7 @@ import {
   oneOf,
   type Query,
 } from "./query.ts";
+import { FIXED } from "./rules.ts";
 import type { LeaseId } from "./version.ts";
 
 /** What a put does about the value. `keep`: it stays, and the key must exist. */
@@ -43,7 +44,7 @@ export type ValueChoice = Uint8Array | "keep";
 /**
  * What a put does about the key's lease. `keep`: it stays as it was. `mustKeep`: the same, and the
  * key must exist. `ttl`: the key gets a lease of its own, which ends with the value. `oldTtl`: the
- * same, found in old logs only.
+ * same, as the first release writes it.
  */
 export type LeaseChoice =
   | { readonly kind: "none" | "keep" | "mustKeep" }
@@ -79,9 +80,9 @@ export interface Txn {
 }
 
 /** In each list of a transaction, with those of the transactions in it. */
-export const TXN_LENGTH_MAX = 128;
+export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
 /** Transactions in transactions. */
-export const DEPTH_MAX = 8;
+export const DEPTH_MAX = FIXED.txnDepthMax;
 
 export const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
 export const RETURN_PREVIOUS = 1;
@@ -135,7 +136,7 @@ export function encodeLease(out: CommandWriter, lease: LeaseChoice): void {
 export function encodeValue(out: CommandWriter, value: ValueChoice): void {
   if (value === "keep") return out.isNew();
   assert(value.length <= VALUE_BYTES_MAX, "the value is too large");
-  if (value.length > OLD_VALUE_BYTES_MAX) out.isNew();
+  if (value.length > FIXED.format1ValueBytesMax) out.isNew();
   out.sized(value);
 }
 

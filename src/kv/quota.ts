@@ -12,6 +12,7 @@ import type { Command, Put, Quota } from "./command.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { NO_LEASE, type Operation } from "./operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
+import { FIXED, type Rules, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES } from "./version.ts";
 
 /** All that commands change. */
@@ -26,27 +27,30 @@ export interface State extends Keys {
 /** Before a leader has set another one. */
 export const NO_QUOTA: Quota = { bytes: Number.MAX_SAFE_INTEGER, isDiskLow: false };
 
-/** The memory of a lease without its keys, about. */
-const LEASE_BYTES = 400;
-/** More than any command of a client adds: with so much room, nothing has to be counted. */
-const PLENTY_BYTES = 32 * 1024 * 1024;
-/** The longest decimal number of a counter. */
-const COUNTER_BYTES = 17;
-const HISTORY_SHARE = 1 / 8;
-/** Kept history gives way at so many quotas: renewals of locks add to it, and are never refused. */
-const KEPT_QUOTAS_MAX = 2;
-const RESPONSES_SHARE = 1 / 4;
+/** Whether the first release may be among the members: it knows neither formats nor quotas. */
+export function mayHaveFirstRelease({ format, quota }: Pick<State, "format" | "quota">): boolean {
+  return format === 1 && quota === NO_QUOTA;
+}
+
+/**
+ * The rules for the next command. The second release applies those of format 2 even before it has
+ * raised the format. A quota or a bump shows that, as the first release can write neither.
+ */
+export function rulesOf(state: State): Rules {
+  const isFirst = mayHaveFirstRelease(state) && state.keyspace.bumpRevision === 0;
+  return rulesOfFormat(isFirst ? 1 : Math.max(2, state.format));
+}
 
 /** The memory that counts against the quota, about. */
 export function usedBytes({ keyspace, leases, quota }: State): number {
   const historyBytes = quota.keepsHistory ? keyspace.compactableBytes : 0;
-  return keyspace.liveBytes + historyBytes + leases.size * LEASE_BYTES;
+  return keyspace.liveBytes + historyBytes + leases.size * FIXED.leaseBytes;
 }
 
 /** Whether there is room for any command. */
 export function hasPlenty(state: State): boolean {
   const { bytes, isDiskLow } = state.quota;
-  return !isDiskLow && bytes - usedBytes(state) >= PLENTY_BYTES;
+  return !isDiskLow && bytes - usedBytes(state) >= FIXED.plentyBytes;
 }
 
 /** Whether a command may be carried out: it adds nothing, or there is room for that. */
@@ -59,22 +63,21 @@ export function hasRoom(state: State, command: Command): boolean {
 
 /** How many bytes of responses there may be. */
 export function responsesMax(state: State): number {
-  return Math.min(TABLE_BYTES_MAX, besideKeys(state, RESPONSES_SHARE));
+  return Math.min(TABLE_BYTES_MAX, besideKeys(state, FIXED.responsesShare));
 }
 
 function besideKeys(state: State, leastShare: number): number {
   const { bytes } = state.quota;
-  return Math.max((bytes - usedBytes(state)) / 2, bytes * leastShare);
+  return Math.max((bytes - usedBytes(state)) * FIXED.freeShare, bytes * leastShare);
 }
 
 /** Compacts the oldest history where it takes more than its share. */
 export function trimHistory(state: State): void {
   const { keyspace, quota } = state;
-  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * KEPT_QUOTAS_MAX) return;
-  const most = besideKeys(state, HISTORY_SHARE);
+  if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED.keptQuotasMax) return;
+  const most = besideKeys(state, FIXED.historyShare);
   if (keyspace.historyBytes <= most) return;
-  // A quarter at once, so that not every command compacts.
-  const revision = keyspace.revisionLeaving(most * (3 / 4));
+  const revision = keyspace.revisionLeaving(most * FIXED.trimmedShare);
   if (revision !== null && revision > keyspace.compactRevision) keyspace.compact(revision);
 }
 
@@ -82,8 +85,8 @@ function addedBy(keyspace: Keyspace, command: Command | Operation): number {
   const { type } = command;
   if (type === "once" || type === "as") return addedBy(keyspace, command.command);
   if (type === "put") return addedByPut(keyspace, command);
-  if (type === "increment") return VERSION_BYTES + command.key.length + COUNTER_BYTES;
-  if (type !== "txn") return type === "grant" ? LEASE_BYTES : 0;
+  if (type === "increment") return VERSION_BYTES + command.key.length + FIXED.counterBytes;
+  if (type !== "txn") return type === "grant" ? FIXED.leaseBytes : 0;
   // The larger list counts: a transaction that may put is refused before it is judged.
   const sums = [command.success, command.failure].map((list) =>
     list.reduce((sum, each) => sum + addedBy(keyspace, each), 0),
@@ -104,8 +107,9 @@ function addedByPut(
   const staysLeased = live?.lease !== undefined && (isTtlLease || lease.kind === "keep");
   const stored = live?.stored;
   const isAsLong =
-    value === "keep" || (typeof stored === "string" && stored.length === value.length);
+    value === "keep" ||
+    (stored?.length === value.length && value.length <= FIXED.renewedValueBytesMax);
   if (staysLeased && isAsLong) return 0;
   const written = value === "keep" ? 0 : VERSION_BYTES + key.length + value.length;
-  return written + (isTtlLease ? LEASE_BYTES : 0);
+  return written + (isTtlLease ? FIXED.leaseBytes : 0);
 }

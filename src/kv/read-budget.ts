@@ -10,19 +10,8 @@ import type { Keyspace } from "./keyspace.ts";
 import type { Compare } from "./compare.ts";
 import type { Operation } from "./operation.ts";
 import { isIn, type KeyRange, spanOf } from "./query.ts";
+import { FIXED, type Rules } from "./rules.ts";
 import type { LiveVersion } from "./version.ts";
-
-/** Keys in all that is read, counted and compared: to answer them takes about 5 ms. */
-export const TXN_KEYS_MAX = 20_000;
-/** Bytes of what is answered, and of values that are compared: as many as a list answers. */
-export const TXN_READ_BYTES_MAX = 2 * 1024 * 1024;
-/** How far back all reads of the past go together: each takes back what has changed since then. */
-export const TXN_REVISIONS_MAX = 100_000;
-/** What a key that is answered counts beside itself and its value. */
-export const READ_KEY_BYTES = 128;
-
-/** The largest counter, with its sign. */
-const COUNTER_BYTES = 17;
 
 /** An operation that has no others in it. */
 export type Leaf = Exclude<Operation, { readonly type: "txn" }>;
@@ -30,12 +19,13 @@ export type Leaf = Exclude<Operation, { readonly type: "txn" }>;
 /** Of one transaction. Once it is spent, it finds nothing more. */
 export class ReadBudget {
   private readonly keyspace: Keyspace;
-  private keys = TXN_KEYS_MAX;
-  private bytes = TXN_READ_BYTES_MAX;
-  private revisions = TXN_REVISIONS_MAX;
+  private keys: number = FIXED.txnKeysMax;
+  private bytes: number;
+  private revisions: number = FIXED.txnRevisionsMax;
 
-  constructor(keyspace: Keyspace) {
+  constructor(keyspace: Keyspace, rules: Rules) {
     this.keyspace = keyspace;
+    this.bytes = rules.txnReadBytesMax;
   }
 
   /** The transaction is too large. */
@@ -83,7 +73,7 @@ export class ReadBudget {
     // Any two of the values may be compared up to their end.
     if (order?.by === "value") for (const { stored } of found) this.bytes -= stored.length;
     const sizeOf = ({ key, stored }: LiveVersion) =>
-      READ_KEY_BYTES + key.length + (keysOnly ? 0 : stored.length);
+      FIXED.readKeyBytes + key.length + (keysOnly ? 0 : stored.length);
     const isSelected = order !== undefined || bounds !== undefined;
     // It is not known yet which keys will be returned, so the largest ones are counted.
     const ordered =
@@ -97,8 +87,8 @@ export class ReadBudget {
     for (const leaf of leaves) {
       if ((leaf.type !== "put" && leaf.type !== "increment") || !isIn(leaf.key, get)) continue;
       this.keys--;
-      const size = leaf.type === "put" ? this.sizeOf(leaf) : COUNTER_BYTES;
-      if (!get.countOnly) this.bytes -= READ_KEY_BYTES + leaf.key.length + size;
+      const size = leaf.type === "put" ? this.sizeOf(leaf) : FIXED.counterBytes;
+      if (!get.countOnly) this.bytes -= FIXED.readKeyBytes + leaf.key.length + size;
     }
   }
 
@@ -107,7 +97,8 @@ export class ReadBudget {
   }
 
   private takeAll(found: readonly LiveVersion[]): void {
-    for (const { key, stored } of found) this.bytes -= READ_KEY_BYTES + key.length + stored.length;
+    for (const { key, stored } of found)
+      this.bytes -= FIXED.readKeyBytes + key.length + stored.length;
   }
 
   /** The present keys of a range; none if these are more than the transaction may still read. */

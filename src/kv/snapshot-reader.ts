@@ -136,6 +136,7 @@ export class SnapshotReader {
     if (this.commandFormat > COMMAND_FORMAT) {
       throw new NewerError(`a state with commands of format ${this.commandFormat}`);
     }
+    if (this.commandFormat < 1) throw new MalformedError("a state with commands of no format");
     if (bumpRevision > compactRevision) throw new MalformedError("a bump that compacted nothing");
     if (revision < 1 || compactRevision > revision) {
       throw new MalformedError(`revision ${revision}, compacted at ${compactRevision}`);

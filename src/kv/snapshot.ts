@@ -12,7 +12,7 @@
  *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
  *            quota: as command.ts says, and in format 6 the format of commands (varint)
  * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
- *            5 where there is a quota; or 6 where all members understand commands of format 2:
+ *            5 where there is a quota; or 6 where all members understand commands of format 2+:
  *            then users come after the responses, and the end has their count, too
  * bases    = 2 (u8), then to the end of the chunk, keys ascending:
  *            key (sized), version, createRevision, modRevision, lease (0: none) (varints), value

@@ -11,6 +11,7 @@ import { holds } from "./compare.ts";
 import type { Key } from "./key.ts";
 import { DEPTH_MAX, type Operation, type Txn, TXN_LENGTH_MAX } from "./operation.ts";
 import { isIn, type KeyRange } from "./query.ts";
+import { rulesOf, type State } from "./quota.ts";
 import { type Leaf, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
 import { keyValueOf, metadataOf, valueOf } from "./version.ts";
@@ -45,8 +46,8 @@ interface Manner extends Moment {
 }
 
 /** Carries a transaction out, or says why it cannot be. */
-export function runTxn(keys: Keys, txn: Txn, moment: Moment): TxnResult | TxnProblem {
-  const budget = new ReadBudget(keys.keyspace);
+export function runTxn(keys: State, txn: Txn, moment: Moment): TxnResult | TxnProblem {
+  const budget = new ReadBudget(keys.keyspace, rulesOf(keys));
   const plan = judge(txn, budget);
   const leaves = leavesOf(plan);
   budget.take(leaves);

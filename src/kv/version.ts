@@ -1,6 +1,7 @@
 /** One state of one key, and what callers see of it. */
 import { byteString, bytesOf, type Uint64 } from "../lib/bytes.ts";
 import { type Key, keyOf } from "./key.ts";
+import { FIXED } from "./rules.ts";
 
 /** Names a lease, from 1 on. Clients may choose any. */
 export type LeaseId = Uint64;
@@ -56,7 +57,7 @@ const STRING_BYTES_MAX = 4096;
  * million keys of 23 bytes and values of 32, which account for 183 bytes each: 207 to 215 bytes of
  * heap while in the history, 186 to 194 when that was purged.
  */
-export const VERSION_BYTES = 128;
+export const VERSION_BYTES = FIXED.versionBytes;
 
 /**
  * The string to keep for a new key: another one than `key`. Strings that were put into a Set or a

@@ -96,6 +96,7 @@ export function serviceSettings(config: Config) {
   const ageMs = historySeconds * 1_000;
   return {
     retention: ageMs === 0 ? null : { ageMs, bytesMax: Math.floor(bytesMax) },
+    isQuotaSet: config.quotaBytes !== null,
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
   };

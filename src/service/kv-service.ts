@@ -163,7 +163,11 @@ export class KvService {
       term: () => node.status().term,
       capacity,
     });
-    this.quota = new QuotaKeeper({ ...deps, keepsHistory: limits.retention === null });
+    this.quota = new QuotaKeeper({
+      ...deps,
+      keepsHistory: limits.retention === null,
+      isQuotaSet: limits.isQuotaSet ?? false,
+    });
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestLimit(requestsPerSecond, clock);
   }

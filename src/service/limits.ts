@@ -14,6 +14,8 @@ export interface ServiceLimits {
   readonly callTimeoutMs: number;
   /** Null: only clients compact the history. */
   readonly retention: Retention | null;
+  /** Whether the operator has set a quota, in place of the default. */
+  readonly isQuotaSet?: boolean;
   readonly valueBytesMax: number;
   /** Of one user or address. Null: no limit. */
   readonly requestsPerSecond: number | null;
@@ -25,7 +27,7 @@ const MIB = 1024 * 1024;
 
 export function serviceLimits(
   electionMs: number,
-  settings: Pick<ServiceLimits, "retention" | "valueBytesMax" | "requestsPerSecond">,
+  settings: Pick<ServiceLimits, "retention" | "isQuotaSet" | "valueBytesMax" | "requestsPerSecond">,
 ): ServiceLimits {
   return {
     // A leader takes about as many writes in a second.

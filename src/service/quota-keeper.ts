@@ -5,6 +5,7 @@
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../kv/command.ts";
 import { FORMAT } from "../kv/format.ts";
+import { mayHaveFirstRelease, NO_QUOTA } from "../kv/quota.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import { membersOf } from "../raft/membership.ts";
@@ -13,10 +14,12 @@ import type { NodeId, Term } from "../raft/types.ts";
 
 export interface QuotaKeeperDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
-  readonly store: Pick<KvStore, "quota" | "format">;
+  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The setting of the leader counts. */
   readonly keepsHistory: boolean;
+  /** Whether the operator has set a quota. The setting of the leader counts. */
+  readonly isQuotaSet: boolean;
   /** The newest format that a member can read, by its last answer; null: it has never answered. */
   readonly formatOf: (id: NodeId) => number | null;
 }
@@ -29,6 +32,8 @@ export interface MemberCapacity {
 
 /** After this time without an answer, the capacity of a member no longer limits the quota. */
 export const SILENCE_MS = 60_000;
+/** The first quota is at least this multiple of the data: room to grow, and below the warning. */
+const FIRST_QUOTA_FACTOR = 1.5;
 
 export class QuotaKeeper {
   readonly #deps: QuotaKeeperDeps;
@@ -76,13 +81,32 @@ export class QuotaKeeper {
       capacities.length === answers.length || now - this.#termStartedAt >= SILENCE_MS;
     // A node with a corrupt state does not answer even itself.
     if (capacities.length === 0) return;
+    // The first release exits on a quota command.
+    if (mayHaveFirstRelease(store)) return;
     const { quota } = store;
-    const wanted = leastOf(isComplete ? capacities : [...capacities, quota]);
+    const wanted = this.#withInherited(leastOf(isComplete ? capacities : [...capacities, quota]));
     // Members of format 1 could not read the flag.
     const keepsHistory = this.#deps.keepsHistory && store.format > 1;
     const isSame = wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow;
-    if (isSame && keepsHistory === (quota.keepsHistory ?? false)) return;
+    const hasSameFlags =
+      keepsHistory === (quota.keepsHistory ?? false) && wanted.isInherited === quota.isInherited;
+    if (isSame && hasSameFlags) return;
     this.#submit({ type: "quota", ...wanted, ...(keepsHistory && { keepsHistory }) });
+  }
+
+  /**
+   * A cluster that had no quota may hold more than the default one. Its first quota is above that,
+   * and stays until the data fits, the members have more capacity, or the operator sets a quota.
+   */
+  #withInherited(capacity: Quota): Quota {
+    const { store, isQuotaSet } = this.#deps;
+    const { quota, usedBytes, format } = store;
+    const mayInherit = quota.isInherited ?? quota.bytes === NO_QUOTA.bytes;
+    if (!mayInherit || isQuotaSet || format < 3) return capacity;
+    const needed = Math.ceil(usedBytes * FIRST_QUOTA_FACTOR);
+    const bytes = quota.isInherited ? quota.bytes : needed;
+    const fits = needed <= capacity.bytes || bytes < capacity.bytes;
+    return fits ? capacity : { ...capacity, bytes, isInherited: true };
   }
 
   #raiseFormat(formatOf: (id: NodeId) => number): void {

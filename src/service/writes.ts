@@ -3,7 +3,10 @@
  * from this node's own state when that applies the entry. If a write fails, the client learns
  * whether it may have been applied: "not applied" is only said if that is certain, now and later.
  */
+import { decodeCommand, encodeCommand } from "../kv/command.ts";
 import { formatOf } from "../kv/format.ts";
+import { withOldTtl } from "../kv/old-ttl.ts";
+import { mayHaveFirstRelease } from "../kv/quota.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Outcome } from "../node/waiters.ts";
@@ -29,7 +32,7 @@ export interface WriteLimits {
 export interface WriterDeps {
   readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied" | "currentMembers">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
-  readonly store: Pick<KvStore, "hasRoom" | "format" | "commands">;
+  readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands">;
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly leaders: LeaderWatch;
   readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "ask">;
@@ -47,6 +50,8 @@ const BUSY_MS = 100;
 const BUSY_MS_MAX = 800;
 /** A command has to fit into one request to another node, together with smaller ones. */
 const COMMAND_BYTES_MAX = 12 * 1024 * 1024;
+/** A cluster that has applied no command after this time is not new, but empty and older. */
+const FIRST_COMMAND_MS = 1_000;
 
 interface Pending {
   readonly command: Uint8Array;
@@ -102,11 +107,13 @@ export class Writer {
 
 class PendingWrite implements LeaderRequestSteps {
   readonly #deps: WriterDeps;
-  readonly #command: Uint8Array;
+  #command: Uint8Array;
   readonly #deadline: Millis;
   readonly #end: (result: KvResult | ServiceError) => void;
   readonly #request: LeaderRequest;
   #isChecked = false;
+  /** When this write first found a cluster without commands. */
+  #foundEmptyAt: Millis | null = null;
   /** A leader has appended the command, so it will be applied or replaced by another entry. */
   #isTaken = false;
   /** The next pause if the leader is busy. */
@@ -137,6 +144,7 @@ class PendingWrite implements LeaderRequestSteps {
     this.#isTaken = false;
     const isPossible = store.hasRoom(this.#command) && isReadable(this.#command, store);
     if (!this.#isChecked && !isPossible) return this.#check();
+    if (!this.#isChecked && forOlder(this.#command, store) !== null) return this.#check();
     this.#isChecked = true;
     if (leader !== leaders.self) {
       this.#withdraw = forwarding.ask(this.#command, (reply) => this.#onReply(reply));
@@ -155,13 +163,17 @@ class PendingWrite implements LeaderRequestSteps {
    * which must not be called "not applied" then.
    */
   #check(): void {
-    const { store, freshness } = this.#deps;
+    const { store, freshness, clock } = this.#deps;
     this.#withdraw = () => true;
     const decide = () => {
       if (this.#request.isEnded) return;
       // The first command of a new cluster raises its format, and is on its way.
-      if (store.commands === 0) return this.#request.retry();
+      if (store.commands === 0) {
+        this.#foundEmptyAt ??= clock.now();
+        if (clock.now() - this.#foundEmptyAt < FIRST_COMMAND_MS) return this.#request.retry();
+      }
       this.#isChecked = true;
+      this.#command = forOlder(this.#command, store) ?? this.#command;
       if (!isReadable(this.#command, store)) this.#finish(tooNew());
       else if (store.hasRoom(this.#command)) this.#request.attempt();
       else this.#finish(noSpace());
@@ -256,6 +268,13 @@ function nothing(): void {}
 
 function isReadable(command: Uint8Array, { format }: Pick<KvStore, "format">): boolean {
   return formatOf(command) <= format;
+}
+
+/** The command as the first release can read it. Null: it needs no change. */
+function forOlder(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
+  if (!mayHaveFirstRelease(store)) return null;
+  const older = encodeCommand(withOldTtl(decodeCommand(command)));
+  return older.every((byte, at) => byte === command[at]) ? null : older;
 }
 
 /** It would stop the members that cannot read it. */

@@ -176,7 +176,7 @@ export function commandOf(others: fc.Arbitrary<PlainCommand>): fc.Arbitrary<Comm
     ),
     command: fc.oneof(client, once),
   });
-  const format = fc.integer({ min: 1, max: 2 });
+  const format = fc.integer({ min: 1, max: 3 });
   const revision = fc.nat({ max: 2 ** 40 });
   const bump: fc.Arbitrary<Command> = fc.record({ type: fc.constant("bump" as const), revision });
   return fc.oneof(

@@ -8,7 +8,9 @@ import { Keyspace } from "../../src/kv/keyspace.ts";
 import { Leases } from "../../src/kv/leases.ts";
 import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
 import { RESPONSE_BYTES_MAX, withoutValues } from "../../src/kv/idempotency.ts";
+import { FORMAT } from "../../src/kv/format.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
+import { rulesOfFormat } from "../../src/kv/rules.ts";
 import {
   TABLE_BYTES_MAX,
   RESPONSE_MIN_MS,
@@ -21,6 +23,8 @@ import { encodeResult, type KvResult } from "../../src/kv/result.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import type { Metadata } from "../../src/kv/version.ts";
 import { apply, chunksOf, key, put, restored, sums } from "./fixtures.ts";
+
+const RULES = rulesOfFormat(FORMAT);
 
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER;
 const LARGE: Metadata = {
@@ -63,7 +67,7 @@ function stateOf() {
     responses: new IdempotencyTable(),
     users: new Users(),
     quota: NO_QUOTA,
-    format: 1,
+    format: FORMAT,
   };
   const ask = (command: Command, time: number) => applyCommand(state, command, time);
   return { ...state, ask };
@@ -98,7 +102,7 @@ describe("idempotency keys", () => {
     const result = encodedOutcome(LARGEST);
     const most = Math.ceil(TABLE_BYTES_MAX / (IDEMPOTENCY_KEY_MAX + result.length));
     let count = 0;
-    for (; count <= most && responses.makeRoom(time); count++) {
+    for (; count <= most && responses.makeRoom(time, RULES); count++) {
       responses.load({ label: nameOf(from + count), fingerprint: 1, time, result });
     }
     expect(count).toBeLessThanOrEqual(most);
@@ -109,18 +113,19 @@ describe("idempotency keys", () => {
     const responses = new IdempotencyTable();
     const first = fill(responses, { from: 0, time: 1 });
     expect(first).toBeGreaterThan(39_000); // As is promised, whatever the results are.
-    expect(responses.makeRoom(1 + RESPONSE_MIN_MS)).toBe(false);
+    expect(responses.makeRoom(1 + RESPONSE_MIN_MS, RULES)).toBe(false);
     expect(responses.size).toBe(first);
     const time = 2 + RESPONSE_MIN_MS;
     expect(fill(responses, { from: first, time })).toBe(first);
     const has = (at: number) => responses.has(nameOf(at));
     expect([has(first - 1), has(first), has(2 * first - 1)]).toEqual([false, true, true]);
     // Whose time is not over yet stay where there are not too many.
-    for (let calls = 0; calls < first; calls++) responses.makeRoom(time + RESPONSE_MIN_MS + 1);
+    for (let calls = 0; calls < first; calls++)
+      responses.makeRoom(time + RESPONSE_MIN_MS + 1, RULES);
     const rest = responses.size;
     expect(rest).toBeLessThan(TABLE_BYTES_SOFT / sizeOfOutcome(LARGEST));
     expect(rest).toBeGreaterThan(first / 3);
-    expect(responses.makeRoom(time + RESPONSE_TTL_MS + 1)).toBe(true);
+    expect(responses.makeRoom(time + RESPONSE_TTL_MS + 1, RULES)).toBe(true);
     expect(rest - responses.size).toBeGreaterThan(1);
     expect(rest - responses.size).toBeLessThanOrEqual(100);
   });

@@ -4,16 +4,18 @@ import { bytesOf } from "../../src/lib/bytes.ts";
 import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
 import type { Compare } from "../../src/kv/compare.ts";
 import type { Operation } from "../../src/kv/operation.ts";
-import {
-  READ_KEY_BYTES,
-  TXN_KEYS_MAX,
-  TXN_READ_BYTES_MAX,
-  TXN_REVISIONS_MAX,
-} from "../../src/kv/read-budget.ts";
+import { FORMAT } from "../../src/kv/format.ts";
+import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { processorMs } from "../../src/server/long-turns.ts";
 import { apply, chunksOf, compact, key, restored } from "./fixtures.ts";
 
+const {
+  readKeyBytes: READ_KEY_BYTES,
+  txnKeysMax: TXN_KEYS_MAX,
+  txnRevisionsMax: TXN_REVISIONS_MAX,
+} = FIXED;
+const TXN_READ_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
 const ALL = { key: key(""), end: null } as const;
 type TxnCommand = Extract<PlainCommand, { readonly type: "txn" }>;
 

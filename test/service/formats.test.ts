@@ -1,6 +1,8 @@
 /** What clients may write while some members run an older version, and what never fits. */
-import { afterEach, beforeEach, expect, test } from "vitest";
-import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { decodeCommand, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
+import { FORMAT } from "../../src/kv/format.ts";
+import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
 import type { ServiceError } from "../../src/service/errors.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
@@ -62,4 +64,29 @@ test("a transaction that no request to another node has room for is refused", as
   const refused = { code: "VALUE_TOO_LARGE", outcome: "not_applied", retryable: false };
   expect(await refusalOf(service.write(txn, within()))).toEqual(refused);
   expect(store.commands).toBe(commands);
+});
+
+test("keys with a TTL and locks are written as the first release reads them", async () => {
+  const { service, store } = node;
+  const applied = vi.spyOn(store, "apply");
+  const put = { ...putOf("ttl", "v"), lease: { kind: "ttl", ttlMs: 60_000 } } as const;
+  const retried = () => ({ ...within(), idempotencyKey: "first" });
+  await service.write(put, retried());
+  await service.locks.acquire({ name: "l", owner: "me", ttlMs: 60_000, waitMs: 0 }, within());
+  const written = () => JSON.stringify(applied.mock.calls.map(([bytes]) => decodeCommand(bytes)));
+  expect(written().match(/"kind":"(oldTtl|ttl)"/g)).toEqual(['"kind":"oldTtl"', '"kind":"oldTtl"']);
+
+  node.node.submit([encodeCommand({ type: "format", format: FORMAT })], () => {});
+  await eventually(() => expect(store.format).toBe(FORMAT));
+  expect(await service.write(put, retried())).toMatchObject({ isReplay: true });
+  const { current } = await service.write(put, within());
+  expect(current?.lease).toBeGreaterThanOrEqual(TTL_LEASE_ID_MIN);
+});
+
+test("a key with a TTL can be the first write to an empty cluster in format 1", async () => {
+  await lab.close();
+  lab = await Lab.start(["n1"], { format: 1 });
+  const { service } = await lab.leader();
+  const put = { ...putOf("ttl", "v"), lease: { kind: "ttl", ttlMs: 60_000 } } as const;
+  expect(await service.write(put, within())).toMatchObject({ current: { lease: 1 } });
 });

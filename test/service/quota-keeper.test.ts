@@ -1,12 +1,14 @@
 /** The leader sets the quota to what the members can hold. */
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../src/kv/command.ts";
+import { FORMAT } from "../../src/kv/format.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, type NodeId, type Term } from "../../src/raft/types.ts";
 import { QuotaKeeper, type QuotaKeeperDeps, SILENCE_MS } from "../../src/service/quota-keeper.ts";
+import { chunksOf, del, put, restore } from "../kv/fixtures.ts";
 
 const term = 3 as Term;
 const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLow });
@@ -20,6 +22,7 @@ class World {
   readonly members = ["n1", "n2", "n3"] as NodeId[];
   readonly deps: QuotaKeeperDeps = {
     keepsHistory: false,
+    isQuotaSet: false,
     formatOf: (id) => this.formats[this.members.indexOf(id)] ?? null,
     node: {
       currentMembers: () => ({
@@ -35,6 +38,10 @@ class World {
     clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
   };
   keeper = new QuotaKeeper(this.deps);
+
+  constructor(format = FORMAT) {
+    if (format > 1) this.store.apply(encodeCommand({ type: "format", format }), 1);
+  }
 
   hear(capacities: readonly (Quota | null)[], at: Term = term): Quota {
     this.keeper.update(
@@ -84,16 +91,16 @@ test("a new leader gives no more than there was before it has heard all", () => 
 });
 
 test("a new cluster has the newest format at once, unless a member is known to be older", () => {
-  const [same, mixed] = [new World(), new World()];
-  same.formats = [2, null, null];
-  mixed.formats = [2, null, 1];
+  const [same, mixed] = [new World(1), new World(1)];
+  same.formats = [FORMAT, null, null];
+  mixed.formats = [FORMAT, null, 1];
   for (const { keeper } of [same, mixed]) keeper.begin();
-  expect([same.store.format, mixed.store.format]).toEqual([2, 1]);
+  expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
 test("the format is raised once all members have answered, and know it", () => {
   const here = capacity(9);
-  const world = new World();
+  const world = new World(1);
   const hear = (formats: World["formats"], capacities: readonly (Quota | null)[]) => {
     world.formats = formats;
     world.hear(capacities);
@@ -107,13 +114,17 @@ test("the format is raised once all members have answered, and know it", () => {
   expect(hear([2, 2, 2], [here, here, here])).toBe(1);
   world.members.pop();
   expect(hear([2, 2, 2], [here, here, here])).toBe(2);
+  world.hear([here, here, here]);
   const { commands } = world.store;
   expect(hear([2, 2, 1], [here, here, here])).toBe(2);
   expect(world.store.commands).toBe(commands);
+  expect(hear([3, 3, 2], [here, here, here])).toBe(2);
+  expect(hear([3, 3, 3], [here, here, here])).toBe(3);
 });
 
 test("it keeps history as the leader's setting says, once all members can read that", () => {
-  const world = new World();
+  const world = new World(1);
+  world.store.apply(encodeCommand({ type: "quota", ...capacity(9) }), 1);
   const all = [capacity(9), capacity(9), capacity(9)];
   world.keeper = new QuotaKeeper({ ...world.deps, keepsHistory: true });
   expect(world.hear(all)).toEqual(capacity(9));
@@ -122,4 +133,54 @@ test("it keeps history as the leader's setting says, once all members can read t
   expect(world.hear(all)).toEqual({ ...capacity(9), keepsHistory: true });
   world.keeper = new QuotaKeeper(world.deps);
   expect(world.hear(all)).toEqual(capacity(9));
+});
+
+test("no quota is written while a member may run the first release", () => {
+  const world = new World(1);
+  world.formats = [FORMAT, FORMAT, 1];
+  world.hear([capacity(9), capacity(9), null]);
+  world.now = 2 * SILENCE_MS;
+  world.hear([capacity(9), capacity(9), null]);
+  expect(world.store.commands).toBe(0);
+});
+
+describe("a cluster that holds more than the default quota before it has one", () => {
+  const all = (bytes: number) => [capacity(bytes), capacity(bytes), capacity(bytes)];
+  const INHERITED = { ...capacity(15_000), isInherited: true };
+
+  /** Holds 10,000 bytes. */
+  function upgraded(): World {
+    const world = new World(1);
+    world.store.apply(encodeCommand(put("k", "x".repeat(10_000 - 129))), 1);
+    world.formats = [FORMAT, FORMAT, FORMAT];
+    world.hear(all(5_000));
+    expect(world.hear(all(5_000))).toEqual(INHERITED);
+    return world;
+  }
+
+  test("accepts writes, and keeps that quota across a snapshot and a new leader", () => {
+    const world = upgraded();
+    expect(world.store.apply(encodeCommand(put("more", "x".repeat(4_000))), 1).ok).toBe(true);
+    restore(world.store, chunksOf(world.store));
+    world.keeper = new QuotaKeeper(world.deps);
+    const { commands } = world.store;
+    expect(world.hear([capacity(5_000), null, null], 4 as Term)).toEqual(INHERITED);
+    expect(world.hear(all(5_000), 4 as Term)).toEqual(INHERITED);
+    expect(world.store.commands).toBe(commands);
+  });
+
+  test("gets the default quota once its data fits, and keeps it", () => {
+    const world = upgraded();
+    world.store.apply(encodeCommand(del("k")), 1);
+    expect(world.hear(all(5_000))).toEqual(capacity(5_000));
+    world.store.apply(encodeCommand(put("k", "x".repeat(4_800))), 1);
+    expect(world.hear(all(5_000))).toEqual(capacity(5_000));
+  });
+
+  test("gets a greater capacity of its members, or a quota that the operator sets", () => {
+    expect(upgraded().hear(all(16_000))).toEqual(capacity(16_000));
+    const world = upgraded();
+    world.keeper = new QuotaKeeper({ ...world.deps, isQuotaSet: true });
+    expect(world.hear(all(5_000))).toEqual(capacity(5_000));
+  });
 });

@@ -1,5 +1,6 @@
 /** Changes of users, roles and tokens. `needs.ts` has checked the rights of the author before. */
 import type { KeyRange } from "../query.ts";
+import { FIXED } from "../rules.ts";
 import type { Token } from "./tokens.ts";
 import { type Permission, type Role, ROOT, type User, type Users } from "./users.ts";
 
@@ -49,10 +50,6 @@ type AuthRefusal =
   | "ROOT_PROTECTED"
   | "TOO_MANY_USERS";
 
-/** Of users, and of roles. */
-const COUNT_MAX = 10_000;
-/** Roles of a user, and permissions of a role. */
-const GRANTS_MAX = 1_000;
 const NO_RIGHTS = { permissions: [], isOperator: false } as const;
 
 type Outcome = AuthRefusal | "NO_CHANGE" | null;
@@ -136,7 +133,7 @@ function changeUser(users: Users, change: UserChange): Outcome {
     case "grantRole": {
       if (change.role !== ROOT && !users.roles.has(change.role)) return "ROLE_NOT_FOUND";
       if (user.roles.includes(change.role)) return "NO_CHANGE";
-      if (user.roles.length >= GRANTS_MAX) return "TOO_MANY_USERS";
+      if (user.roles.length >= FIXED.grantsMax) return "TOO_MANY_USERS";
       users.users.set(name, { ...user, roles: [...user.roles, change.role].toSorted() });
       return null;
     }
@@ -152,8 +149,8 @@ function putUser(users: Users, { user: name, passwordHash, newRoles }: UserPut):
   const roles = [...new Set(newRoles ?? known?.roles)].toSorted();
   if (users.isEnabled && name === ROOT && !roles.includes(ROOT)) return "ROOT_PROTECTED";
   if (roles.some((role) => role !== ROOT && !users.roles.has(role))) return "ROLE_NOT_FOUND";
-  const isTooMany = known === undefined && users.users.size >= COUNT_MAX;
-  if (isTooMany || roles.length > GRANTS_MAX) return "TOO_MANY_USERS";
+  const isTooMany = known === undefined && users.users.size >= FIXED.usersMax;
+  if (isTooMany || roles.length > FIXED.grantsMax) return "TOO_MANY_USERS";
   if (known === undefined || passwordHash !== null)
     replaceUser(users, { name, roles }, passwordHash);
   else users.users.set(name, { ...known, roles });
@@ -195,8 +192,8 @@ function changeRole(users: Users, change: RoleChange): Outcome {
 
 /** Makes the role, or replaces the one of this name. */
 function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome {
-  const isTooMany = !users.roles.has(name) && users.roles.size >= COUNT_MAX;
-  if (isTooMany || permissions.length > GRANTS_MAX) return "TOO_MANY_USERS";
+  const isTooMany = !users.roles.has(name) && users.roles.size >= FIXED.usersMax;
+  if (isTooMany || permissions.length > FIXED.grantsMax) return "TOO_MANY_USERS";
   users.roles.set(name, { name, permissions: permissions.toSorted(byKey), isOperator });
   return null;
 }

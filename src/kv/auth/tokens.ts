@@ -1,4 +1,5 @@
 /** Tokens, by which clients prove who they are. Only their hashes are known here. */
+import { FIXED } from "../rules.ts";
 
 export interface Token {
   /** SHA-256 of the token, as a byte string. */
@@ -10,10 +11,6 @@ export interface Token {
   /** In cluster time. */
   readonly endsAt: number;
 }
-
-const COUNT_MAX = 10_000;
-/** Of one user, so that nobody can take the places of all. */
-const OWN_MAX = 1_000;
 
 /** In the order in which they were made or renewed. */
 export class Tokens {
@@ -82,7 +79,7 @@ export class Tokens {
   }
 
   private hasRoom(user: string): boolean {
-    return this.all.size < COUNT_MAX && this.countOf(user) < OWN_MAX;
+    return this.all.size < FIXED.tokensMax && this.countOf(user) < FIXED.userTokensMax;
   }
 
   private countOf(user: string): number {
@@ -97,7 +94,7 @@ export class Tokens {
 
   /** The oldest: of this user, if that is who has too many. */
   private dropSession(user: string): void {
-    const isOwn = this.countOf(user) >= OWN_MAX;
+    const isOwn = this.countOf(user) >= FIXED.userTokensMax;
     for (const token of this.all.values()) {
       const isSession = token.purpose === null && (!isOwn || token.user === user);
       if (isSession) return void this.all.delete(token.hash);

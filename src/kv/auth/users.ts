@@ -7,10 +7,11 @@
 import type { Key } from "../key.ts";
 import type { KeyRange } from "../query.ts";
 import { KeyRanges } from "./key-ranges.ts";
+import { FIXED } from "../rules.ts";
 import { Tokens } from "./tokens.ts";
 
 /** Of the name of a user. */
-export const USER_BYTES_MAX = 256;
+export const USER_BYTES_MAX = FIXED.userBytesMax;
 
 /** Who sent a command. */
 export interface Author {

@@ -53,8 +53,8 @@ export const room: readonly Mutation[] = [
     edits: [
       {
         file: quota,
-        from: 'return type === "grant" ? LEASE_BYTES : 0;',
-        to: "return LEASE_BYTES;",
+        from: 'return type === "grant" ? FIXED.leaseBytes : 0;',
+        to: "return FIXED.leaseBytes;",
       },
     ],
     tests: ["test/kv/quota.test.ts"],

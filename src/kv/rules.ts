@@ -1,0 +1,111 @@
+/**
+ * Every limit and size that decides what a command does. They are part of the log format: with
+ * another value, the same log replays to another state. So the values of a released format never
+ * change, which test/kv/rules.test.ts checks. `apply` reads no setting of a node: the quota and the
+ * retention of history arrive as commands.
+ *
+ * To change a rule, make it a field of `Rules` (move it out of `FIXED`), and give the new value to
+ * the newest format if that is unreleased, or to a new format otherwise.
+ */
+import { must } from "../lib/assert.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** The rules that differ between formats. */
+export interface Rules {
+  /** What a transaction may read: the keys and values that it returns or compares. */
+  readonly txnReadBytesMax: number;
+  /** The memory of a cached response, besides its label and its bytes. */
+  readonly responseOverheadBytes: number;
+  /** The longest label of a cached response: the idempotency key, a line feed and a user name. */
+  readonly responseLabelBytesMax: number;
+  /** A retry of a put with a TTL matches a first attempt that was written in format 1. */
+  readonly matchesOldTtl: boolean;
+}
+
+const FORMAT_1: Rules = {
+  txnReadBytesMax: 8 * MIB,
+  responseOverheadBytes: 400,
+  responseLabelBytesMax: 128,
+  matchesOldTtl: false,
+};
+
+const FORMAT_2: Rules = {
+  ...FORMAT_1,
+  txnReadBytesMax: 2 * MIB,
+  responseOverheadBytes: 250,
+  responseLabelBytesMax: 128 + 1 + 256,
+};
+
+const FORMAT_3: Rules = { ...FORMAT_2, txnReadBytesMax: 8 * MIB, matchesOldTtl: true };
+
+const RULES = [FORMAT_1, FORMAT_2, FORMAT_3];
+
+export function rulesOfFormat(format: number): Rules {
+  return must(RULES[format - 1], "a format without rules");
+}
+
+/** The rules that are equal in all formats that use them. */
+export const FIXED = {
+  // A command beyond these limits is malformed.
+  keyBytesMax: 4 * KIB,
+  valueBytesMax: 8 * MIB,
+  /** A larger value needs format 2. */
+  format1ValueBytesMax: MIB,
+  conditionsMax: 16,
+  txnLengthMax: 128,
+  txnDepthMax: 8,
+  commandLeasesMax: 10_000,
+  idempotencyKeyMax: 128,
+  userBytesMax: 256,
+
+  /** The keys that a transaction may read, count and compare: to return them takes about 5 ms. */
+  txnKeysMax: 20_000,
+  /** How far back its reads of the past may go in total: each undoes all changes since then. */
+  txnRevisionsMax: 100_000,
+  /** What a returned key counts besides its name and its value. */
+  readKeyBytes: 128,
+  /** The longest counter: 16 digits and a sign. */
+  counterBytes: 17,
+
+  ttlLeaseIdMin: 2 ** 52,
+  /** The least by which a bump raises the revision, even if it was made with a wrong clock. */
+  bumpMin: 1_000_000_000,
+
+  /** The memory of a version besides its key and value. The state hash covers it too. */
+  versionBytes: 128,
+  /** The memory of a lease without its keys. */
+  leaseBytes: 400,
+  /** A key with a TTL and a value of up to this size can be renewed in a full cluster. */
+  renewedValueBytesMax: 4 * KIB,
+  /** More than any command adds: with this much room, nothing has to be counted. */
+  plentyBytes: 32 * MIB,
+  /** History and cached responses each get this share of what the keys leave free. */
+  freeShare: 1 / 2,
+  /** History gets at least this share of the quota. */
+  historyShare: 1 / 8,
+  /** Trimming leaves this share of the history's room, so that not every command compacts. */
+  trimmedShare: 3 / 4,
+  /** Kept history is trimmed at this many quotas: lock renewals add to it and are never refused. */
+  keptQuotasMax: 2,
+  /** Cached responses get at least this share of the quota. */
+  responsesShare: 1 / 4,
+
+  responseTtlMs: 10 * 60_000,
+  responseMinMs: 60_000,
+  responsesSoft: 200_000,
+  responsesBytesSoft: 96 * MIB,
+  responsesBytesMax: 256 * MIB,
+  responseBytesMax: 6 * KIB,
+  /** Dropped by one command: enough to make room for the largest response, in a short time. */
+  responsesDroppedMax: 64,
+
+  /** The number of users, and of roles. */
+  usersMax: 10_000,
+  /** The roles of a user, and the permissions of a role. */
+  grantsMax: 1_000,
+  tokensMax: 10_000,
+  /** The tokens of one user, so that no user can take all places. */
+  userTokensMax: 1_000,
+} as const;

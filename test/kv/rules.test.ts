@@ -1,0 +1,142 @@
+/**
+ * The rules of a released format never change. If a test here fails, do not edit its numbers: give
+ * the new value to a new format, as src/kv/rules.ts describes.
+ */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { type Command, decodeCommand, encodeCommand } from "../../src/kv/command.ts";
+import { FORMAT, formatOf } from "../../src/kv/format.ts";
+import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
+import { KvStore } from "../../src/kv/store.ts";
+import { NewerError } from "../../src/lib/bytes.ts";
+import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
+
+const MIB = 1024 * 1024;
+
+const FORMAT_1 = {
+  keyBytesMax: 4_096,
+  valueBytesMax: 8 * MIB,
+  format1ValueBytesMax: MIB,
+  conditionsMax: 16,
+  txnLengthMax: 128,
+  txnDepthMax: 8,
+  commandLeasesMax: 10_000,
+  idempotencyKeyMax: 128,
+  userBytesMax: 256,
+  txnKeysMax: 20_000,
+  txnReadBytesMax: 8 * MIB,
+  txnRevisionsMax: 100_000,
+  readKeyBytes: 128,
+  counterBytes: 17,
+  ttlLeaseIdMin: 2 ** 52,
+  bumpMin: 1_000_000_000,
+  versionBytes: 128,
+  leaseBytes: 400,
+  renewedValueBytesMax: 4_096,
+  plentyBytes: 32 * MIB,
+  freeShare: 0.5,
+  historyShare: 0.125,
+  trimmedShare: 0.75,
+  keptQuotasMax: 2,
+  responsesShare: 0.25,
+  responseTtlMs: 600_000,
+  responseMinMs: 60_000,
+  responsesSoft: 200_000,
+  responsesBytesSoft: 96 * MIB,
+  responsesBytesMax: 256 * MIB,
+  responseBytesMax: 6_144,
+  responsesDroppedMax: 64,
+  responseOverheadBytes: 400,
+  responseLabelBytesMax: 128,
+  matchesOldTtl: false,
+  usersMax: 10_000,
+  grantsMax: 1_000,
+  tokensMax: 10_000,
+  userTokensMax: 1_000,
+};
+const FORMAT_2 = {
+  ...FORMAT_1,
+  txnReadBytesMax: 2 * MIB,
+  responseOverheadBytes: 250,
+  responseLabelBytesMax: 385,
+};
+/** Unreleased: its values may change until it is released. */
+const FORMAT_3 = { ...FORMAT_2, txnReadBytesMax: 8 * MIB, matchesOldTtl: true };
+
+/** Numbers in src/kv that are not in rules.ts, and why they are no rules. */
+const OTHER_NUMBERS = {
+  "codes in commands and digests, which the golden logs contain": [
+    "command.ts: HAS_LEASE",
+    "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
+    "format.ts: FORMAT",
+    "operation.ts: RETURN_PREVIOUS VALUE_STAYS",
+    "query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
+  ],
+  "they change the use of memory and time, but no result": [
+    "command.ts: SMALL_BYTES",
+    "history.ts: BLOCK",
+    "keyspace.ts: DELETED_SINGLY_MAX PAUSE_KEYS",
+    "store.ts: SETTLED_AT_ONCE PURGE_PER_COMMAND",
+    "version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
+    "version.ts: STRING_BYTES_MAX",
+  ],
+  "they are local to a node": [
+    "range.ts: SLICE_STEPS BYTES_PER_STEP",
+    "result.ts: RESULT_BYTES",
+    "retention.ts: SAMPLE_MS SAMPLES_MAX",
+    "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",
+  ],
+};
+
+test("every format has the rules that are recorded for it", () => {
+  const all = Array.from({ length: FORMAT }, (_, at) => ({ ...FIXED, ...rulesOfFormat(at + 1) }));
+  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3]);
+});
+
+test("every other numeric constant of the state machine is known to be no rule", () => {
+  const folder = join(import.meta.dirname, "../../src/kv");
+  // Snapshots have a format number of their own.
+  const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
+    (file) => file.endsWith(".ts") && !/^(rules|snapshot)\.ts$/.test(file),
+  );
+  const found = files.flatMap((file) => {
+    const text = readFileSync(join(folder, file), "utf8");
+    const constants = text.matchAll(/^(?:export )?const (\w+)(?:: number)? = \d/gm);
+    return [...constants].map(([, name]) => `${file}: ${name}`);
+  });
+  const known = Object.values(OTHER_NUMBERS).flatMap((lines) =>
+    lines.flatMap((line) => {
+      const [file, ...names] = line.split(" ");
+      return names.map((name) => `${file} ${name}`);
+    }),
+  );
+  expect(found.toSorted()).toEqual(known.toSorted());
+});
+
+const QUOTA: Command = { type: "quota", bytes: 2 ** 40, isDiskLow: false };
+
+test.each<[string, readonly Command[], number]>([
+  ["the first release", [], 8],
+  ["a quota", [QUOTA], 2],
+  ["a bump", [{ type: "bump", revision: 2 }], 2],
+  ["format 2", [{ type: "format", format: 2 }], 2],
+  ["a quota and format 3", [QUOTA, { type: "format", format: 3 }], 8],
+])("the state selects how much a transaction may read: %s", (_, commands, mebibytes) => {
+  const first = new KvStore();
+  apply(first, put("k", "x".repeat(MIB - 129)), ...commands);
+  const get = { type: "get", key: key("k"), limit: 0, keysOnly: false, countOnly: false } as const;
+  const reading = (count: number): Command => {
+    const success = Array.from({ length: count }, () => get);
+    return { type: "txn", compares: [], success, failure: [] };
+  };
+  for (const store of [restored(chunksOf(first)), first]) {
+    expect(apply(store, reading(mebibytes)).ok).toBe(true);
+    expect(apply(store, reading(mebibytes + 1))).toMatchObject({ code: "TXN_TOO_LARGE" });
+  }
+});
+
+test("a node cannot read the command that raises the format beyond its own", () => {
+  expect(formatOf(encodeCommand({ type: "format", format: FORMAT }))).toBe(FORMAT);
+  expect(() => decodeCommand(Uint8Array.of(2, 13, FORMAT + 1))).toThrow(NewerError);
+});
