@@ -144,10 +144,12 @@ const FILES_MIN = 16;
 
 /** `bytesMax`: how much the directory may use; null: the whole file system. */
 export function spaceIn(path: string, bytesMax: number | null): DiskSpace {
-  const { bavail, blocks, bsize, files, ffree } = statfsSync(path);
+  const { bavail, blocks, bsize, frsize, files, ffree } = statfsSync(path);
+  // The counts are in fragments, whose size older versions of Node.js do not report.
+  const unit = frsize || bsize;
   // Some file systems report 0, as they do not limit the number of files.
-  const free = files > 0 && ffree < FILES_MIN ? 0 : bavail * bsize;
-  const total = blocks * bsize;
+  const free = files > 0 && ffree < FILES_MIN ? 0 : bavail * unit;
+  const total = blocks * unit;
   if (bytesMax === null) return { free, freeOnDisk: free, total };
   const left = Math.max(0, bytesMax - bytesIn(path));
   return { free: Math.min(free, left), freeOnDisk: free, total: Math.min(total, bytesMax) };

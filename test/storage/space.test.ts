@@ -1,0 +1,19 @@
+/** The space of a file system, from what statfs reports. */
+import fs, { type StatsFs } from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { spaceIn } from "../../src/storage/node-files.ts";
+
+test.for([
+  ["fragments, as on virtiofs", { bsize: 1_048_576, frsize: 4_096 }],
+  ["blocks where Node.js reports no fragment size", { bsize: 4_096 }],
+] as const)("space is counted in %s", ([, sizes]) => {
+  const stats = { ...sizes, blocks: 10, bavail: 2, files: 0, ffree: 0 } as StatsFs;
+  const statfs = vi.spyOn(fs, "statfsSync").mockReturnValue(stats);
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    statfs.mockRestore();
+    syncBuiltinESMExports();
+  });
+  expect(spaceIn(".", null)).toEqual({ free: 8_192, freeOnDisk: 8_192, total: 40_960 });
+});
