@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { Turns } from "../../src/lib/turns.ts";
 import type { Parts } from "../../src/server/assemble.ts";
-import type { BackupTarget } from "../../src/server/backup/target.ts";
+import { type BackupTarget, backupName } from "../../src/server/backup/target.ts";
 import { startBackups } from "../../src/server/backup/schedule.ts";
 import type { Config } from "../../src/server/config.ts";
 import type { Log } from "../../src/server/log.ts";
@@ -28,4 +28,27 @@ test("after a failure the next try comes, also if the clock is put back meanwhil
   vi.setSystemTime(Date.now() - 24 * 3_600_000);
   await vi.advanceTimersByTimeAsync(360_000);
   expect(list).toHaveBeenCalledTimes(2);
+});
+
+test("an old backup that cannot be removed does not stop the pruning", async () => {
+  const stored = [0, 1_000, 2_000].map((at) => ({ name: backupName("abcd", at), at, bytes: 1 }));
+  const [locked, old] = stored.map(({ name }) => name);
+  const remove = vi.fn(async (name: string) => {
+    if (name === locked) throw new Error("it is locked");
+  });
+  const list = async () => stored;
+  const target = { text: "there", list, write: async () => {}, remove } as unknown as BackupTarget;
+  const parts = {
+    self: { id: "n1", cluster: "abcd" },
+    leaders: { leader: "n1" },
+    opened: { node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) } },
+    service: { backups: { begin: async () => ({ release() {} }) } },
+  } as unknown as Parts;
+  const warn = vi.fn();
+  const log = { warn, info() {} } as unknown as Log;
+  const config = { backupEvery: "10m", backupKeep: 1 } as Config;
+  onTestFinished(startBackups(parts, target, { config, log, turns: {} as Turns }));
+  await vi.advanceTimersByTimeAsync(61_000);
+  expect(remove.mock.calls).toEqual([[locked], [old]]);
+  expect(warn.mock.calls).toEqual([[`cannot remove the old backup there/${locked}: it is locked`]]);
 });

@@ -1,15 +1,14 @@
 /** Backups in a folder that several nodes use at once. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { FolderTarget } from "../../src/server/backup/folder-target.ts";
 import { backupName } from "../../src/server/backup/target.ts";
+import { temporaryFolder } from "./offline/data-dirs.ts";
 
 test("of two nodes that begin in the same second, neither spoils the other's backup", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-target-"));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryFolder();
   const name = backupName("abcd", 0);
   const { signal } = new AbortController();
   const target = new FolderTarget(folder);
@@ -32,10 +31,26 @@ test("of two nodes that begin in the same second, neither spoils the other's bac
   const second = target.write(name, Readable.from(slowly()), signal);
   await halfWritten.promise;
   end.resolve();
-  // The second node has taken the first one's file for one that was left behind.
-  await expect(first).rejects.toThrow("ENOENT");
-  expect(readdirSync(folder)).not.toContain(name);
+  await first;
+  expect(readFileSync(join(folder, name), "utf8")).toBe("all of it");
   goOn.resolve();
   await second;
   expect(readFileSync(join(folder, name), "utf8")).toBe("the first half, and the second");
+});
+
+test("the unfinished file of a node that crashed is removed", async () => {
+  const folder = temporaryFolder();
+  const left = join(folder, `${backupName("abcd", 0)}-1.tmp`);
+  writeFileSync(left, "half");
+  utimesSync(left, 0, 0);
+  const name = backupName("abcd", 1_000);
+  await new FolderTarget(folder).write(name, Readable.from(["all"]), new AbortController().signal);
+  expect(readdirSync(folder)).toEqual([name]);
+});
+
+test("a backup that another node removes during a listing is left out", async () => {
+  const folder = temporaryFolder();
+  // A dangling link is in the directory, but cannot be examined.
+  symlinkSync("gone", join(folder, backupName("abcd", 0)));
+  expect(await new FolderTarget(folder).list()).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /** Backups in a folder, which all nodes may share. */
 import { randomUUID } from "node:crypto";
-import { createReadStream, createWriteStream } from "node:fs";
+import { createReadStream, createWriteStream, type Stats } from "node:fs";
 import { mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
@@ -8,6 +8,8 @@ import { pipeline } from "node:stream/promises";
 import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
 
 const UNFINISHED = ".tmp";
+/** A node gives up a backup that makes no progress much sooner than this. */
+const ABANDONED_MS = 10 * 60_000;
 
 export class FolderTarget implements BackupTarget {
   readonly text: string;
@@ -20,9 +22,11 @@ export class FolderTarget implements BackupTarget {
     await mkdir(this.text, { recursive: true });
     const names = await readdir(this.text);
     const found = names.flatMap((name) => storedBackup(name, 0) ?? []);
-    return Promise.all(
-      found.map(async (one) => ({ ...one, bytes: (await stat(this.#pathOf(one.name))).size })),
-    );
+    const sized = found.map(async (one) => {
+      const stats = await this.#stat(one.name);
+      return stats === null ? [] : [{ ...one, bytes: stats.size }];
+    });
+    return (await Promise.all(sized)).flat();
   }
 
   async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
@@ -52,12 +56,26 @@ export class FolderTarget implements BackupTarget {
     return join(this.text, name);
   }
 
+  /** Null: another node has just removed or renamed the file. */
+  async #stat(name: string): Promise<Stats | null> {
+    try {
+      return await stat(this.#pathOf(name));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
+      throw error;
+    }
+  }
+
   /** Removes what nodes of this cluster have left that died while they made a backup. */
   async #removeUnfinished(next: string): Promise<void> {
     const ofCluster = next.slice(0, next.lastIndexOf("-"));
     const names = await readdir(this.text);
     const left = names.filter((name) => name.startsWith(ofCluster) && name.endsWith(UNFINISHED));
-    for (const name of left) await this.remove(name);
+    for (const name of left) {
+      // Nodes that removed each other's files in progress might never finish a backup.
+      const stats = await this.#stat(name);
+      if (stats !== null && Date.now() - stats.mtimeMs > ABANDONED_MS) await this.remove(name);
+    }
   }
 
   /** Makes the new name survive a power failure. */

@@ -118,7 +118,17 @@ class BackupSchedule {
     const stored = await this.#stored();
     const made = newest(stored);
     log.info(`backup to ${this.#target.text}: ${made?.name} has ${made?.bytes} bytes`);
-    for (const { name } of stored.slice(0, -config.backupKeep)) await this.#target.remove(name);
+    for (const { name } of stored.slice(0, -config.backupKeep)) await this.#prune(name);
+  }
+
+  async #prune(name: string): Promise<void> {
+    try {
+      await this.#target.remove(name);
+    } catch (error) {
+      const { message, code } = error as NodeJS.ErrnoException;
+      const file = `${this.#target.text}/${name}`;
+      this.#options.log.warn(`cannot remove the old backup ${file}: ${message || code}`);
+    }
   }
 
   /** The backups of this cluster, the oldest first. */
