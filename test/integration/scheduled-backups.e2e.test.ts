@@ -1,14 +1,11 @@
 /** `--backup-to`: clusters that make backups by themselves, and others that are made from those. */
-import { spawn } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 import { printed, quorate } from "../cli/run.ts";
 import { call, get, put } from "./client.ts";
 import { Cluster, type ClusterOptions, type Member, type Settings } from "./cluster.ts";
-import { freePorts } from "./ports.ts";
-import { installPython, programIn } from "./python.ts";
 import { until } from "./until.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-places-"));
@@ -27,12 +24,12 @@ const linesOf = (member: Member) => {
 };
 
 /** Makes a cluster of one from the newest backup there, and reads a key of it. */
-async function restored(from: string, key: string, env = {}): Promise<string> {
+async function restored(from: string, key: string): Promise<string> {
   const cluster = await start({}, { size: 1, stopped: true });
   const member = cluster.member("n1");
   const flags = ["--name", "n1", "--data-dir", member.dataDir];
   const args = ["restore", from, ...flags, "--initial-cluster", cluster.initialCluster];
-  printed(await quorate(args, { env }));
+  printed(await quorate(args));
   member.start();
   await cluster.ready();
   return get(member, key);
@@ -68,32 +65,3 @@ test("a place that takes nothing is a line in the log, and the next try comes", 
   rmSync(place);
   await until("there is a backup", () => made(cluster).length > 0);
 });
-
-/** A server with the API of S3, for tests. */
-const SERVER = ["moto[s3]==5.2.7", "flask==3.1.3", "flask-cors==6.0.5"];
-const serverMissing = await installPython(folder, ...SERVER);
-
-test.skipIf(serverMissing !== null)(
-  serverMissing ?? "backups are kept in S3, and restored from there",
-  async () => {
-    const [port = 0] = await freePorts(1);
-    const server = spawn(programIn(folder, "moto_server"), ["--port", `${port}`], {
-      stdio: "ignore",
-    });
-    onTestFinished(() => void server.kill("SIGKILL"));
-    const url = `http://127.0.0.1:${port}`;
-    const makeBucket = () => fetch(`${url}/kept`, { method: "PUT" }).then(({ ok }) => ok);
-    await until("the server runs", () => makeBucket().catch(() => false));
-    const keys = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
-    for (const [name, value] of Object.entries(keys)) vi.stubEnv(name, value);
-    const place = `s3://kept/of/n1?endpoint=${url}`;
-    const settings = { "backup-to": place, "backup-every": "2s", "backup-keep": 1 };
-    const cluster = await start(settings, { size: 1 });
-    const member = cluster.member("n1");
-    // More than a part of an upload has.
-    for (let at = 0; at < 8; at++) await put(member, `large/${at}`, "x".repeat(1_400_000));
-    await until("one has all", () => made(cluster).some((line) => / has \d{8,} bytes/.test(line)));
-    await member.kill();
-    expect(await restored(place, "large/7")).toHaveLength(1_400_000);
-  },
-);

@@ -58,13 +58,11 @@ async function open(from: string): Promise<Source> {
   const isPlace = isS3(from) || statSync(from).isDirectory();
   if (!isPlace)
     return { file: from, bytes: createReadStream(from, { highWaterMark: SLICE_BYTES }) };
-  // A single file in S3 is the only one in its target.
-  const [, folder, name, query = ""] = /^(s3:.+)\/([^/?]+\.backup)(\?.*)?$/.exec(from) ?? [];
-  const target = await openTarget(folder === undefined ? from : folder + query);
-  const stored = (await target.list()).filter((one) => name === undefined || one.name === name);
+  const target = await openTarget(from);
+  const stored = await target.list();
   const newest = newestOf(stored);
-  if (newest === null) throw new StartError(`there is no backup in ${from}`);
-  if (name === undefined && newest.at > Date.now() + CLOCKS_DIFFER_MS) {
+  if (newest === null) return openObject(from);
+  if (newest.at > Date.now() + CLOCKS_DIFFER_MS) {
     throw new StartError(
       `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
         "newest: name the backup to restore",
@@ -79,6 +77,19 @@ async function open(from: string): Promise<Source> {
     );
   }
   return { file: `${target.text}/${newest.name}`, bytes: await target.read(newest.name) };
+}
+
+/** Opens `from`, which holds no backups, as the name of one object in S3. */
+async function openObject(from: string): Promise<Source> {
+  const none = new StartError(`there is no backup in ${from}`);
+  const [, folder, name, query = ""] = /^(s3:\/\/[^?]+)\/([^/?]+)(\?.*)?$/.exec(from) ?? [];
+  if (folder === undefined || name === undefined) throw none;
+  const target = await openTarget(folder + query);
+  try {
+    return { file: `${target.text}/${name}`, bytes: await target.read(decodeURIComponent(name)) };
+  } catch (error) {
+    throw (error as Error).name === "NoSuchKey" ? none : error;
+  }
 }
 
 function newestOf(stored: readonly StoredBackup[]): StoredBackup | null {
