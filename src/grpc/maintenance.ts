@@ -28,8 +28,8 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
     async alarm({ action, memberID, alarm }, { call }) {
       const alarms = alarmsOf(backend);
       if (action === Action.GET) return { header: backend.header(), alarms };
-      const { permissions, spaceAlarm } = backend.service;
-      permissions.authorize(call, "operator");
+      const { spaceAlarm } = backend.service;
+      await backend.service.authorizeOperator(call);
       const isMeant = (each: Alarm) => each.memberID === memberID && each.alarm === alarm;
       const disarmed = action === Action.DEACTIVATE ? alarms.filter(isMeant) : [];
       if (disarmed.length > 0) spaceAlarm.disarm();
@@ -40,7 +40,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
 
     /** There is nothing to do: memory of old revisions is freed by itself. */
     async defragment(_request, { call }) {
-      backend.service.permissions.authorize(call, "operator");
+      await backend.service.authorizeOperator(call);
       return {};
     },
 
@@ -77,7 +77,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
     },
 
     async downgrade({ action }, { call }) {
-      backend.service.permissions.authorize(call, "operator");
+      await backend.service.authorizeOperator(call);
       throw failure(action === DowngradeAction.CANCEL ? "noDowngrade" : "badDowngradeVersion");
     },
   };

@@ -37,6 +37,8 @@ export interface PeerTarget {
   knows(claim: Claim): boolean;
   /** False: it is not certain yet that this node may take part in the cluster. */
   isRunning(): boolean;
+  /** As in KvService. */
+  catchUpForPeer(): Promise<boolean>;
 }
 
 export function peerHandlers(target: PeerTarget): PeerHandlers {
@@ -100,5 +102,8 @@ export function peerHandlers(target: PeerTarget): PeerHandlers {
     },
 
     onReport: () => target.report.make(),
+
+    // A node that does not run yet catches up before it serves clients.
+    onCatchUp: async () => !target.isRunning() || target.catchUpForPeer(),
   };
 }

@@ -250,6 +250,7 @@ function peerServer(
       prove: (sender) => proofs.find(sender),
       knows,
       isRunning,
+      catchUpForPeer: () => service.catchUpForPeer(),
       report: monitoring.watch(parts),
       silentMs: (sender) => peers.silentMs(sender),
       isInUse,

@@ -34,7 +34,7 @@ export interface LastBackup {
 export interface BackupDeps {
   readonly node: Pick<RaftNode<KvResult>, "freeze" | "saveSnapshot">;
   readonly store: KvStore;
-  readonly freshness: Pick<Freshness, "reach">;
+  readonly freshness: Pick<Freshness, "reach" | "refreshRights">;
   readonly clock: Clock;
   readonly permissions: Permissions;
 }
@@ -63,6 +63,7 @@ export class Backups {
     }
     this.#shares.take(client);
     try {
+      if (call.consistency === "stale") await freshness.refreshRights(call);
       const how = await freshness.reach(call);
       // `freeze` would do all postponed work of the store at once.
       while (!store.settle()) await new Promise<void>((resolve) => clock.defer(resolve));
@@ -77,7 +78,8 @@ export class Backups {
   }
 
   /** Resolves when this node has a durable snapshot with everything that is applied now. */
-  save(call: Call): Promise<SavedSnapshot> {
+  async save(call: Call): Promise<SavedSnapshot> {
+    await this.#deps.freshness.refreshRights(call);
     return this.#deps.permissions.operate(call, ["save a snapshot"], () => this.#save(call));
   }
 

@@ -28,6 +28,9 @@ export interface HowRead {
   readonly lastContactMs: number | null;
 }
 
+/** How long `refreshRights` waits for a leader that may be gone. */
+const REFRESH_MS = 2_000;
+
 /** All promises reject with a ServiceError, at the deadline at the latest. */
 export class Freshness {
   readonly #deps: FreshnessDeps;
@@ -115,6 +118,27 @@ export class Freshness {
       });
       request.attempt();
     });
+  }
+
+  /** As `caughtUp`, but resolves to false instead of rejecting. */
+  async tryCatchUp(timeoutMs: number): Promise<boolean> {
+    try {
+      await this.caughtUp((this.#deps.clock.now() + timeoutMs) as Millis);
+      return true;
+    } catch (error) {
+      if (error instanceof ServiceError) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Catches up before an operator's request that needs no quorum, so that current rights apply. If
+   * no leader responds, the request goes on: a cluster that has lost its quorum needs backups most.
+   */
+  async refreshRights({ deadline }: Call): Promise<void> {
+    const { leaders, clock } = this.#deps;
+    if (leaders.leader === null) return;
+    await this.tryCatchUp(Math.min(REFRESH_MS, (deadline - clock.now()) / 2));
   }
 
   #count(begunAt: Millis): void {

@@ -13,6 +13,7 @@ import type { PeerCalls } from "../transport/call.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
 import { Permissions } from "./auth/permissions.ts";
+import { Propagation, PROPAGATION_MS } from "./auth/propagation.ts";
 import { UserAdmin } from "./auth/users.ts";
 import type { AuditLog } from "./audit.ts";
 import { Backups, type BackupDeps } from "./backups.ts";
@@ -45,7 +46,7 @@ export type ServedNode = BackupDeps["node"] &
 export interface KvServiceDeps extends Addresses {
   readonly node: ServedNode;
   readonly store: KvStore;
-  readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members">;
+  readonly calls: Pick<PeerCalls, "forward" | "readIndex" | "members" | "catchUp">;
   /** The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
@@ -156,7 +157,8 @@ export class KvService {
     this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });
     this.backups = new Backups(shared);
     this.authenticator = new Authenticator(shared);
-    this.users = new UserAdmin({ ...shared, authenticator: this.authenticator });
+    const propagation = new Propagation(deps);
+    this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
     this.consistencyCheck = new ConsistencyCheck({
       store,
       clock,
@@ -215,6 +217,17 @@ export class KvService {
     if (!result.ok) throw refusalError(result);
     const lease = result.current?.lease;
     return lease === undefined ? result : { ...result, ...this.reads.expiryOf(lease) };
+  }
+
+  /** Resolves to whether this node has applied, in time, everything that is committed now. */
+  catchUpForPeer(): Promise<boolean> {
+    return this.#freshness.tryCatchUp(PROPAGATION_MS);
+  }
+
+  /** Rejects with a ServiceError unless the client is an operator, by the newest known rights. */
+  async authorizeOperator(call: Call): Promise<void> {
+    await this.#freshness.refreshRights(call);
+    this.permissions.authorize(call, "operator");
   }
 
   /** Resolves when this node has freed all compacted history. */

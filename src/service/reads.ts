@@ -166,6 +166,7 @@ export class Reads {
 
   /** A hash of all keys with values and metadata, which is the same on every node. */
   async hash(revision: number | null, call: ReadCall): Promise<Listing<string>> {
+    if (call.consistency === "stale") await this.#deps.freshness.refreshRights(call);
     const hash = new ContentHash();
     const listing = await this.#read({ call, revision, needs: ["operator"] }, (at) => {
       return this.#deps.store.readAll(at, (page) => hash.add(page));

@@ -109,6 +109,15 @@ export class PeerCalls {
     return this.#ask(peer, { path: PATHS.digest, body, timeoutMs, decode: decodeDigestReply });
   }
 
+  /**
+   * Asks a member to apply everything that is committed now. False: it could not. Older versions do
+   * not know this call.
+   */
+  catchUp(peer: NodeId, timeoutMs: number): Promise<boolean> {
+    const body = encodeQuestion();
+    return this.#ask(peer, { path: PATHS.catchUp, body, timeoutMs, decode: decodeFlag });
+  }
+
   /** Asks a node how it is doing. Null: it is of a version that cannot tell. */
   async report(peer: NodeId, timeoutMs: number): Promise<NodeReport | null> {
     const request = { path: PATHS.report, body: encodeQuestion(), timeoutMs };

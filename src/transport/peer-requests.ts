@@ -61,6 +61,8 @@ export interface PeerHandlers {
   onDigest(from: NodeId, question: DigestQuestion): Promise<DigestReply>;
   /** How this node is doing. */
   onReport(): NodeReport;
+  /** Resolves to whether this node has applied everything that was committed before the call. */
+  onCatchUp(): Promise<boolean>;
 }
 
 export interface PeerRequestKind {
@@ -122,12 +124,18 @@ export function peerRequests(
         return encodeDigestReply(await handlers.onDigest(from, decodeDigestQuestion(body)));
       }),
     ],
-    [
-      PATHS.report,
-      kind(QUESTION_BODY_BYTES_MAX, async (_sender, body) => {
-        decodeQuestion(body);
-        return encodeReport(handlers.onReport());
-      }),
-    ],
+    [PATHS.report, question(async () => encodeReport(handlers.onReport()))],
+    [PATHS.catchUp, question(async () => encodeFlag(await handlers.onCatchUp()))],
   ]);
+}
+
+/** A kind of request whose body is empty. */
+function question(answer: () => Promise<Uint8Array>): PeerRequestKind {
+  return {
+    bodyLimit: QUESTION_BODY_BYTES_MAX,
+    async answer(_sender, body) {
+      decodeQuestion(body);
+      return answer();
+    },
+  };
 }

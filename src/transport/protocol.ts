@@ -17,6 +17,7 @@ export const PATHS = {
   vouch: "/raft/v1/vouch",
   stream: "/raft/v1/stream",
   report: "/raft/v1/report",
+  catchUp: "/raft/v1/catch-up",
 } as const;
 
 /** What a connection to PATHS.stream is upgraded to. Version 0.1 has no streams. */

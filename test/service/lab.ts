@@ -48,7 +48,7 @@ export interface LabNode {
 
 /** A call between nodes, as it went over the network. */
 export interface PeerCall {
-  readonly type: "forward" | "readIndex" | "members";
+  readonly type: "forward" | "readIndex" | "members" | "catchUp";
   readonly from: NodeId;
   readonly to: NodeId;
   readonly proposals: number;
@@ -275,6 +275,12 @@ export class Lab {
       return reply;
     };
     return {
+      catchUp: (to: NodeId) =>
+        ask(
+          { type: "catchUp", to, proposals: 0 },
+          () => this.get(to).service.catchUpForPeer(),
+          () => Promise.resolve(),
+        ),
       members: (to: NodeId, question: MemberQuestion) =>
         ask(
           { type: "members", to, proposals: 0 },

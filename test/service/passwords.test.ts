@@ -1,5 +1,5 @@
 /** How many passwords are checked, and in which order. */
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { hashPassword } from "../../src/service/auth/node-secrets.ts";
@@ -72,4 +72,49 @@ test("a password that is in use elsewhere cannot be guessed faster", async () =>
   for (const client of ["owner", "new"]) {
     expect(await signIn("right", client)).toMatchObject({ user: "root" });
   }
+});
+
+const STILL = { ...nodeClock, now: () => 0 as Millis };
+const LIMITED = { code: "TOO_MANY_REQUESTS" };
+
+test("a repeated outdated password is limited, and locks nobody else out", async () => {
+  const passwords = new Passwords(STILL);
+  const hash = await hashPassword("new");
+  for (let count = 0; count < 10; count++) {
+    expect(await passwords.check(ofAnn("old"), hash, "proxy")).toBe(false);
+  }
+  await expect(passwords.check(ofAnn("old"), hash, "proxy")).rejects.toMatchObject(LIMITED);
+  expect(await passwords.check(ofAnn("new"), hash, "proxy")).toBe(true);
+  expect(await passwords.check(ofAnn("old"), await hashPassword("old"), "proxy")).toBe(true);
+});
+
+test("guesses at one user lock out no other, and an address has twenty in all", async () => {
+  const passwords = new Passwords(STILL);
+  const guess = async (userOf: (at: number) => string) => {
+    const guesses = Array.from({ length: 15 }, (_, at) =>
+      passwords.check({ user: userOf(at), password: `${at}` }, null, "proxy"),
+    );
+    return (await Promise.allSettled(guesses)).filter(({ status }) => status === "fulfilled");
+  };
+  expect(await guess(() => "bob")).toHaveLength(10);
+  expect(await passwords.check(ofAnn("right"), await hashPassword("right"), "proxy")).toBe(true);
+  expect(await guess((at) => `user ${at}`)).toHaveLength(10);
+});
+
+test("a password that was used before signs in during a flood, until it is changed", async () => {
+  const lab = await Lab.start(["n1"]);
+  onTestFinished(() => lab.close());
+  const { users } = (await lab.leader()).service;
+  await users.enable("right", within());
+  const call = () => ({ ...within(60_000), client: "proxy" });
+  const login = (password: string) => users.login({ user: "root", password }, call());
+  await login("right");
+  const now = vi.spyOn(nodeClock, "now").mockReturnValue(nodeClock.now());
+  onTestFinished(() => now.mockRestore());
+  const ends = await Promise.allSettled(Array.from({ length: 11 }, (_, at) => login(`${at}`)));
+  expect(ends.at(-1)).toMatchObject({ reason: LIMITED });
+  expect(await login("right")).toEqual(expect.any(String));
+  const author = { user: "root", authRevision: users.status.revision };
+  await users.setPassword({ user: "root", password: "other" }, { ...call(), author });
+  await expect(login("right")).rejects.toMatchObject(LIMITED);
 });

@@ -5,6 +5,9 @@ import type { AuthChange } from "../../src/kv/auth/change.ts";
 import { prefixEnd } from "../../src/kv/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { Call, ReadCall } from "../../src/service/call.ts";
+import type { KvService } from "../../src/service/kv-service.ts";
+import type { NodeId } from "../../src/raft/types.ts";
+import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { eventually } from "../eventually.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";
 
@@ -39,6 +42,14 @@ async function takeRights(node: LabNode): Promise<void> {
   await node.service.users.change({ type: "deleteRole", role: "r" }, byRoot(node));
 }
 
+/** The node gets no entries, and nobody can make it catch up, so changes of rights pass it by. */
+function leaveBehind(behind: NodeId): void {
+  lab.isLost = ({ to, type }) => to === behind && type === "append";
+  lab.onCall = async ({ to, type }) => {
+    if (to === behind && type === "catchUp") throw new PeerCallError(to, "gone", { sent: false });
+  };
+}
+
 const DENIED = { code: "PERMISSION_DENIED" };
 
 const RANGE = { start: keyFor("s/"), end: keyFor("s0"), isReverse: false, since: 0 };
@@ -58,7 +69,10 @@ const waiting: Readonly<Record<string, Request>> = {
     service.reads.getMany({ keys: [keyFor("s/a")], revision: null, bytesMax: 1_000 }, call),
   "a hash": ({ service }, call) => service.reads.hash(null, call),
   "a backup": ({ store, service }, call) => {
-    vi.spyOn(store, "settle").mockReturnValueOnce(false);
+    // The store has postponed work until the backup has waited for it once.
+    const { calls } = vi.mocked(nodeClock).defer.mock;
+    let hasWaited = false;
+    vi.spyOn(store, "settle").mockImplementation(() => (hasWaited ||= calls.length > 0));
     return service.backups.begin(call);
   },
 };
@@ -129,7 +143,7 @@ test("a lease is renewed by the rights of now, also by a node that is behind", a
   const lease = { kind: "lease", id: 7 } as const;
   await leader.service.write({ ...putOf("s/a", "v"), lease }, by(author));
   await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author });
-  lab.isLost = ({ to, type }) => to === behind && type === "append";
+  leaveBehind(behind);
   await takeRights(leader);
   const renewed = failure(service.renew(7, by(author)));
   await eventually(() => expect(lab.calls.at(-1)?.from).toBe(behind));
@@ -148,9 +162,7 @@ describe("a node that is behind", () => {
       await eventually(() => expect(lab.calls.at(-1)?.from).toBe(behind));
       lab.isLost = () => false;
     };
-    const fallBack = () => {
-      lab.isLost = ({ to, type }) => to === behind && type === "append";
-    };
+    const fallBack = () => leaveBehind(behind);
     return { leader, service, fallBack, catchUpOnceAsked };
   }
 
@@ -161,6 +173,25 @@ describe("a node that is behind", () => {
     const refused = failure(service.write({ type: "compact", revision: 2 }, within()));
     await catchUpOnceAsked();
     expect(await refused).toMatchObject({ code: "AUTH_REQUIRED" });
+  });
+
+  const admin: Readonly<Record<string, (service: KvService, call: ReadCall) => Promise<unknown>>> =
+    {
+      "a stale backup": (service, call) => service.backups.begin(call),
+      "a snapshot": (service, call) => service.backups.save(call),
+      "a stale hash": (service, call) => service.reads.hash(null, call),
+      "a maintenance call": (service, call) => service.authorizeOperator(call),
+    };
+
+  test.each(Object.entries(admin))("catches up before it permits %s", async (_, ask) => {
+    const { leader, service, fallBack } = await withOneBehind();
+    const author = await withEve(leader, "");
+    await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author });
+    fallBack();
+    await takeRights(leader);
+    const refused = failure(ask(service, { ...stale(), ...by(author) }));
+    lab.isLost = () => false;
+    expect(await refused).toMatchObject(DENIED);
   });
 
   test("knows a certificate also if the user has a new password", async () => {
@@ -176,4 +207,32 @@ describe("a node that is behind", () => {
     await catchUpOnceAsked();
     expect(await read).toMatchObject({ found: { key: "s/a" } });
   });
+});
+
+test("every member has applied a change of rights when it is acknowledged", async () => {
+  lab = await Lab.start(["n1", "n2", "n3"]);
+  const [leader, follower] = [await lab.leader(), await lab.follower()];
+  const everything = { right: "read", key: keyFor("a"), end: null } as const;
+  const token = { hash: "0".repeat(32), user: "eve", purpose: "test", ttlMs: 60_000 };
+  const changes: readonly AuthChange[] = [
+    { type: "enable", passwordHash: "" },
+    { type: "putRole", role: "r", isOperator: false, permissions: [everything] },
+    { type: "putUser", user: "eve", passwordHash: "old", newRoles: ["r"] },
+    { type: "addToken", ...token },
+    { type: "deleteToken", hash: token.hash },
+    { type: "setPassword", user: "eve", passwordHash: "new" },
+    { type: "revokePermission", role: "r", range: everything },
+    { type: "revokeRole", user: "eve", role: "r" },
+    { type: "deleteRole", role: "r" },
+    { type: "deleteUser", user: "eve" },
+    { type: "disable" },
+  ];
+  for (const node of [leader, follower]) {
+    for (const change of changes) {
+      await node.service.users.change(change, by({ user: "root", authRevision: 1_000 }));
+      if (change.type === "addToken") continue;
+      const applied = lab.nodes.map(({ store }) => store.commands);
+      expect(applied, change.type).toEqual(lab.nodes.map(() => node.store.commands));
+    }
+  }
 });

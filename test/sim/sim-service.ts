@@ -193,6 +193,7 @@ export class SimServices {
         ),
       members: (peer, question, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptMembers(asked, { from: node.id, question })),
+      catchUp: () => Promise.reject(new Error("no simulated client changes rights")),
       digest: (peer, question, timeoutMs) =>
         call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.answer(question)),
     };

@@ -200,6 +200,7 @@ function politeHandlers(received: Message[]): PeerHandlers {
     onMembers: () => Promise.resolve({ type: "changed", result: { index: 13 as Index, term } }),
     onDigest: () => Promise.resolve({ chain: "00000000000000ff", page: null, capacity: null }),
     onReport: () => REPORT,
+    onCatchUp: () => Promise.resolve(true),
   };
 }
 

@@ -64,7 +64,7 @@ export class Authenticator {
   known({ credentials, client }: AuthRequest): Author | null | undefined {
     const { token, password, certificate } = credentials;
     if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#recall(token);
-    if (password !== undefined) return this.#recall({ ...password, client });
+    if (password !== undefined) return this.#recall(proofOf(password, client));
     if (certificate === undefined) return null;
     // It proves the name alone, so it also counts after a new password, or for a new user.
     return { user: byteName(certificate), authRevision: Number.MAX_SAFE_INTEGER };
@@ -78,13 +78,11 @@ export class Authenticator {
     const { token, password } = credentials;
     const isPassword = token === undefined && password !== undefined;
     // Before the leader is asked, which would make guesses expensive for all.
-    if (isPassword) this.mustNotWait(client);
+    if (isPassword) this.mustNotWait(password, client);
     // This node may not have heard yet of the user, the password or the token.
     const { freshness, clock } = this.#deps;
     await freshness.caughtUp(callWithin(TIMEOUT_DEFAULT_MS, clock).deadline);
-    if (isPassword) {
-      return this.#remembered.add({ ...password, client }, await this.verify(password, client));
-    }
+    if (isPassword) return this.verify(password, client);
     const author = this.known(request);
     if (author !== undefined) return author;
     const signed = token && (await this.#deps.signedTokens?.verify(token));
@@ -93,22 +91,32 @@ export class Authenticator {
     throw new ServiceError("INVALID_TOKEN", "this token is wrong, has ended or was revoked");
   }
 
-  /** Throws a ServiceError if too many wrong passwords came from this address. */
-  mustNotWait(client: string): void {
-    this.#passwords.mustNotWait(client);
+  /** Throws a ServiceError after too many wrong passwords, unless this one was right before. */
+  mustNotWait(given: Password, client: string): void {
+    if (this.#recall(proofOf(given, client)) !== undefined) return;
+    const { user, hash } = this.#accountOf(given.user);
+    this.#passwords.mustNotWait({ user, password: given.password }, hash, client);
   }
 
   /** Rejects with WRONG_PASSWORD, whether there is such a user or not. */
-  async verify({ user, password }: Password, client: string): Promise<Author> {
-    // No user has a longer name, and the audit log is no place for what strangers send.
-    const name = byteName(user).slice(0, USER_BYTES_MAX + 1);
+  async verify(given: Password, client: string): Promise<Author> {
+    const { user, hash } = this.#accountOf(given.user);
+    const proof = proofOf(given, client);
     // Before the password is checked, as it may change meanwhile.
-    const author = this.#authorOf(name);
-    const hash = this.#deps.store.users.users.get(name)?.passwordHash ?? null;
-    const isRight = await this.#passwords.check({ user: name, password }, hash, client);
+    const author = this.#authorOf(user);
+    const isKnown = this.#recall(proof) !== undefined;
+    const isRight =
+      isKnown || (await this.#passwords.check({ user, password: given.password }, hash, client));
     this.#deps.permissions.recordSignIn({ author, client }, isRight ? "ok" : "WRONG_PASSWORD");
-    if (isRight) return author;
+    if (isRight) return isKnown ? author : this.#remembered.add(proof, author);
     throw new ServiceError("WRONG_PASSWORD", "the user or the password is wrong");
+  }
+
+  /** The name as a byte string, and the hash of the password; null: there is none. */
+  #accountOf(name: string): { readonly user: string; readonly hash: string | null } {
+    // No user has a longer name, and the audit log is no place for what strangers send.
+    const user = byteName(name).slice(0, USER_BYTES_MAX + 1);
+    return { user, hash: this.#deps.store.users.users.get(user)?.passwordHash ?? null };
   }
 
   #authorOf(user: string): Author {
@@ -145,9 +153,15 @@ export class Authenticator {
 
   #recall(proof: Proof): Author | undefined {
     const author = this.#remembered.find(proof);
-    const isStillUser = author && this.#deps.store.users.refusalOf(author, "user") === null;
+    const { users } = this.#deps.store;
+    // While authentication is disabled, nothing is refused, not even an outdated password.
+    const isStillUser = author && users.isEnabled && users.refusalOf(author, "user") === null;
     return isStillUser ? author : undefined;
   }
+}
+
+function proofOf({ user, password }: Password, client: string): Proof {
+  return { user, password, client };
 }
 
 /**

@@ -10,18 +10,36 @@ export interface Password {
   readonly password: string;
 }
 
-/** Wrong passwords of one address: so many at once, and then one each second. */
+/** Wrong passwords for one user from one address: so many at once, and then one each second. */
 const WRONG = { perSecond: 1, burst: 10 } as const;
+/** The same for all users together. It is higher, so that guesses at one user leave room. */
+const WRONG_OF_ADDRESS = { perSecond: 2, burst: 20 } as const;
 /** Checks that wait for others. One address cannot have all places. */
 const WAITING_MAX = 100;
 /** After a wrong password, the next check waits for so many times as long as that took. */
 const REST = 2;
 /** As many as there can be users. */
-const RIGHT_MAX = 10_000;
+const KNOWN_MAX = 10_000;
+
+/** What one attempt counts against. */
+interface Attempt {
+  /** Tells this attempt from those with another address, user, password or stored hash. */
+  readonly id: string;
+  /** The address and the user. */
+  readonly account: string;
+  readonly client: string;
+}
 
 export class Passwords {
   readonly #clock: Clock;
-  readonly #wrong = new RateLimit(WRONG);
+  readonly #wrongOfAccount = new RateLimit(WRONG);
+  readonly #wrongOfAddress = new RateLimit(WRONG_OF_ADDRESS);
+  /**
+   * Attempts that have failed. A client with an outdated password repeats one, which is no new
+   * guess. So repetitions have a limit of their own, and take nothing from other clients.
+   */
+  readonly #failed = new Set<string>();
+  readonly #repetitions = new RateLimit(WRONG);
   readonly #places = new Shares(WAITING_MAX);
   /** How to begin what waits, by address. The first one is next. */
   readonly #waiting = new Map<string, readonly (() => void)[]>();
@@ -40,30 +58,41 @@ export class Passwords {
    * Whether the password has this hash; null: there is no such user. Rejects with TOO_MANY_REQUESTS
    * after many wrong ones from this address, or while too many others wait.
    */
-  check({ user, password }: Password, hash: string | null, client: string): Promise<boolean> {
-    // Without the name, unknown users would share one check, and timing would show who exists.
-    const id = JSON.stringify([client, user, hash, password]);
+  check(given: Password, hash: string | null, client: string): Promise<boolean> {
+    const attempt = this.#attemptOf(given, hash, client);
+    const { id } = attempt;
     const current = this.#checks.get(id);
     if (current !== undefined) return current;
-    const check = this.#check(password, hash, client).finally(() => this.#checks.delete(id));
+    const check = this.#check(given.password, hash, attempt).finally(() => this.#checks.delete(id));
     this.#checks.set(id, check);
     return check;
   }
 
-  async #check(password: string, hash: string | null, client: string): Promise<boolean> {
-    this.mustNotWait(client);
+  #attemptOf({ user, password }: Password, hash: string | null, client: string): Attempt {
+    // Without the name, unknown users would share one check, and timing would show who exists.
+    const id = hashToken(JSON.stringify([this.#secret, client, user, hash, password]));
+    return { id, account: JSON.stringify([client, user]), client };
+  }
+
+  async #check(password: string, hash: string | null, attempt: Attempt): Promise<boolean> {
+    const { id, client } = attempt;
+    this.#mustNotWait(attempt);
+    if (this.#failed.has(id)) {
+      this.#repetitions.take(id, this.#clock.now());
+      return false;
+    }
     if (!this.#places.hasRoom(client)) throw refused(1_000, "too many users sign in at once");
     this.#places.take(client);
     await this.#turnOf(client);
     let restMs = 0;
     try {
       // Others of the same address may have been wrong since it began to wait.
-      this.mustNotWait(client);
+      this.#mustNotWait(attempt);
       const begunAt = this.#clock.now();
       const isRight = await this.#isRight(password, hash);
       const now = this.#clock.now();
       if (!isRight) {
-        this.#wrong.take(client, now);
+        this.#noteFailure(attempt, now);
         restMs = REST * (now - begunAt);
       }
       return isRight;
@@ -73,11 +102,19 @@ export class Passwords {
     }
   }
 
+  #noteFailure({ id, account, client }: Attempt, now: number): void {
+    this.#wrongOfAccount.take(account, now);
+    this.#wrongOfAddress.take(client, now);
+    this.#repetitions.take(id, now);
+    if (this.#failed.size >= KNOWN_MAX) this.#failed.clear();
+    this.#failed.add(id);
+  }
+
   async #isRight(password: string, hash: string | null): Promise<boolean> {
     const id = hashToken(JSON.stringify([this.#secret, hash, password]));
     if (this.#right.has(id)) return true;
     if (!(await isPassword(password, hash))) return false;
-    if (this.#right.size >= RIGHT_MAX) this.#right.clear();
+    if (this.#right.size >= KNOWN_MAX) this.#right.clear();
     this.#right.add(id);
     return true;
   }
@@ -101,8 +138,18 @@ export class Passwords {
   }
 
   /** Throws a ServiceError if too many wrong passwords came from this address. */
-  mustNotWait(client: string): void {
-    const waitMs = this.#wrong.waitMs(client, this.#clock.now());
+  mustNotWait(given: Password, hash: string | null, client: string): void {
+    this.#mustNotWait(this.#attemptOf(given, hash, client));
+  }
+
+  #mustNotWait({ id, account, client }: Attempt): void {
+    const now = this.#clock.now();
+    const waitMs = this.#failed.has(id)
+      ? this.#repetitions.waitMs(id, now)
+      : Math.max(
+          this.#wrongOfAccount.waitMs(account, now),
+          this.#wrongOfAddress.waitMs(client, now),
+        );
     if (waitMs > 0) throw refused(waitMs, "too many wrong passwords came from this address");
   }
 }

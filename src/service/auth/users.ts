@@ -12,10 +12,12 @@ import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { byteName, textOfName, tokenId } from "./names.ts";
 import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-secrets.ts";
 import type { Password } from "./passwords.ts";
+import type { Propagation } from "./propagation.ts";
 
 export interface UserAdminDeps extends AuthenticatorDeps {
   readonly freshness: Freshness;
   readonly authenticator: Authenticator;
+  readonly propagation: Propagation;
 }
 
 export interface NewToken {
@@ -46,14 +48,16 @@ export class UserAdmin {
     this.#deps = deps;
   }
 
-  /** Names in it are byte strings. */
+  /** Resolves when the change holds on all reachable members. Names in it are byte strings. */
   async change(change: AuthChange, call: Call): Promise<void> {
-    const { freshness, permissions } = this.#deps;
+    const { freshness, permissions, propagation } = this.#deps;
     checkChange(change);
     await freshness.admit(call);
     // Without the idempotency key of the call: to make the same change again does no harm.
     const result = await permissions.write({ type: "auth", change }, call, call.deadline);
     if (!result.ok) throw refusalError(result);
+    // A node catches up by itself when it gets a token that it does not know.
+    if (change.type !== "addToken") await propagation.complete(call.deadline);
   }
 
   /** Enables authentication: every request then needs a user. `password`: a new one for root. */
@@ -98,7 +102,7 @@ export class UserAdmin {
   /** Resolves to a token for the password. */
   async login(password: Password, call: Call): Promise<string> {
     const { store, freshness, authenticator, signedTokens } = this.#deps;
-    authenticator.mustNotWait(call.client);
+    authenticator.mustNotWait(password, call.client);
     await freshness.caughtUp(call.deadline);
     if (!store.users.isEnabled)
       throw new ServiceError("AUTH_NOT_ENABLED", "there are no users yet");

@@ -1,0 +1,70 @@
+/**
+ * Waits until the other members have applied a change of rights. Each node authorizes stale reads
+ * and watches by its own state, so the change holds at a node only once it is applied there.
+ */
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { RaftNode } from "../../node/node.ts";
+import { membersOf } from "../../raft/membership.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { PeerCalls } from "../../transport/call.ts";
+import { PeerCallError } from "../../transport/peer-link.ts";
+import { asCallError } from "../leader-calls.ts";
+import type { LeaderWatch } from "../leader-watch.ts";
+
+export interface PropagationDeps {
+  readonly node: Pick<RaftNode<unknown>, "currentMembers">;
+  readonly leaders: Pick<LeaderWatch, "self">;
+  readonly calls: Pick<PeerCalls, "catchUp">;
+  readonly clock: Clock;
+}
+
+/** A member that has not caught up after this time counts as unreachable. */
+export const PROPAGATION_MS = 2_000;
+/**
+ * The wait for a member that was unreachable last time, or that fails the call, as older versions
+ * do. It is longer than the leader delays a commit index.
+ */
+export const SHORT_PROPAGATION_MS = 100;
+
+export class Propagation {
+  readonly #deps: PropagationDeps;
+  /** The members that have not confirmed the last change. */
+  readonly #lagging = new Set<NodeId>();
+
+  constructor(deps: PropagationDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Resolves when all reachable members have applied what is committed now, and well before the
+   * deadline. Never rejects: the change is made, whatever the members respond.
+   */
+  async complete(deadline: Millis): Promise<void> {
+    const { node, leaders, clock } = this.#deps;
+    const others = membersOf(node.currentMembers().configuration).filter(
+      (id) => id !== leaders.self,
+    );
+    for (const id of this.#lagging) if (!others.includes(id)) this.#lagging.delete(id);
+    const waitMs = Math.min(PROPAGATION_MS, (deadline - clock.now()) / 2);
+    await Promise.all(others.map((id) => this.#waitFor(id, waitMs)));
+  }
+
+  async #waitFor(id: NodeId, waitMs: number): Promise<void> {
+    const { calls, clock } = this.#deps;
+    const ended = Promise.withResolvers<void>();
+    const timers: (() => void)[] = [];
+    const endAfter = (ms: number) => void timers.push(clock.after(ms, ended.resolve));
+    endAfter(this.#lagging.has(id) ? Math.min(waitMs, SHORT_PROPAGATION_MS) : waitMs);
+    // The call outlasts a short wait, so that a member that is back gets the full time again.
+    const confirm = async () => {
+      const reply = await calls.catchUp(id, PROPAGATION_MS).catch(asCallError);
+      if (reply === true) this.#lagging.delete(id);
+      else if (!(reply instanceof PeerCallError) || reply.sent) this.#lagging.add(id);
+      if (reply === true) ended.resolve();
+      else endAfter(SHORT_PROPAGATION_MS);
+    };
+    void confirm();
+    await ended.promise;
+    for (const stop of timers) stop();
+  }
+}

@@ -1,0 +1,67 @@
+/** How long a change of rights waits for the other members. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { expect, test } from "vitest";
+import type { Millis } from "../../src/lib/clock.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
+import { configurationOf } from "../../src/raft/membership.ts";
+import { asIndex, type NodeId } from "../../src/raft/types.ts";
+import {
+  Propagation,
+  PROPAGATION_MS,
+  SHORT_PROPAGATION_MS,
+} from "../../src/service/auth/propagation.ts";
+import { PeerCallError } from "../../src/transport/peer-link.ts";
+
+const [n1, n2] = ["n1", "n2"] as [NodeId, NodeId];
+
+/** `change` resolves to the simulated time that a change waits if n2 responds like this. */
+function twoMembers() {
+  const timers = new Set<{ readonly ms: number; readonly run: () => void }>();
+  let reply = Promise.withResolvers<boolean>();
+  const configuration = configurationOf({ voters: [n1], learners: [n2] });
+  const propagation = new Propagation({
+    node: { currentMembers: () => ({ configuration, index: asIndex(0), isCommitted: true }) },
+    leaders: { self: n1 },
+    calls: { catchUp: () => reply.promise },
+    clock: {
+      ...nodeClock,
+      now: () => 0 as Millis,
+      after(ms, run) {
+        const timer = { ms, run };
+        timers.add(timer);
+        return () => void timers.delete(timer);
+      },
+    },
+  });
+  const change = async (response: true | "silent" | "unknown path", deadline = 60_000) => {
+    timers.clear();
+    reply = Promise.withResolvers();
+    const done = propagation.complete(deadline as Millis);
+    if (response === true) reply.resolve(true);
+    if (response === "unknown path") reply.reject(new PeerCallError(n2, "404", { sent: false }));
+    await nextTurn();
+    const [first] = [...timers].toSorted((a, b) => a.ms - b.ms);
+    first?.run();
+    await done;
+    reply.reject(new PeerCallError(n2, "timed out", { sent: true }));
+    await nextTurn();
+    return first?.ms ?? 0;
+  };
+  return { change };
+}
+
+test("a silent member delays one change fully, and the next ones briefly", async () => {
+  const { change } = twoMembers();
+  expect(await change("silent")).toBe(PROPAGATION_MS);
+  expect(await change("silent")).toBe(SHORT_PROPAGATION_MS);
+  expect(await change(true)).toBe(0);
+  expect(await change("silent")).toBe(PROPAGATION_MS);
+});
+
+test("a member of an older version gets the time that a commit index takes", async () => {
+  expect(await twoMembers().change("unknown path")).toBe(SHORT_PROPAGATION_MS);
+});
+
+test("the wait ends before the deadline of the request", async () => {
+  expect(await twoMembers().change("silent", 1_000)).toBe(500);
+});
