@@ -13,7 +13,7 @@ const allowed = {
   service: ["lib", "kv", "raft", "node", "transport", "watch"],
   http: ["lib", "kv", "service", "watch"],
   grpc: ["lib", "kv", "service", "watch"],
-  certs: [],
+  certs: ["lib"],
   // A backup is a snapshot file, which the command checks.
   cli: ["lib", "client", "storage", "certs"],
   // It is what other programs import, and must stand alone.

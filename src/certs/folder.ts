@@ -1,7 +1,9 @@
 /** A folder with an authority and all that it has signed, as `quorate certs` keeps it. */
 import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { type PemKind, readPemFile } from "../lib/node-pem.ts";
+import { parseJson, readTextFile } from "../lib/node-text.ts";
 import {
   type Certified,
   certify,
@@ -94,23 +96,19 @@ export class CertsFolder {
   }
 
   get #authority(): Certified {
-    const read = (file: string) => {
-      try {
-        return readFileSync(this.#at(file), "utf8");
-      } catch (cause) {
-        const text = `cannot read ${this.#at(file)} (${(cause as NodeJS.ErrnoException).code})`;
-        throw new CertsError(`${text}: quorate certs create makes it`, { cause });
-      }
+    const read = (file: string, kind: PemKind) => {
+      const path = this.#at(file);
+      if (existsSync(path)) return readPemFile(path, kind);
+      throw new CertsError(`cannot read ${path} (ENOENT): quorate certs create makes it`);
     };
-    return { certificate: read(`${AUTHORITY}.crt`), key: read(`${AUTHORITY}.key`) };
+    const certificate = read(`${AUTHORITY}.crt`, "certificate");
+    return { certificate, key: read(`${AUTHORITY}.key`, "key") };
   }
 
   get #issued(): ReadonlyMap<string, Issued> {
     const file = this.#at(ISSUED_FILE);
     if (!existsSync(file)) return new Map();
-    return new Map(
-      Object.entries(JSON.parse(readFileSync(file, "utf8")) as Record<string, Issued>),
-    );
+    return new Map(Object.entries(parseJson(readTextFile(file), file) as Record<string, Issued>));
   }
 
   #note(name: string, issued: Issued): void {

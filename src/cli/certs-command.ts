@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
 import type { Subject } from "../certs/authority.ts";
 import type { CertsFolder } from "../certs/folder.ts";
+import { InputError } from "../lib/node-text.ts";
 import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { Output } from "./output.ts";
@@ -83,9 +84,9 @@ async function withFolder({ dir, days }: CertsFlags, work: Work, mayMakeIt = fal
       await lock?.unlock();
     }
   } catch (error) {
-    const isPlain = error instanceof folders.CertsError || error instanceof StorageError;
-    if (isPlain) throw new CommandError(error.message, EXIT.failed);
+    const isPlain = [folders.CertsError, StorageError, InputError].some((t) => error instanceof t);
     const { code, message } = error as NodeJS.ErrnoException;
+    if (isPlain) throw new CommandError(message, EXIT.failed);
     if (code === undefined) throw error;
     throw new CommandError(`${dir} cannot be used: ${message}`, EXIT.failed);
   }

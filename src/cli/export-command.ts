@@ -5,7 +5,7 @@ import type { QuorateClient } from "../client/index.ts";
 import { endpointOf } from "../client/endpoint.ts";
 import { EtcdGateway, type GatewayKey, type KeysPage, rangeOf } from "./etcd-gateway.ts";
 import { EXIT_CODES, interruptible } from "./exit.ts";
-import { Output, valueData } from "./output.ts";
+import { forTerminal, Output, valueData } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { counted } from "./units.ts";
@@ -55,7 +55,9 @@ async function exportKeys(
     signal.throwIfAborted();
     if (keys.some(({ lease }) => lease !== undefined)) leases ??= await timesLeft(client);
     const lines = keys.map((key) => lineOf(key, leases)).join("");
-    await new Promise<void>((resolve) => process.stdout.write(lines, () => resolve()));
+    // JSON leaves some control characters unescaped.
+    const text = process.stdout.isTTY ? forTerminal(lines) : lines;
+    await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
     count += keys.length;
     // A terminal that shows the keys needs no count between them.
     if (!process.stdout.isTTY) progress.show(counted(count, "key"));

@@ -2,7 +2,7 @@
 import { Option } from "commander";
 import type { ClientOptions } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { readPassword } from "./input.ts";
+import type { Passwords } from "./input.ts";
 
 export interface IdentityFlags {
   readonly user?: string;
@@ -17,9 +17,10 @@ export function userOption(): Option {
   return new Option("-u, --user <name[:password]>", about).env(USER);
 }
 
-export async function identityOf({
-  user,
-}: IdentityFlags): Promise<Pick<ClientOptions, "user" | "password" | "token">> {
+export async function identityOf(
+  { user }: IdentityFlags,
+  passwords: Passwords,
+): Promise<Pick<ClientOptions, "user" | "password" | "token">> {
   const token = process.env[TOKEN]?.trim();
   if (user === undefined || user === "") return token ? { token } : {};
   if (token && user === process.env[USER]) {
@@ -27,7 +28,7 @@ export async function identityOf({
   }
   const colon = user.indexOf(":");
   if (colon !== -1) return { user: user.slice(0, colon), password: user.slice(colon + 1) };
-  return { user, password: await readPassword(`the password of ${user}`) };
+  return { user, password: await passwords.read(`the password of ${user}`) };
 }
 
 /** The same for a program that the command runs. It has the token of the environment anyway. */

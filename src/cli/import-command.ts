@@ -1,20 +1,21 @@
 /** `quorate import`: brings keys from a file, or from an etcd that goes on serving. */
-import { createReadStream } from "node:fs";
 import type { Command } from "commander";
 import { keysOfConsul } from "./dumps/consul.ts";
-import type { Found } from "./dumps/found.ts";
+import { checkedDump } from "./dumps/dump-file.ts";
+import type { DumpReader } from "./dumps/found.ts";
 import { keysOfLines } from "./dumps/json-lines.ts";
 import { keysOfRedis } from "./dumps/redis.ts";
-import { CommandError, EXIT, interruptible } from "./exit.ts";
+import { interruptible } from "./exit.ts";
 import { addEtcdImport } from "./import-etcd.ts";
 import { importKeys } from "./import-keys.ts";
+import { isStandardInput } from "./input.ts";
 import { type CommonOptions, withCommonOptions, withSession } from "./session.ts";
 
 interface Format {
   readonly name: string;
   readonly description: string;
   readonly notes: string;
-  readonly read: (bytes: AsyncIterable<Uint8Array>) => AsyncIterable<Found>;
+  readonly read: DumpReader;
 }
 
 const formats: readonly Format[] = [
@@ -22,8 +23,8 @@ const formats: readonly Format[] = [
     name: "json",
     description: "Set the keys of a file that quorate export has written.",
     notes: `
-Each line is an object with key and value, and may have ttl_ms. Where one is not UTF-8, it is in
-base64, and key_encoding or encoding says so.
+Each line is an object with key and value, and may have ttl_ms, or ttl in seconds. Where one is not
+UTF-8, it is in base64, and key_encoding or encoding says so. An array of such objects works too.
 
 Examples:
   quorate import json keys.jsonl
@@ -40,7 +41,7 @@ Example:
   },
   {
     name: "redis",
-    description: "Set the strings of a dump of Redis, with the time that they have left.",
+    description: "Set the strings of a dump of Redis or Valkey, with the time that they have left.",
     notes: `
 Hashes, lists and other kinds are left out, as are all databases but the first.
 
@@ -51,8 +52,8 @@ Example:
 ];
 
 const NOTES = `
-What cannot be taken is a line on standard error, and the rest is imported. To do it again, or to go
-on after an interruption, start the same command again.
+The whole file is checked first: if it is damaged, nothing is written. An entry that cannot be
+imported is reported on standard error and left out. After an interruption, run the command again.
 
 Exit codes: 0 done; 2 wrong usage; 3 the file cannot be read, or the cluster refuses; 4 as 3, and
 the last keys may have been set; 6 done, but some keys are left out.`;
@@ -67,19 +68,13 @@ export function addImportCommand(program: Command): void {
     withCommonOptions(command)
       .addHelpText("after", notes + NOTES)
       .action((file: string, flags: CommonOptions) => {
-        return withSession(flags, "write", (session) => {
-          return interruptible((signal) => importKeys(session, read(bytesOf(file)), signal));
+        const hasDataOnStdin = isStandardInput(file);
+        return withSession({ ...flags, hasDataOnStdin }, "write", async (session) => {
+          const found = await checkedDump(file, read);
+          const warn = (text: string) => session.warn(hasDataOnStdin ? text : `${file}: ${text}`);
+          return interruptible((signal) => importKeys({ ...session, warn }, found, signal));
         });
       });
   }
   addEtcdImport(group);
-}
-
-/** Throws CommandError if the file cannot be read. */
-async function* bytesOf(file: string): AsyncGenerator<Uint8Array> {
-  try {
-    yield* file === "-" ? process.stdin : createReadStream(file);
-  } catch (error) {
-    throw new CommandError(`cannot read ${file}: ${(error as Error).message}`, EXIT.failed);
-  }
 }

@@ -4,7 +4,6 @@ import type { Caller } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import type { Found, FoundKey } from "./dumps/found.ts";
 import { EXIT } from "./exit.ts";
-import { oneLine } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { TTL_MIN_MS } from "./readers.ts";
 import type { Session } from "./session.ts";
@@ -13,7 +12,7 @@ import { counted } from "./units.ts";
 /** Fewer than a transaction may have, so that other writes do not wait for long. */
 const KEYS_PER_TXN = 100;
 const BYTES_PER_TXN = 1024 * 1024;
-/** Lines about keys that are left out. The others are only counted. */
+/** Warnings of each kind that are printed. Further keys that are left out are only counted. */
 const LINES_MAX = 20;
 /** The cluster refuses what is in the transaction. */
 const REFUSALS = [400, 413, 414];
@@ -53,6 +52,7 @@ class Import {
   /** By the key in base64, as a transaction can set each key once. */
   readonly #batch = new Map<string, FoundKey>();
   #bytes = 0;
+  #warnings = 0;
 
   constructor(session: Session, caller: Caller, signal: AbortSignal) {
     this.#session = session;
@@ -63,6 +63,7 @@ class Import {
 
   async take(found: Found): Promise<void> {
     if ("leftOut" in found) return this.#leaveOut(found.leftOut);
+    if (found.warning !== undefined) this.#warn(found.warning, ++this.#warnings);
     const size = found.key.length + found.value.length;
     if (this.#bytes + size > BYTES_PER_TXN || this.#batch.size === KEYS_PER_TXN) await this.send();
     this.#batch.set(base64(found.key), found);
@@ -106,11 +107,15 @@ class Import {
   }
 
   #leaveOut(why: string): void {
-    this.leftOut++;
-    if (this.leftOut > LINES_MAX) return;
+    this.#warn(`left out: ${why}`, ++this.leftOut);
+  }
+
+  /** `count` numbers the warnings of this kind. */
+  #warn(text: string, count: number): void {
+    if (count > LINES_MAX) return;
     this.#progress.end();
-    this.#session.warn(`left out: ${oneLine(why)}`);
-    if (this.leftOut === LINES_MAX) this.#session.warn("from now on, they are only counted");
+    this.#session.warn(text);
+    if (count === LINES_MAX) this.#session.warn("further warnings of this kind are not shown");
   }
 }
 

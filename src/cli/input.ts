@@ -1,11 +1,42 @@
-/** Reads standard input. */
-import { Buffer } from "node:buffer";
+/** Reads standard input and passwords. */
+import { Buffer, isUtf8 } from "node:buffer";
+import { existsSync, fstatSync, openSync, read, readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline/promises";
 import { Writable } from "node:stream";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ReadStream } from "node:tty";
+import { promisify } from "node:util";
+import { decodeText, endsWithLineFeed } from "../lib/node-text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
+const STDIN = 0;
+const STDERR = 2;
 /** More than any value or transaction can have. */
 const BYTES_MAX = 64 * 1024 * 1024;
+/** More than the passwords of one command can have. */
+const PASSWORD_BYTES_MAX = 16 * 1024;
+/** How long to wait if a non-blocking standard input has no data yet. */
+const RETRY_MS = 20;
+/** The arguments of this process as bytes, on Linux. */
+const COMMAND_LINE = "/proc/self/cmdline";
+
+export function isStandardInput(file: string): boolean {
+  return ["-", "/dev/stdin", "/dev/fd/0"].includes(file);
+}
+
+/** Throws CommandError for a directory, which Node.js would read as empty input. */
+export function standardInput(): AsyncIterable<Uint8Array> {
+  if (!fstatSync(STDIN).isDirectory()) return process.stdin;
+  throw new CommandError("standard input is a directory: give a file", EXIT.usage);
+}
+
+/** Throws CommandError if an argument is not UTF-8, as Node.js has replaced its invalid bytes. */
+export function checkArguments(): void {
+  const isSuspect = process.argv.some((argument) => argument.includes("\ufffd"));
+  if (!isSuspect || !existsSync(COMMAND_LINE) || isUtf8(readFileSync(COMMAND_LINE))) return;
+  const advice = "convert it, or give a binary value on standard input (put <key> -)";
+  throw new CommandError(`an argument is not UTF-8: ${advice}`, EXIT.usage);
+}
 
 /** Reads a stream to its end. Rejects with CommandError if it is too long to be stored. */
 export async function readAll(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
@@ -33,26 +64,91 @@ export async function isConfirmed(
   return /^(y|yes)$/i.test(answer.trim());
 }
 
-/** As `readPassword`, but asks twice at a terminal, as nobody sees what they type. */
-export async function readNewPassword(what: string): Promise<string> {
-  const password = await readPassword(what);
-  if (process.stdin.isTTY !== true || (await readPassword("the same again")) === password) {
-    return password;
+/** Reads the passwords of one command. Its methods reject with CommandError or InputError. */
+export class Passwords {
+  readonly #hasDataOnStdin: boolean;
+  /** All bytes read from standard input so far. The first ones determine the encoding. */
+  readonly #piped = Buffer.alloc(PASSWORD_BYTES_MAX);
+  #pipedLength = 0;
+  #pipedLines = 0;
+
+  constructor({ hasDataOnStdin = false }: { readonly hasDataOnStdin?: boolean }) {
+    this.#hasDataOnStdin = hasDataOnStdin;
   }
-  throw new CommandError("these were two passwords: try again", EXIT.usage);
+
+  /** Asks at the terminal without echo, or takes the next line of a piped standard input. */
+  async read(what: string): Promise<string> {
+    let password: string;
+    if (process.stdin.isTTY) password = await askWithoutEcho(what, process.stdin, STDERR);
+    else if (this.#hasDataOnStdin) password = await askAtControllingTerminal(what);
+    else password = await this.#nextLine();
+    if (password !== "") return password;
+    throw new CommandError(`give ${what}: at the terminal, or by standard input`, EXIT.usage);
+  }
+
+  /** As `read`, but asks twice at a terminal, where a typing error cannot be seen. */
+  async readNew(what: string): Promise<string> {
+    const password = await this.read(what);
+    if (!process.stdin.isTTY || (await this.read("the same again")) === password) return password;
+    throw new CommandError("these were two passwords: try again", EXIT.usage);
+  }
+
+  /** Reads byte by byte, so that the rest is left for a program that the command runs. */
+  async #nextLine(): Promise<string> {
+    const soFar = () => this.#piped.subarray(0, this.#pipedLength);
+    for (let byte = await readByte(); byte !== null; byte = await readByte()) {
+      if (this.#pipedLength === PASSWORD_BYTES_MAX) {
+        throw new CommandError("the password on standard input is too long", EXIT.usage);
+      }
+      this.#piped[this.#pipedLength++] = byte;
+      if (endsWithLineFeed(soFar())) break;
+    }
+    return decodeText(soFar(), "standard input").split("\n")[this.#pipedLines++] ?? "";
+  }
 }
 
-/** Asks for a password without showing it. In a pipe, it is the first line of standard input. */
-export async function readPassword(what: string): Promise<string> {
-  const isTerminal = process.stdin.isTTY === true;
-  // What is typed is not echoed, as nothing is written.
+/** Null: standard input has ended. */
+async function readByte(): Promise<number | null> {
+  for (;;) {
+    try {
+      const { bytesRead, buffer } = await promisify(read)(STDIN, Buffer.alloc(1), 0, 1, null);
+      return bytesRead === 0 ? null : buffer.readUInt8();
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException;
+      if (code === "EAGAIN") await sleep(RETRY_MS);
+      else throw new CommandError(`cannot read standard input: ${message}`, EXIT.usage);
+    }
+  }
+}
+
+async function askAtControllingTerminal(what: string): Promise<string> {
+  let fd: number;
+  try {
+    fd = openSync("/dev/tty", "r+");
+  } catch {
+    const problem = `standard input carries data, and there is no terminal to ask for ${what}`;
+    throw new CommandError(
+      `${problem}: set QUORATE_TOKEN or QUORATE_USER=name:password`,
+      EXIT.usage,
+    );
+  }
+  const terminal = new ReadStream(fd);
+  try {
+    return await askWithoutEcho(what, terminal, fd);
+  } finally {
+    terminal.destroy();
+  }
+}
+
+/** Returns the empty string after Ctrl-C or Ctrl-D. */
+async function askWithoutEcho(what: string, input: ReadStream, promptFd: number): Promise<string> {
   const output = new Writable({ write: (_chunk, _encoding, done) => done() });
-  const lines = createInterface({ input: process.stdin, output, terminal: isTerminal });
-  if (isTerminal) process.stderr.write(`${what}: `);
-  const ended = new Promise<string>((resolve) => lines.once("close", () => resolve("")));
-  const password = await Promise.race([lines.question(""), ended]);
+  const lines = createInterface({ input, output, terminal: true });
+  writeSync(promptFd, `${what}: `);
+  const password = await new Promise<string>((resolve) => {
+    lines.once("line", resolve).once("close", () => resolve(""));
+  });
   lines.close();
-  if (isTerminal) process.stderr.write("\n");
-  if (password !== "") return password;
-  throw new CommandError(`give ${what}: at the terminal, or by standard input`, EXIT.usage);
+  writeSync(promptFd, "\n");
+  return password;
 }

@@ -1,9 +1,9 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../client/index.ts";
-import { entryData, oneLine, valueData } from "./output.ts";
+import { entryData, oneLine, shownValue, valueData } from "./output.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { readAll } from "./input.ts";
+import { readAll, standardInput } from "./input.ts";
 import { keyArgument, readTtl, wholeNumber } from "./readers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
 
@@ -36,7 +36,7 @@ function addGet(program: Command): void {
         "lease: trusts in clocks; stale: the state of one node, even without a majority",
       ).choices(["linearizable", "lease", "stale"]),
     )
-    .option("--raw", "print only the value, byte for byte");
+    .option("--raw", "print only the value; in a pipe or file, byte for byte");
   withExamples(
     command,
     "quorate get greeting",
@@ -74,8 +74,9 @@ function addPut(program: Command): void {
     "quorate put session/7 ann --ttl 30s",
     "quorate put greeting hello --if-version 0",
   ).action((key: string, value: string, flags: PutFlags) => {
-    return withSession(flags, "write", async (session) => {
-      const given = value === "-" ? await readAll(process.stdin) : value;
+    const hasDataOnStdin = value === "-";
+    return withSession({ ...flags, hasDataOnStdin }, "write", async (session) => {
+      const given = hasDataOnStdin ? await readAll(standardInput()) : value;
       return put(session, { key, value: given }, flags);
     });
   });
@@ -105,8 +106,8 @@ async function get(
     const when = revision === undefined ? "" : ` at revision ${revision}`;
     throw new CommandError(`there is no key ${key}${when}`, EXIT.no);
   }
-  if (raw) output.raw(found.bytes);
-  else output.say(found.value, entryData(found));
+  if (raw) output.value(found.bytes);
+  else output.say(shownValue(found.bytes), entryData(found));
 }
 
 /** Sets a key. */
@@ -138,5 +139,5 @@ async function increment({ client, output }: Session, key: string, by?: number):
 /** Null: the key did not exist; undefined: not asked for. */
 function textBefore(before: Entry | null | undefined): string {
   if (before === undefined) return "";
-  return before === null ? "; it was not there" : `; it was ${oneLine(before.value)}`;
+  return before === null ? "; it was not there" : `; it was ${oneLine(shownValue(before.bytes))}`;
 }

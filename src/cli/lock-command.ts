@@ -81,7 +81,7 @@ async function list({ client, output }: Session): Promise<void> {
 
 /** Takes the lock, runs the program, and releases the lock. Returns the program's exit code. */
 export async function lockAndRun(
-  session: Session,
+  session: Omit<Session, "passwords">,
   { name, words }: { readonly name: string; readonly words: readonly string[] },
   { ttl: ttlMs, wait: waitMs }: Omit<LockFlags, keyof CommonOptions>,
 ): Promise<number> {
@@ -120,7 +120,7 @@ async function runHolding(
 }
 
 /** A failure only delays others, as the program has ended. */
-async function release(lock: Lock, { warn }: Session): Promise<void> {
+async function release(lock: Lock, { warn }: Pick<Session, "warn">): Promise<void> {
   try {
     await lock.release();
   } catch (error) {

@@ -37,9 +37,19 @@ export class Output {
     return this.#sink.isTTY === true;
   }
 
-  /** Prints `text` at a terminal, and `data` as JSON in a pipe. */
+  /** Prints `text` at a terminal, with control characters escaped, and `data` as JSON in a pipe. */
   say(text: string, data: Readonly<Record<string, unknown>>): void {
+    this.sayPainted(this.isTerminal ? forTerminal(text) : text, data);
+  }
+
+  /** As `say`, for text with colours from `paint`. The caller escapes the other parts. */
+  sayPainted(text: string, data: Readonly<Record<string, unknown>>): void {
     this.#sink.write(`${this.isTerminal ? text : JSON.stringify(data)}\n`);
+  }
+
+  /** Prints a value alone: as text at a terminal, and byte for byte in a pipe. */
+  value(bytes: Uint8Array): void {
+    this.#sink.write(this.isTerminal ? forTerminal(shownValue(bytes)) : bytes);
   }
 
   /** Prints a table at a terminal, and a line of JSON for each row in a pipe. */
@@ -81,9 +91,25 @@ export class Output {
   }
 }
 
-/** Escapes control characters, which would move the cursor or break the line. */
+/** As `oneLine`, but keeps line feeds and tabs. */
+export function forTerminal(text: string): string {
+  return text.replace(/[^\n\t]+/g, oneLine);
+}
+
+/** The text of a value. If it is not UTF-8, each byte outside ASCII is written as `\xff`. */
+export function shownValue(bytes: Uint8Array): string {
+  const escaped = (byte: string) => `\\x${byte.charCodeAt(0).toString(16)}`;
+  return (
+    textIn(bytes) ??
+    Buffer.from(bytes)
+      .toString("latin1")
+      .replace(/[\x80-\xff]/g, escaped)
+  );
+}
+
+/** Escapes control characters, which would move the cursor, or break or reorder the line. */
 export function oneLine(text: string): string {
-  return text.replace(/\p{Cc}/gu, (control) => {
+  return text.replace(/[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu, (control) => {
     const escaped = JSON.stringify(control).slice(1, -1);
     if (escaped !== control) return escaped;
     return `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`;
@@ -126,7 +152,7 @@ export function textIn(bytes: Uint8Array): string | null {
 /** A key for a table. */
 export function entryRow(entry: Entry, { keysOnly = false } = {}): Row {
   const { key, version, modRevision: revision } = entry;
-  return keysOnly ? { key } : { key, value: cut(entry.value), version, revision };
+  return keysOnly ? { key } : { key, value: cut(shownValue(entry.bytes)), version, revision };
 }
 
 export function cut(value: string): string {

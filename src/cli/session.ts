@@ -6,6 +6,7 @@ import { isForeign } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
 import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
+import { checkArguments, Passwords } from "./input.ts";
 import { Output, oneLine } from "./output.ts";
 import { endpointsOption, timeoutOption } from "./readers.ts";
 import { type IdentityFlags, identityEnvironment, identityOf, userOption } from "./identity.ts";
@@ -15,6 +16,8 @@ import { readTlsFiles, type TlsFlags, tlsEnvironment, tlsOptions } from "./tls-f
 export interface CommonOptions extends TlsFlags, IdentityFlags {
   readonly endpoints: readonly string[];
   readonly timeout: number;
+  /** Set by the command: standard input carries its data, so it cannot carry a password. */
+  readonly hasDataOnStdin?: boolean;
 }
 
 export interface Session {
@@ -24,6 +27,7 @@ export interface Session {
   /** Tells programs that the command runs how to reach the same cluster. */
   readonly environment: Readonly<Record<string, string>>;
   readonly output: Output;
+  readonly passwords: Passwords;
   /** Prints a line to standard error. */
   readonly warn: (text: string) => void;
 }
@@ -97,11 +101,13 @@ export async function withSession(
   // Imported here, as the server and --help start faster without it.
   const { QuorateClient } = await import("../client/index.ts");
   process.stdout.on("error", (error) => endWithoutOutput(error, purpose));
+  checkArguments();
+  const passwords = new Passwords(flags);
   const tls = readTlsFiles(flags);
   // As in etcdctl, a user who names certificates expects TLS.
   const scheme = flags.cacert || flags.cert ? "https" : "http";
   const endpoints = flags.endpoints.map((endpoint) => withScheme(endpoint, scheme));
-  const access = { endpoints, timeoutMs, ...tls, ...(await identityOf(flags)) };
+  const access = { endpoints, timeoutMs, ...tls, ...(await identityOf(flags, passwords)) };
   const client = new QuorateClient(access);
   const environment = {
     QUORATE_ENDPOINTS: endpoints.join(","),
@@ -110,7 +116,8 @@ export async function withSession(
   };
   const output = new Output(process.stdout);
   try {
-    process.exitCode = (await work({ client, access, environment, output, warn })) ?? EXIT.done;
+    const session = { client, access, environment, output, passwords, warn };
+    process.exitCode = (await work(session)) ?? EXIT.done;
   } catch (error) {
     throw error instanceof QuorateError ? commandError(error, purpose) : error;
   } finally {

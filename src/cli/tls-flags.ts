@@ -1,8 +1,8 @@
 /** The options for TLS that all commands have, by the names of etcdctl. */
-import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { Option } from "commander";
 import { secureContextOf, type TlsOptions } from "../client/tls-options.ts";
+import { type PemKind, readPemFile } from "../lib/node-pem.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** Names of files. */
@@ -27,13 +27,13 @@ export function tlsOptions(): readonly Option[] {
   ].map((option) => option.env(VARIABLES[option.name() as keyof typeof VARIABLES]));
 }
 
-/** Throws CommandError. */
+/** Throws CommandError or InputError. */
 export function readTlsFiles({ cacert, cert, key }: TlsFlags): TlsOptions {
   if (Boolean(cert) !== Boolean(key)) {
     const missing = cert ? "--cert needs its private key: add --key" : "--key needs --cert";
     throw new CommandError(missing, EXIT.usage);
   }
-  const options = { ca: read(cacert), cert: read(cert), key: read(key) };
+  const options = { ca: read(cacert), cert: read(cert), key: read(key, "key") };
   try {
     secureContextOf(options);
   } catch (error) {
@@ -51,11 +51,6 @@ export function tlsEnvironment({ cacert, cert, key }: TlsFlags): Readonly<Record
   );
 }
 
-function read(file: string | undefined): string | undefined {
-  if (!file) return undefined;
-  try {
-    return readFileSync(file, "utf8");
-  } catch (cause) {
-    throw new CommandError(`cannot read ${file}: ${(cause as Error).message}`, EXIT.usage);
-  }
+function read(file: string | undefined, kind: PemKind = "certificate"): string | undefined {
+  return file ? readPemFile(file, kind) : undefined;
 }

@@ -113,7 +113,7 @@ async function redraw(overviews: OverviewReader, signal: AbortSignal): Promise<v
   } catch (error) {
     if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
     draw((output) => {
-      output.say(`${output.paint("red", "NO NODE ANSWERS")}  ${oneLine(error.message)}`, {});
+      output.sayPainted(`${output.paint("red", "NO NODE ANSWERS")}  ${oneLine(error.message)}`, {});
     });
   }
 }

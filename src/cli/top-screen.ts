@@ -66,7 +66,7 @@ export function printOverview(found: Overview, output: Output, rows: number): vo
   const since = cluster.leader_for_ms === null ? "" : ` since ${span(cluster.leader_for_ms)}`;
   const leader = cluster.leader === null ? "nobody leads" : `${cluster.leader} leads${since}`;
   const p99 = rates.p99_ms === null ? "" : `   99 of 100 within ${rates.p99_ms} ms`;
-  print(`${output.paint(colour, word)}  ${oneLine(health.text)}`);
+  output.sayPainted(`${output.paint(colour, word)}  ${oneLine(health.text)}`, {});
   print(`term ${cluster.term}, ${leader}`);
   print(
     `writes ${rate(rates.writes_per_s)}/s   reads ${rate(rates.reads_per_s)}/s   ` +

@@ -1,9 +1,9 @@
 /** `quorate txn`: compares and operations, all or nothing. */
-import { readFile } from "node:fs/promises";
 import type { Command } from "commander";
 import { QuorateError } from "../client/error.ts";
+import { readFileBytes, toUtf8 } from "../lib/node-text.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { readAll } from "./input.ts";
+import { isStandardInput, readAll, standardInput } from "./input.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 
 interface TxnFlags extends CommonOptions {
@@ -40,8 +40,14 @@ export function addTxnCommand(program: Command): void {
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action(async (flags: TxnFlags) => {
-      const body = await readBody(flags);
-      await withSession(flags, "write", (session) => txn(session, body, flags));
+      const { file = "-" } = flags;
+      const hasDataOnStdin = isStandardInput(file);
+      const source = hasDataOnStdin ? "standard input" : `--file ${file}`;
+      const bytes = hasDataOnStdin ? await readAll(standardInput()) : readFileBytes(file, source);
+      const body = toUtf8(bytes, source);
+      await withSession({ ...flags, hasDataOnStdin }, "write", (session) => {
+        return txn(session, body, flags);
+      });
     });
 }
 
@@ -69,15 +75,5 @@ async function txn(
     throw new CommandError(`${text}; quorate txn --help shows an example`, EXIT.usage);
   } finally {
     await caller.close();
-  }
-}
-
-/** Rejects with CommandError. */
-async function readBody({ file = "-" }: TxnFlags): Promise<Uint8Array> {
-  if (file === "-") return readAll(process.stdin);
-  try {
-    return await readFile(file);
-  } catch (error) {
-    throw new CommandError(`cannot read --file ${file}: ${(error as Error).message}`, EXIT.usage);
   }
 }

@@ -2,7 +2,6 @@
 import { type Command, InvalidArgumentError } from "commander";
 import type { Permission, Role, Token } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { readNewPassword } from "./input.ts";
 import type { Line } from "./output.ts";
 import { readName, readTtl, timeText } from "./readers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
@@ -48,8 +47,8 @@ function add(
 function addAuth(auth: Command): void {
   const about = "From now on, every request needs a user. Makes root, and asks for its password.";
   add(auth, "enable", [about, "enable"]).action((flags: CommonOptions) => {
-    return withSession(flags, "write", async ({ client, output }) => {
-      await client.users.enable(await readNewPassword("a new password for root"));
+    return withSession(flags, "write", async ({ client, output, passwords }) => {
+      await client.users.enable(await passwords.readNew("a new password for root"));
       const next = "make others with quorate role set and quorate user set";
       output.say(`every request needs a user now; root may do everything: ${next}`, {
         enabled: true,
@@ -84,8 +83,9 @@ function addUsers(users: Command): void {
       several,
     )
     .action((name: string, { password, role: roles, ...flags }: UserFlags) => {
-      return withSession(flags, "write", async ({ client, output }) => {
-        const given = password ? await readNewPassword(`a new password for ${name}`) : undefined;
+      return withSession(flags, "write", async ({ client, output, passwords, warn }) => {
+        commaWarnings("--role", roles).forEach(warn);
+        const given = password ? await passwords.readNew(`a new password for ${name}`) : undefined;
         const user = await client.users.put(readName(name), { password: given, roles });
         output.say(`${name} has ${wordsFor(user.roles, "role")}`, { ...user });
       });
@@ -114,7 +114,10 @@ function addRoles(roles: Command): void {
         const text = "give it rights: --read, --write, --read-write or --operator";
         throw new CommandError(text, EXIT.usage);
       }
-      return withSession(flags, "write", async ({ client, output }) => {
+      return withSession(flags, "write", async ({ client, output, warn }) => {
+        commaWarnings("--read", read).forEach(warn);
+        commaWarnings("--write", write).forEach(warn);
+        commaWarnings("--read-write", readWrite).forEach(warn);
         const given = { read, write, readwrite: readWrite };
         const permissions = Object.entries(given).flatMap(([right, prefixes = []]) => {
           return prefixes.map((prefix) => ({ right, prefix }) as Permission);
@@ -196,6 +199,15 @@ function addDelete(
 function several(text: string, before: readonly string[] = []): readonly string[] {
   if (before.length >= 1_000) throw new InvalidArgumentError("There are at most 1,000.");
   return [...before, text];
+}
+
+/** Keys may contain commas, so these options are never split. A list may have been intended. */
+function commaWarnings(flag: string, values: readonly string[] = []): string[] {
+  return values
+    .filter((value) => value.includes(","))
+    .map(
+      (value) => `${flag} ${value} is one value with a comma in it; for several, repeat ${flag}`,
+    );
 }
 
 function wordsFor(names: readonly string[], what: string): string {

@@ -15,6 +15,7 @@ import {
   keyData,
   oneLine,
   type Output,
+  shownValue,
   textIn,
   valueData,
 } from "./output.ts";
@@ -132,7 +133,7 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
 /** Leaves out `progress`, which only says from where a watch can be resumed. */
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
-    output.say(textOf(event, { output, previous }), dataOf(event, previous));
+    output.sayPainted(textOf(event, { output, previous }), dataOf(event, previous));
   } else if (event.type !== "progress" && !output.isTerminal) {
     output.say("", { event: event.type, revision: event.revision });
   }
@@ -143,8 +144,9 @@ function textOf(
   { output, previous }: { readonly output: Output; readonly previous: boolean },
 ): string {
   const { type, key, revision } = event;
-  const value = event.type === "put" ? `  ${cut(event.value)}` : "";
-  const was = event.previous === null ? "it was not there" : `it was ${cut(event.previous.value)}`;
+  const value = event.type === "put" ? `  ${cut(shownValue(event.bytes))}` : "";
+  const before = event.previous && cut(shownValue(event.previous.bytes));
+  const was = `it was ${before ?? "not there"}`;
   const at = String(revision).padStart(REVISION_WIDTH);
   const kind = output.paint(COLOURS[type], type.padEnd(EVENT_WIDTH));
   return `${at}  ${kind}  ${oneLine(`${key}${value}`)}${previous ? oneLine(`  (${was})`) : ""}`;

@@ -1,10 +1,10 @@
 /** Reads request bodies by their content type, and checks them by a schema. */
-import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/key.ts";
 import { excessOf } from "../lib/json-outline.ts";
+import { InputError, toUtf8 } from "../lib/node-text.ts";
 import { type ErrorCode, ServiceError } from "../service/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";
 import { invalid } from "./request.ts";
@@ -138,7 +138,9 @@ function isOneOf(types: readonly string[], contentType: string | undefined): boo
   const [type = "", ...parameters] = contentType.toLowerCase().split(";");
   if (!types.includes(type.trim())) return false;
   const charset = parameters.map((text) => text.trim()).find((text) => text.startsWith("charset="));
-  return charset === undefined || /^charset="?utf-?8"?$/.test(charset);
+  // JSON is decoded. Other types are stored as they are, and must be readable as UTF-8 later.
+  const known = type.trim() === JSON_TYPE ? /="?utf-?(8|16([lb]e)?)"?$/ : /="?utf-?8"?$/;
+  return charset === undefined || known.test(charset);
 }
 
 /** Refuses compressed bodies, as the compressed bytes would become the value. */
@@ -161,11 +163,17 @@ function bytesIn(body: unknown): Buffer {
 
 function parseObject(body: Buffer): Fields {
   if (body.length === 0) throw new HttpError("INVALID_JSON", "there is no body");
-  // The decoder would silently replace invalid bytes.
-  if (!isUtf8(body)) throw new HttpError("INVALID_JSON", "the body is not UTF-8");
-  const value = parseJson(body);
+  const value = parseJson(utf8Of(body));
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Fields;
   throw new HttpError("INVALID_JSON", "the body is not a JSON object");
+}
+
+function utf8Of(body: Buffer): Buffer {
+  try {
+    return toUtf8(body, "the body");
+  } catch (error) {
+    throw error instanceof InputError ? new HttpError("INVALID_JSON", error.message) : error;
+  }
 }
 
 /** Parses JSON within limits. */

@@ -2,18 +2,19 @@
 import { z } from "zod";
 import { keyOf } from "../kv/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
+import { parseBoolean, parseDuration } from "../lib/parse.ts";
 import { LIST_ENTRIES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
 
 /** `name`, `name=true` or `name=false`. */
 export function flag() {
   return z
-    .enum(["", "true", "1", "false", "0"], "use true or false")
+    .string()
+    .refine((text) => text === "" || parseBoolean(text) !== null, "use true or false")
     .optional()
-    .transform((text) => text === "" || text === "true" || text === "1")
+    .transform((text) => text === "" || parseBoolean(text ?? "") === true)
     .meta({
-      override: ({ jsonSchema }: { readonly jsonSchema: { type?: unknown; enum?: unknown } }) => {
+      override: ({ jsonSchema }: { readonly jsonSchema: { type?: unknown } }) => {
         jsonSchema.type = "boolean";
-        delete jsonSchema.enum;
       },
     });
 }
@@ -46,16 +47,10 @@ export function duration(bounds: { readonly minMs: number; readonly maxMs: numbe
   const must = `use a time such as 500ms or 5s, of ${minMs} to ${maxMs} ms`;
   return z
     .string()
-    .transform((text) => {
-      const [, number, unit] = /^(\d{1,9}(?:\.\d{1,9})?)(ms|s|m)$/.exec(text) ?? [];
-      return unit === undefined ? Number.NaN : Number(number) * UNIT_MS[unit as Unit];
-    })
+    .transform((text) => parseDuration(text) ?? Number.NaN)
     .refine((ms) => ms >= minMs && ms <= maxMs, must)
     .describe(`a time such as 500ms, 2.5s or 1m, of ${minMs} to ${maxMs} ms`);
 }
-
-const UNIT_MS = { ms: 1, s: 1_000, m: 60_000 } as const;
-type Unit = keyof typeof UNIT_MS;
 
 /** The leader checks for expired leases several times within this. */
 const TTL_MIN_MS = 100;

@@ -14,7 +14,9 @@ export function readPemFile(path: string, kind: PemKind): string {
   const text = uncheckedUtf8(readFileBytes(path), path)
     .toString()
     .replace(/\r\n?/g, "\n")
-    .replace(/^[ \t\ufeff]+|[ \t]+$/gm, "");
+    .replace(/^[ \t\ufeff]+|[ \t]+$/gm, "")
+    // `cat` joins the last line of a file without a final line feed to the first line of the next.
+    .replace(/^(-----END [A-Z\d ]+-----)[ \t\ufeff]*(?=.)/gm, "$1\n");
   if (!text.includes("-----BEGIN ")) {
     const convert = `openssl ${CONVERTERS[kind]} -inform DER -in ${path} -out ${path}.pem`;
     throw new InputError(`${path} is not PEM. If it is a ${kind} in DER, convert it: ${convert}`);
@@ -32,6 +34,5 @@ export function readPemFile(path: string, kind: PemKind): string {
       `${path} is truncated: the block at line ${lineAt(text, index)} has no end`,
     );
   }
-  // `cat` joins the last line of a file without a final line feed to the first line of the next.
-  return text.replace(/(-----END [A-Z\d ]+-----)[ \t\ufeff]*(?=[^\n])/g, "$1\n");
+  return text;
 }

@@ -1,5 +1,6 @@
 /** The tree of keys, and the search in it. */
 import { html } from "./lib/preact.js";
+import { visible } from "./exact-text.js";
 import { count } from "./format.js";
 import { Pane } from "./pane.js";
 import { search, searchFor } from "./search.js";
@@ -46,7 +47,8 @@ function Folder({ prefix }) {
     <ul>
       ${rows.map(({ name, isFolder, item }) => {
         if (isFolder) return html`<${FolderRow} key=${name} name=${name} from=${prefix} />`;
-        return html`<${KeyRow} key=${name} item=${item} text=${name.slice(prefix.length)} />`;
+        const text = visible(name.slice(prefix.length));
+        return html`<${KeyRow} key=${name} item=${item} text=${text} />`;
       })}
       ${hasMore && html`<li><${More} folder=${folder} /></li>`}
     </ul>
@@ -68,7 +70,7 @@ function FolderRow({ name, from }) {
         data-folder=${name}
         onClick=${toggle}
       >
-        <span class="arrow" aria-hidden="true"></span>${name.slice(from.length)}
+        <span class="arrow" aria-hidden="true"></span>${visible(name.slice(from.length))}
       </button>
       ${isOpen && html`<${Folder} prefix=${name} />`}
     </li>

@@ -1,6 +1,7 @@
 /** What is known of the selected key or folder, its changes, and what can be done with it. */
 import { html } from "./lib/preact.js";
 import { openDialog } from "./dialog.js";
+import { editable, visible, withEdit } from "./exact-text.js";
 import { bytes, clock, count, span } from "./format.js";
 import { compareWith, create, curlOf, edit, removeSelected, save, selection } from "./selection.js";
 import { redraw, state, tell } from "./store.js";
@@ -43,7 +44,7 @@ function FolderHead() {
   const { prefix, count: keys } = selection;
   return html`
     <header>
-      <h3>${prefix || "All keys"}</h3>
+      <h3>${visible(prefix) || "All keys"}</h3>
       <p class="hint">${keys === null ? "" : keys === 1 ? "1 key" : `${count(keys)} keys`}</p>
       <${Actions}>
         <${NewKey} from=${prefix} />
@@ -109,7 +110,7 @@ function KeyHead() {
   const older = selection.older.find(({ version }) => version === compared);
   return html`
     <header>
-      <h3>${key}</h3>
+      <h3>${visible(key)}</h3>
       <p class="hint">${isLoading ? "Loading" : item === null ? "" : factsOf(item)}</p>
       <${Actions}>
         ${
@@ -179,8 +180,8 @@ function Editor() {
       aria-label="Value"
       rows="12"
       spellcheck=${false}
-      value=${draft.text}
-      onInput=${(event) => (selection.draft.text = event.target.value)}
+      value=${editable(draft.text)}
+      onInput=${(event) => (draft.text = withEdit(draft.text, event.target.value))}
     ></textarea>
     ${
       hasMoved &&

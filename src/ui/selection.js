@@ -161,6 +161,6 @@ export async function removeSelected() {
 export function curlOf() {
   const { key, prefix } = selection;
   const path = key === null ? pathOf("/v1/kv", { prefix }) : keyPath(key);
-  const user = state.user === null ? "" : `--user '${state.user}' `;
+  const user = state.user === null ? "" : `--user '${state.user.replaceAll("'", "'\\''")}' `;
   return `curl -sS ${user}'${location.origin}${path.replaceAll("'", "%27")}'`;
 }

@@ -1,27 +1,31 @@
 /** Shows a value: JSON to fold, text as it is, other bytes as numbers. */
 import { html } from "./lib/preact.js";
+import { indented, jsonTree, visible } from "./exact-text.js";
 import { bytes } from "./format.js";
 
 const CHARS_MAX = 100_000;
 const BYTES_SHOWN = 512;
 const OPEN_DEPTH = 3;
 const ENTRIES_MAX = 200;
+/** The types of JSON scalars other than numbers, by their first character. */
+const TYPES = { '"': "string", t: "boolean", f: "boolean", n: "null" };
 
 /** The object or list that a text is; undefined: it is neither. */
 function jsonIn(text) {
-  if (!/^\s*[[{]/.test(text) || text.length > CHARS_MAX) return undefined;
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return text.length > CHARS_MAX ? undefined : jsonTree(text);
 }
 
-/** The lines of a value, to compare it with another one. */
-function linesOf({ value, encoding }) {
-  const parsed = encoding === "base64" ? undefined : jsonIn(value);
-  const text = parsed === undefined ? value : JSON.stringify(parsed, null, 2);
-  return text.slice(0, CHARS_MAX).split("\n");
+/** The lines of two values. JSON is indented, unless that would hide the only difference. */
+function linesOf(items) {
+  const trees = items.map(({ value, encoding }) => encoding !== "base64" && jsonIn(value));
+  const texts = trees.map((tree) => tree && indented(tree));
+  const isJson = texts.every(Boolean) && texts[0] !== texts[1];
+  const sides = (isJson ? texts : items.map(({ value }) => value)).map((text) => {
+    return visible(text.slice(0, CHARS_MAX)).split("\n");
+  });
+  // In JSON, a comma at the end only says that another line follows.
+  const compared = isJson ? sides.map((all) => all.map((line) => line.replace(/,$/, ""))) : sides;
+  return { sides, compared };
 }
 
 export function Value({ item: { value, encoding } }) {
@@ -33,27 +37,26 @@ export function Value({ item: { value, encoding } }) {
   }
   const isCut = value.length > CHARS_MAX;
   return html`
-    <pre class="value">${value.slice(0, CHARS_MAX)}</pre>
+    <pre class="value">${visible(value.slice(0, CHARS_MAX))}</pre>
     ${isCut && html`<p class="hint">The first ${bytes(CHARS_MAX)} of ${bytes(value.length)}.</p>`}
   `;
 }
 
 function Part({ name, value, depth }) {
-  const label = name === undefined ? "" : html`<span class="name">${name}</span>`;
-  if (value === null || typeof value !== "object") {
-    const type = value === null ? "null" : typeof value;
-    const text = JSON.stringify(value);
-    return html`<div class="entry">${label}<span class=${type}>${text}</span></div>`;
+  const label = name === undefined ? "" : html`<span class="name">${visible(name)}</span>`;
+  if (typeof value === "string") {
+    const type = TYPES[value[0]] ?? "number";
+    return html`<div class="entry">${label}<span class=${type}>${visible(value)}</span></div>`;
   }
-  const entries = Object.entries(value);
+  const { brackets, entries } = value;
   const rest = entries.length - ENTRIES_MAX;
-  const [open, close] = Array.isArray(value) ? ["[", "]"] : ["{", "}"];
+  const [open, close] = brackets;
   if (entries.length === 0) return html`<div class="entry">${label}${open}${close}</div>`;
   return html`
     <details open=${depth < OPEN_DEPTH}>
       <summary>${label}<span class="size">${open} ${entries.length} ${close}</span></summary>
-      ${entries.slice(0, ENTRIES_MAX).map(([key, each]) => {
-        return html`<${Part} key=${key} name=${key} value=${each} depth=${depth + 1} />`;
+      ${entries.slice(0, ENTRIES_MAX).map(([key, each], at) => {
+        return html`<${Part} key=${at} name=${key} value=${each} depth=${depth + 1} />`;
       })}
       ${rest > 0 && html`<p class="hint">${rest} more</p>`}
     </details>
@@ -75,8 +78,9 @@ function Bytes({ value }) {
 
 /** Two versions side by side, with the lines marked that only one of them has. */
 export function Comparison({ older, newer }) {
-  const sides = [linesOf(older), linesOf(newer)];
-  const common = commonLines(...sides);
+  const { sides, compared } = linesOf([older, newer]);
+  const common = commonLines(...compared);
+  const isCut = sides.some((lines) => lines.join("\n").length >= CHARS_MAX);
   return html`
     <div class="comparison">
       ${[older, newer].map((item, side) => {
@@ -92,6 +96,7 @@ export function Comparison({ older, newer }) {
         `;
       })}
     </div>
+    ${isCut && html`<p class="hint">Only the first ${bytes(CHARS_MAX)} are compared.</p>`}
   `;
 }
 
@@ -99,10 +104,7 @@ const LINES_MAX = 1_000;
 
 /** The places of a longest common subsequence, on both sides. */
 function commonLines(a, b) {
-  // A comma at the end only says that another line follows.
-  const [all, others] = [a, b].map((lines) => {
-    return lines.slice(0, LINES_MAX).map((line) => line.replace(/,$/, ""));
-  });
+  const [all, others] = [a, b].map((lines) => lines.slice(0, LINES_MAX));
   const width = others.length + 1;
   const lengths = new Uint16Array((all.length + 1) * width);
   for (let i = all.length - 1; i >= 0; i -= 1) {

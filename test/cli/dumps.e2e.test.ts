@@ -132,7 +132,11 @@ test("what Consul exports", async () => {
 		"value": "aGVsbG8="
 	}
 ]`;
-  expect(printed(await importOf("consul", exported))).toEqual({ imported: 2, left_out: 0 });
+  expect(await importOf("consul", exported)).toEqual({
+    code: 0,
+    stdout: '{"imported":2,"left_out":0}\n',
+    stderr: 'quorate: entry 2: consul/a is imported without its "flags"\n',
+  });
   expect([await value("consul/"), await value("consul/a")]).toEqual(["", "hello"]);
   const { code, stderr } = await importOf("consul", "{}");
   expect({ code, stderr }).toEqual({

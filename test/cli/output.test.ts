@@ -34,10 +34,19 @@ test("JSON in a pipe", () => {
 });
 
 test("colours only where they are shown, and somebody wants them", () => {
-  const paint = (output: Output) => output.say(output.paint("green", "put"), { event: "put" });
+  const paint = (output: Output) => {
+    output.sayPainted(output.paint("green", "put"), { event: "put" });
+  };
   expect(printedBy(true, paint, () => true)).toBe("\u001b[32mput\u001b[39m\n");
   expect(printedBy(true, paint)).toBe("put\n");
   expect(printedBy(false, paint, () => true)).toBe('{"event":"put"}\n');
+});
+
+test("a terminal gets escape sequences as text, and a pipe gets the exact bytes", () => {
+  const text = "a\u001b[2J\r\n\tb\u202e";
+  expect(printedBy(true, (output) => output.say(text, {}))).toBe("a\\u001b[2J\\r\n\tb\\u202e\n");
+  expect(printedBy(true, (output) => output.value(Buffer.of(0x1b, 0xff)))).toBe("\\u001b\\xff");
+  expect(printedBy(false, (output) => output.value(Buffer.from(text)))).toBe(text);
 });
 
 test("no value moves the cursor or breaks the line", () => {

@@ -21,6 +21,8 @@ export interface Given {
   readonly env?: Readonly<Record<string, string>>;
   /** Its standard output passes for a terminal. */
   readonly terminal?: boolean;
+  /** It has no controlling terminal, even if the tests have one. */
+  readonly detached?: boolean;
 }
 
 /** A process that runs, and what it has said so far. */
@@ -30,11 +32,13 @@ export class Running {
   readonly ended: Promise<Result>;
   readonly #child: ChildProcessWithoutNullStreams;
 
-  constructor(args: readonly string[], { input = "", env = {}, terminal = false }: Given = {}) {
+  constructor(args: readonly string[], given: Given = {}) {
+    const { input = "", env = {}, terminal = false, detached = false } = given;
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("QUORATE_"));
     const flags = terminal ? ["--import", AS_TERMINAL] : [];
     const child = spawn(process.execPath, [...flags, PROGRAM, ...args], {
       env: { ...Object.fromEntries(inherited), ...env },
+      detached,
     });
     this.#child = child;
     child.stdin.on("error", () => {}); // It ended before it had read all: its exit code says why.

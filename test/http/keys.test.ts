@@ -1,6 +1,7 @@
 /** `/keys/<key>/`: the simple presentation. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
+import { SAVED_AS } from "../saved-as.ts";
 import type { Lab } from "../service/lab.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
 
@@ -153,6 +154,12 @@ describe("writing", () => {
     expect(reply.status).toBe(200);
     expect(JSON.parse(reply.text)).toEqual({ value });
     expect(JSON.parse((await site.ask(path)).text)).toEqual({ value });
+  });
+
+  test.each(SAVED_AS)("a JSON body is read with %s", async (_name, save) => {
+    const headers = { "content-type": "application/json" };
+    const reply = await site.ask(path, { method: "PUT", headers, body: save('{"value":"ö"}\n') });
+    expect(JSON.parse(reply.text)).toEqual({ value: "ö" });
   });
 
   test("the content type may name its character set, or be left out", async () => {

@@ -118,8 +118,8 @@ export const WRONG = {
     ["Infinity", "null", "true", "%D9%A1", "9007199254740992", "99999999999999999", "1%00"],
   ].flat(),
   duration: [
-    ["", "5", "-1s", "1h", "1S", "1%20s", "1e3ms", "s", ".5s", "5.s", "%2B5s", "1s1s", "NaNs"],
+    ["", "5", "-1s", "2d", "1S", "%201s", "1e3ms", "s", ".5s", "5.s", "%2B5s", "1s1", "NaNs"],
     ["Infinitys", "9999999999ms", "1%00s", "%ff", "%zz", "%"],
   ].flat(),
-  flag: ["TRUE", "True", "yes", "no", "on", "2", "-1", "null", "true%20", "+true"],
+  flag: ["maybe", "tru", "2", "-1", "null", "true%20", "+true"],
 } as const;

@@ -83,6 +83,20 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await page.locator("pre.value", { hasText: "mine" }).waitFor();
   });
 
+  test("shows large numbers exactly, and keeps CRLF in the editor", async () => {
+    const key = "app/eu/west/host-7";
+    await put(member, key, '{"id":\r\n1234567890123456789}');
+    await page.locator(".json .number", { hasText: "1234567890123456789" }).waitFor();
+    await page.getByRole("button", { name: "Edit", exact: true }).click();
+    await page.locator("textarea").fill('{"id":\n1234567890123456788}\n');
+    await page.getByRole("button", { name: "Save over version 5" }).click();
+    await page.locator(".json .number", { hasText: "1234567890123456788" }).waitFor();
+    const { body } = await call(`${member.url}/v1/kv/${key}`);
+    expect(body).toMatchObject({ value: '{"id":\r\n1234567890123456788}\r\n' });
+    await page.getByRole("button", { name: "5", exact: true }).click();
+    await page.locator(".row.gone", { hasText: "1234567890123456789" }).waitFor();
+  });
+
   test("deletes only what was typed", async () => {
     await page.getByRole("button", { name: "Delete…" }).click();
     const confirm = page.getByRole("button", { name: "Delete", exact: true });

@@ -1,26 +1,34 @@
 /** Reads what `consul kv export` writes: an array of keys, with their values in base64. */
-import { text } from "node:stream/consumers";
-import { CommandError, EXIT } from "../exit.ts";
+import { buffer } from "node:stream/consumers";
+import { decodeText, InputError, parseJson } from "../../lib/node-text.ts";
 import type { Found } from "./found.ts";
 import { bytesIn } from "./json-lines.ts";
 
-/** Consul keeps its keys in memory, and advises against many, so the file is read as a whole. */
-export async function* keysOfConsul(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Found> {
-  for (const [at, entry] of entriesIn(await text(bytes)).entries()) {
-    const { key: name, value: encoded } = (entry ?? {}) as Readonly<Record<string, unknown>>;
-    const key = bytesIn(name);
-    const value = bytesIn(encoded, "base64");
-    const isKey = key !== null && key.length > 0 && value !== null;
-    yield isKey ? { key, value } : { leftOut: `entry ${at + 1} has no key, or no value in base64` };
-  }
-}
+/** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
+const COUNTERS = /^(Lock|Create|Modify)Index$/;
 
-function entriesIn(json: string): readonly unknown[] {
-  try {
-    const entries: unknown = JSON.parse(json);
-    if (Array.isArray(entries)) return entries;
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
+/** Consul keeps its keys in memory, and advises against many, so the file is read as a whole. */
+export async function* keysOfConsul(
+  bytes: AsyncIterable<Uint8Array>,
+  source: string,
+): AsyncGenerator<Found> {
+  const entries = parseJson(decodeText(await buffer(bytes), source), source);
+  if (!Array.isArray(entries)) throw new InputError("this is not what consul kv export writes");
+  for (const [at, entry] of (entries as readonly unknown[]).entries()) {
+    // The HTTP API capitalizes the names, and has null for an empty value.
+    const { Key, Value, ...fields } = (entry ?? {}) as Readonly<Record<string, unknown>>;
+    const { key: name = Key, value: encoded = Value, ...others } = fields;
+    const key = bytesIn(name);
+    const value = bytesIn(encoded === null ? "" : encoded, "base64");
+    if (key === null || key.length === 0 || value === null) {
+      yield { leftOut: `entry ${at + 1} has no key, or no value in base64` };
+      continue;
+    }
+    const dropped = Object.entries(others)
+      .filter(([field, content]) => Boolean(content) && !COUNTERS.test(field))
+      .map(([field]) => `"${field}"`);
+    const names = dropped.join(", ");
+    const warning = `entry ${at + 1}: ${String(name)} is imported without its ${names}`;
+    yield { key, value, ...(dropped.length > 0 && { warning }) };
   }
-  throw new CommandError("this is not what consul kv export writes", EXIT.failed);
 }

@@ -8,4 +8,9 @@ export interface FoundKey {
   readonly value: Uint8Array;
   /** Without it, the key lives until it is deleted. */
   readonly ttlMs?: number;
+  /** Says what the file has about this key that is not imported. */
+  readonly warning?: string;
 }
+
+/** Reads one format. `source` names the file. Throws InputError if the whole file is unusable. */
+export type DumpReader = (bytes: AsyncIterable<Uint8Array>, source: string) => AsyncIterable<Found>;

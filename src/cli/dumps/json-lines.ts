@@ -1,51 +1,82 @@
 /** Reads what `quorate export` writes: a key with its value on each line, as JSON. */
 import { Buffer } from "node:buffer";
-import type { Found } from "./found.ts";
+import { decodeLines, InputError, parseJson } from "../../lib/node-text.ts";
+import { parseDuration } from "../../lib/parse.ts";
+import type { Found, FoundKey } from "./found.ts";
 
-export async function* keysOfLines(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Found> {
+type Fields = Readonly<Record<string, unknown>>;
+
+const FIELDS = new Set([
+  ..."key key_encoding value encoding ttl ttl_ms".split(" "),
+  // `quorate list`, `quorate watch` and the HTTP API also print these. They cannot be set.
+  ..."version revision mod_revision create_revision lease event prev".split(" "),
+]);
+
+/** Also reads the same objects in one JSON array. */
+export async function* keysOfLines(
+  bytes: AsyncIterable<Uint8Array>,
+  source: string,
+): AsyncGenerator<Found> {
   let number = 0;
-  for await (const line of linesOf(bytes)) {
+  let isArray: boolean | undefined;
+  let array = "";
+  for await (const line of decodeLines(bytes, source)) {
     number++;
-    if (line.trim() === "") continue;
-    const found = keyOf(line);
-    yield typeof found === "string" ? { leftOut: `line ${number}: ${found}` } : found;
-  }
-}
-
-/** Not node:readline, which also ends a line at U+2028 and U+2029: JSON has these as they are. */
-async function* linesOf(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
-  const decoder = new TextDecoder();
-  let line = "";
-  for await (const piece of bytes) {
-    const [end = "", ...next] = decoder.decode(piece, { stream: true }).split("\n");
-    line += end;
-    for (const begin of next) {
-      yield line;
-      line = begin;
+    const isBlank = line?.trim() === "";
+    if (!isBlank) isArray ??= line?.trimStart().startsWith("[") === true;
+    if (isArray !== false) {
+      if (line === null) throw new InputError(`${source} is not UTF-8 (line ${number})`);
+      array += `${line}\n`;
+    } else if (!isBlank) {
+      yield located(`line ${number}`, line === null ? "this is not UTF-8" : keyOf(jsonIn(line)));
     }
   }
-  yield line;
+  if (isArray !== true) return;
+  for (const [at, entry] of (parseJson(array, source) as readonly unknown[]).entries()) {
+    yield located(`entry ${at + 1}`, keyOf(entry));
+  }
 }
 
-/** The key, or what is wrong with the line. */
-function keyOf(line: string): Exclude<Found, { readonly leftOut: string }> | string {
-  const json = objectIn(line);
-  if (json === null) return "this is no JSON object";
+function located(place: string, found: FoundKey | string): Found {
+  if (typeof found === "string") return { leftOut: `${place}: ${found}` };
+  return found.warning === undefined ? found : { ...found, warning: `${place}: ${found.warning}` };
+}
+
+/** The key, or what is wrong with the entry. */
+function keyOf(entry: unknown): FoundKey | string {
+  if (typeof entry !== "object" || entry === null || Array.isArray(entry)) {
+    return "this is no JSON object";
+  }
+  const json = entry as Fields;
+  const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
+  if (unknown !== undefined) return `the field "${unknown}" is unknown`;
   const key = bytesIn(json["key"], json["key_encoding"]);
   const value = bytesIn(json["value"], json["encoding"]);
-  const ttlMs = json["ttl_ms"];
   if (key === null || key.length === 0) return '"key" must be a text, or base64 with key_encoding';
   if (value === null) return '"value" must be a text, or base64 with encoding';
-  if (ttlMs === undefined) return { key, value };
-  return typeof ttlMs === "number" && ttlMs > 0
-    ? { key, value, ttlMs }
-    : '"ttl_ms" must be a number of milliseconds';
+  const ttlMs = ttlOf(json);
+  if (typeof ttlMs === "string") return ttlMs;
+  if (ttlMs !== null) return { key, value, ttlMs };
+  const warning = 'the key is imported without its "lease", and does not expire';
+  return { key, value, ...(Boolean(json["lease"]) && { warning }) };
 }
 
-function objectIn(line: string): Readonly<Record<string, unknown>> | null {
+/** The time to live in milliseconds, null for none, or what is wrong with it. */
+function ttlOf({ ttl = null, ttl_ms: ttlMs = null }: Fields): number | string | null {
+  if (ttlMs !== null) {
+    if (ttl !== null) return 'give either "ttl" or "ttl_ms"';
+    const isValid = typeof ttlMs === "number" && ttlMs > 0;
+    return isValid ? ttlMs : '"ttl_ms" must be a number of milliseconds';
+  }
+  if (ttl === null) return null;
+  const ms =
+    typeof ttl === "string" ? parseDuration(ttl, "s") : typeof ttl === "number" && ttl * 1e3;
+  return typeof ms === "number" && ms > 0 ? ms : '"ttl" must be a number of seconds';
+}
+
+function jsonIn(line: string): unknown {
   try {
-    const json: unknown = JSON.parse(line);
-    return typeof json === "object" && json !== null ? (json as Record<string, unknown>) : null;
+    return JSON.parse(line);
   } catch {
     return null;
   }

@@ -1,6 +1,7 @@
 /** Reads the encodings of a dump of Redis: numbers, and strings that may be compressed. */
 import { Buffer } from "node:buffer";
 import { MalformedError } from "../../lib/bytes.ts";
+import { crc64 } from "./crc64.ts";
 
 /** Strings that are written in another way, after the bits 11. */
 const INT8 = 0;
@@ -9,11 +10,16 @@ const INT32 = 2;
 const COMPRESSED = 3;
 /** Three bytes of LZF can stand for 264. */
 const EXPANSION_MAX = 88;
+/** Redis allows 512 MiB by default. A damaged length must not use up the memory. */
+const STRING_BYTES_MAX = 2 ** 32;
 
 /** Everything rejects with MalformedError if the dump ends too early. */
 export class RedisBytes {
   readonly #source: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
+  /** The bytes that `#rest` is the end of, and the checksum of all before them. */
+  #piece: Buffer = Buffer.alloc(0);
+  #crc = 0n;
 
   constructor(source: AsyncIterable<Uint8Array>) {
     this.#source = source[Symbol.asyncIterator]();
@@ -24,6 +30,11 @@ export class RedisBytes {
     const taken = this.#rest.subarray(0, length);
     this.#rest = this.#rest.subarray(length);
     return taken;
+  }
+
+  /** The checksum of all bytes taken so far. */
+  checksum(): bigint {
+    return crc64(this.#crc, this.#piece.subarray(0, this.#piece.length - this.#rest.length));
   }
 
   async byte(): Promise<number> {
@@ -65,6 +76,7 @@ export class RedisBytes {
   }
 
   async #fill(length: number): Promise<void> {
+    if (length > STRING_BYTES_MAX) throw new MalformedError("a string is too long");
     const pieces: Uint8Array[] = [this.#rest];
     for (let have = this.#rest.length; have < length; ) {
       const next = await this.#source.next();
@@ -72,7 +84,9 @@ export class RedisBytes {
       pieces.push(next.value);
       have += next.value.length;
     }
-    this.#rest = Buffer.concat(pieces);
+    this.#crc = this.checksum();
+    this.#piece = Buffer.concat(pieces);
+    this.#rest = this.#piece;
   }
 }
 

@@ -1,6 +1,6 @@
-/** Reads dumps of Redis (RDB files, of any version until now) for the strings in them. */
+/** Reads dumps of Redis and Valkey (RDB files) for the strings in them. */
 import { MalformedError } from "../../lib/bytes.ts";
-import { CommandError, EXIT } from "../exit.ts";
+import { InputError } from "../../lib/node-text.ts";
 import type { Found } from "./found.ts";
 import { RedisBytes } from "./redis-bytes.ts";
 
@@ -12,8 +12,8 @@ const STRING = 0;
 
 /**
  * What other kinds of values consist of, to skip them: `s` is a string, `n` a number, a digit so
- * many bytes, and `m` the data of a module. Before what is in parentheses is a number, which says
- * how often it comes.
+ * many bytes, `m` the data of a module, and `a` an array. Before what is in parentheses is a
+ * number, which says how often it comes.
  */
 const SKIPPED: Readonly<Record<number, readonly [kind: string, parts: string]>> = {
   1: ["list", "(s)"],
@@ -34,11 +34,17 @@ const SKIPPED: Readonly<Record<number, readonly [kind: string, parts: string]>> 
   19: ["stream", "(ss)nnnnnnnn(snnn(888n)(s8(88)))"],
   20: ["set", "s"],
   21: ["stream", "(ss)nnnnnnnn(snnn(888n)(s88(88)))"],
+  // Valkey 9. Only release candidates of Redis used this number.
+  22: ["hash", "(ss8)"],
   24: ["hash", "8(nss)"],
   25: ["hash", "8s"],
   26: ["stream", "(ss)nnnnnnnn(snnn(888n)(s88(88)))nn(s(snn))nn"],
   27: ["stream", "(ss)nnnnnnnn(snnn(888n)(s88(88))(88))nn(s(snn))nn"],
+  28: ["array", "a"],
 };
+
+/** The first version that ends with a checksum. */
+const CHECKSUM_VERSION = 5;
 
 /** What belongs to no key, or only says how Redis treats the next one. */
 const BESIDES: Readonly<Record<number, string>> = {
@@ -51,24 +57,25 @@ const BESIDES: Readonly<Record<number, string>> = {
   0xfb: "nn",
 };
 
-/** Rejects with CommandError if the file is no dump, or of a version that is not known here. */
+/** Rejects with InputError if the file is no dump, is damaged, or has unknown kinds of data. */
 export async function* keysOfRedis(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Found> {
   try {
     yield* keysIn(new RedisBytes(bytes));
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
-    throw new CommandError(`this dump of Redis cannot be read: ${error.message}`, EXIT.failed);
+    throw new InputError(`this dump of Redis cannot be read: ${error.message}`);
   }
 }
 
 async function* keysIn(dump: RedisBytes): AsyncGenerator<Found> {
   const magic = await dump.take(9);
-  if (!/^REDIS\d{4}$/.test(magic.toString("latin1"))) throw new MalformedError("it is no RDB file");
+  const [, version] = /^(?:REDIS|VALKEY)(\d+)$/.exec(magic.toString("latin1")) ?? [];
+  if (version === undefined) throw new MalformedError("it is no RDB file");
   let database = 0;
   let endsAt: number | null = null;
   for (;;) {
     const mark = await dump.byte();
-    if (mark === MARK.end) return;
+    if (mark === MARK.end) break;
     if (mark === MARK.database) database = await dump.number();
     else if (mark === MARK.endsAtMs) endsAt = Number((await dump.take(8)).readBigInt64LE());
     else if (mark === MARK.endsAtSeconds) endsAt = 1_000 * (await dump.take(4)).readInt32LE();
@@ -81,6 +88,11 @@ async function* keysIn(dump: RedisBytes): AsyncGenerator<Found> {
       else if (ttlMs > 0) yield { ...found, ttlMs };
     }
   }
+  if (Number(version) < CHECKSUM_VERSION) return;
+  const computed = dump.checksum();
+  const stored = (await dump.take(8)).readBigUInt64LE();
+  // With `rdbchecksum no`, Redis writes 0.
+  if (stored !== 0n && stored !== computed) throw new MalformedError("its checksum is wrong");
 }
 
 async function keyAfter(
@@ -96,7 +108,7 @@ async function keyAfter(
   const [name, parts] = SKIPPED[kind] ?? [];
   if (parts === undefined) throw new MalformedError(`${text} has a value of unknown kind ${kind}`);
   await skip(dump, parts);
-  return { leftOut: `${text} is a ${name}` };
+  return { leftOut: `${text} is ${name === "array" ? "an" : "a"} ${name}` };
 }
 
 /** Skips what the parts describe. */
@@ -106,6 +118,7 @@ async function skip(dump: RedisBytes, parts: string): Promise<void> {
     if (part === "s") await dump.string();
     else if (part === "n") await dump.number();
     else if (part === "m") await skipModule(dump);
+    else if (part === "a") await skipArray(dump);
     else if (part !== "(") await dump.take(Number(part));
     else {
       const end = closing(parts, at);
@@ -122,6 +135,18 @@ function closing(parts: string, from: number): number {
   for (let at = from; ; at++) {
     if (parts[at] === "(") depth++;
     if (parts[at] === ")" && --depth === 0) return at;
+  }
+}
+
+/** A count, an optional insert position, and then the index, type and value of each element. */
+async function skipArray(dump: RedisBytes): Promise<void> {
+  const count = await dump.number();
+  if ((await dump.number()) !== 0) await dump.number();
+  for (let left = count; left > 0; left--) {
+    await dump.number();
+    const parts = ["s", "8", "8", "s"][await dump.number()];
+    if (parts === undefined) throw new MalformedError("an array has an element of unknown type");
+    await skip(dump, parts);
   }
 }
 

@@ -1,7 +1,7 @@
 /** Reads a data directory without changing or locking it, so a node may run there. */
 import { Buffer } from "node:buffer";
 import { statSync } from "node:fs";
-import { cut, type Output, type Row, textIn } from "../../cli/output.ts";
+import { cut, oneLine, type Output, type Row, textIn } from "../../cli/output.ts";
 import { decodeCommand } from "../../kv/command.ts";
 import { SnapshotReader } from "../../kv/snapshot-reader.ts";
 import { must } from "../../lib/assert.ts";
@@ -158,7 +158,7 @@ export function show(
     contents.map((content) => ({ content })),
   );
   for (const problem of problems) {
-    output.say(output.paint("red", problem), { type: "problem", problem });
+    output.sayPainted(output.paint("red", oneLine(problem)), { type: "problem", problem });
   }
 }
 

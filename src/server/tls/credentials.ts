@@ -1,7 +1,8 @@
 /** Reads certificates, keys and revocation lists, and says what is wrong with them. */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
-import { readFileSync } from "node:fs";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
+import { InputError } from "../../lib/node-text.ts";
 import { StartError } from "../lifetime.ts";
 
 /** The files of one listener. */
@@ -28,7 +29,7 @@ export interface TlsCredentials {
 /** Reads them anew. Throws StartError, in one line, if they are of no use. */
 export function readCredentials(files: TlsFiles): TlsCredentials {
   const cert = read(files.cert);
-  const key = read(files.key);
+  const key = read(files.key, "key");
   const [certificate] = certificatesIn(files.cert, cert);
   const secret: KeyObject = parsed(files.key, "private key", () => createPrivateKey(key));
   if (!certificate.checkPrivateKey(secret)) {
@@ -36,7 +37,7 @@ export function readCredentials(files: TlsFiles): TlsCredentials {
   }
   const ca = files.ca === null ? null : read(files.ca);
   const authority = ca === null ? null : lastToEnd(certificatesIn(files.ca, ca));
-  const crl = files.crl === null ? null : read(files.crl);
+  const crl = files.crl === null ? null : read(files.crl, "revocation list");
   const options: SecureContextOptions = {
     cert,
     key,
@@ -93,13 +94,11 @@ function lastToEnd(certificates: Certificates): X509Certificate {
   return certificates.reduce((a, b) => (Date.parse(b.validTo) > Date.parse(a.validTo) ? b : a));
 }
 
-function read(file: string): string {
+function read(file: string, kind: PemKind = "certificate"): string {
   try {
-    return readFileSync(file, "utf8");
+    return readPemFile(file, kind);
   } catch (cause) {
-    const { code, message } = cause as NodeJS.ErrnoException;
-    const advice = code === "EACCES" ? "; give it to the user who runs this" : "";
-    throw new StartError(`cannot read ${file}: ${message}${advice}`, { cause });
+    throw cause instanceof InputError ? new StartError(cause.message, { cause }) : cause;
   }
 }
 

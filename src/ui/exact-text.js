@@ -1,0 +1,88 @@
+/** Shows and edits values exactly. Browsers would round numbers and convert line endings. */
+
+const TOKEN = /"(?:[^"\\]|\\.)*"|[{}[\]]|[^\s{}[\],:"]+/g;
+/** Deeper documents are shown as text, as rendering them would overflow the stack. */
+const DEPTH_MAX = 100;
+
+/**
+ * Parses a JSON object or array, and keeps every name, string and number as it is written. A node
+ * is the source text of a scalar, or `{ brackets, entries }` with `[name, node]` pairs. Returns
+ * undefined for any other text.
+ */
+export function jsonTree(text) {
+  if (!/^\s*[[{]/.test(text)) return undefined;
+  try {
+    JSON.parse(text);
+    const tokens = text.match(TOKEN).toReversed();
+    return nodeOf(tokens, 0);
+  } catch {
+    return undefined;
+  }
+}
+
+function nodeOf(tokens, depth) {
+  const token = tokens.pop();
+  if (token !== "{" && token !== "[") return token;
+  if (depth === DEPTH_MAX) throw new RangeError("too deep");
+  const brackets = token === "{" ? "{}" : "[]";
+  const entries = [];
+  while (tokens.at(-1) !== brackets[1]) {
+    const name = token === "{" ? tokens.pop().slice(1, -1) : String(entries.length);
+    entries.push([name, nodeOf(tokens, depth + 1)]);
+  }
+  tokens.pop();
+  return { brackets, entries };
+}
+
+/** A tree as indented JSON. */
+export function indented(node, indent = "") {
+  if (typeof node === "string") return node;
+  const { brackets, entries } = node;
+  if (entries.length === 0) return brackets;
+  const lines = entries.map(([name, each]) => {
+    return `${indent}  ${brackets === "{}" ? `"${name}": ` : ""}${indented(each, `${indent}  `)}`;
+  });
+  return `${brackets[0]}\n${lines.join(",\n")}\n${indent}${brackets[1]}`;
+}
+
+/** Replaces characters that are invisible, or that reorder the text, by visible symbols. */
+export function visible(text) {
+  return text.replace(/(?![\n\t])[\p{Cc}\u202a-\u202e\u2066-\u2069\ufeff]/gu, (character) => {
+    const code = character.charCodeAt(0);
+    if (code < 0x20) return String.fromCharCode(0x2400 + code);
+    return `\\u${code.toString(16).padStart(4, "0")}`;
+  });
+}
+
+/** The text as a text area holds it: all its line endings are LF. */
+export function editable(text) {
+  return text.replace(/\r\n?/g, "\n");
+}
+
+/**
+ * Applies an edit in a text area to the original text. Line endings outside the edited part stay as
+ * they are, and new ones are like the first one of the original.
+ */
+export function withEdit(original, edited) {
+  if (!original.includes("\r")) return edited;
+  const before = editable(original);
+  const shared = Math.min(before.length, edited.length);
+  let head = 0;
+  while (head < shared && before[head] === edited[head]) head += 1;
+  let tail = 0;
+  while (head + tail < shared && before.at(-1 - tail) === edited.at(-1 - tail)) tail += 1;
+  const ending = /\r?\n/.exec(original)?.[0] ?? "\n";
+  const middle = edited.slice(head, edited.length - tail).replaceAll("\n", ending);
+  const [from, to] = [head, before.length - tail].map((count) => offsetIn(original, count));
+  const start = original.slice(0, from);
+  const rest = middle + original.slice(to);
+  // A lone CR and an LF that now follows it must remain two line endings.
+  return start + (start.endsWith("\r") && rest.startsWith("\n") ? "\n" : "") + rest;
+}
+
+/** The offset after `count` characters, where CRLF counts as one. */
+function offsetIn(text, count) {
+  let offset = 0;
+  for (let left = count; left > 0; left -= 1) offset += text.startsWith("\r\n", offset) ? 2 : 1;
+  return offset;
+}

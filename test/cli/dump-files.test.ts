@@ -1,0 +1,86 @@
+/** The readers of `quorate import` take files as people save them, and report what they drop. */
+import { Buffer } from "node:buffer";
+import { Readable } from "node:stream";
+import { expect, test } from "vitest";
+import { keysOfConsul } from "../../src/cli/dumps/consul.ts";
+import type { DumpReader, Found } from "../../src/cli/dumps/found.ts";
+import { keysOfLines } from "../../src/cli/dumps/json-lines.ts";
+import { keysOfRedis } from "../../src/cli/dumps/redis.ts";
+import { SAVED_AS } from "../saved-as.ts";
+
+/** Valkey 9: a string, and a hash with a field that expires. */
+const VALKEY = `
+VkFMS0VZMDgw+gp2YWxrZXktdmVyBTkuMS4w+gpyZWRpcy1iaXRzwED6BWN0aW1lwqJAL2v6CHVzZWQtbWVtwpiODwD6CGFv
+Zi1iYXNlwAD+APsCAAAIZ3JlZXRpbmcFaGVsbG8WAWgCAWHAAd6a3ll0AwAAAWLAAv///////////w2Ozk/hvGlR`;
+/** Redis 8.8: an array and a string. */
+const REDIS_ARRAY = `
+UkVESVMwMDE0+glyZWRpcy12ZXIFOC44LjD6CnJlZGlzLWJpdHPAQPoFY3RpbWXCBSEva/oIdXNlZC1tZW3CABgNAPoOcmVw
+bC1zdHJlYW0tZGLAAPoHcmVwbC1pZCgzNmY2N2Y1ZTVjMWViMmM2MGNjZWJmMWRmNDI2Mjc5M2NjYmE4ZGQ4+gtyZXBsLW9m
+ZnNldMAA+ghhb2YtYmFzZcAA/gD7AgAcA2FycgEAAAMBYQAIZ3JlZXRpbmcFaGVsbG//b39TrEzk5Cs=`;
+
+/** What the reader finds, as text. It gets one byte at a time, which splits every character. */
+async function found(read: DumpReader, file: string | Uint8Array): Promise<string[]> {
+  const bytes = Readable.from([...Buffer.from(file)].map((byte) => Buffer.of(byte)));
+  const all: Found[] = [];
+  for await (const one of read(bytes, "FILE")) all.push(one);
+  return all.map((one) => {
+    if ("leftOut" in one) return `left out: ${one.leftOut}`;
+    const pair = [one.key, one.value].map((part) => Buffer.from(part).toString()).join("=");
+    return [pair, one.ttlMs, one.warning].filter(Boolean).join(" ");
+  });
+}
+
+test.each(SAVED_AS)("JSON lines and Consul exports are read with %s", async (_, save) => {
+  const lines = '{"key":"größe","value":"😀\\r\\n"}\n\n{"key":"b","value":"2"}\n';
+  expect(await found(keysOfLines, save(lines))).toEqual(["größe=😀\r\n", "b=2"]);
+  const consul = '[\n{"key":"größe","flags":0,"value":"MQ=="}\n]\n';
+  expect(await found(keysOfConsul, save(consul))).toEqual(["größe=1"]);
+});
+
+const line = (more: string) => `{"key":"a","value":"1"${more}}\n`;
+
+test.each([
+  [Buffer.from(`${line("")}{"key":"größe","value":"1"}`, "latin1"), "line 2: this is not UTF-8"],
+  [line(',"ttl":60'), "a=1 60000"],
+  [line(',"ttl":"1m"'), "a=1 60000"],
+  [line(',"ttl":true'), 'left out: line 1: "ttl" must be a number of seconds'],
+  [line(',"ttl":1,"ttl_ms":5'), 'left out: line 1: give either "ttl" or "ttl_ms"'],
+  [line(',"flags":0'), 'left out: line 1: the field "flags" is unknown'],
+  [line(',"version":1,"lease":7'), 'a=1 line 1: the key is imported without its "lease"'],
+  ['{"key":"port","value":8080}', 'left out: line 1: "value" must be a text'],
+  [`\n[${line("")},{"key":"b","value":"2"}]`, "b=2"],
+  [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
+])("the last entry of JSON lines %# is reported or read exactly", async (file, expected) => {
+  expect((await found(keysOfLines, file)).at(-1)).toContain(expected);
+});
+
+test.each([
+  ['[{"key":"a","flags":42,"value":"MQ=="}]', 'a=1 entry 1: a is imported without its "flags"'],
+  ['[{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","CreateIndex":5,"ModifyIndex":5}]', "a=1"],
+  ['[{"Key":"folder/","Value":null}]', "folder/="],
+])("Consul's %s gives %s", async (file, expected) => {
+  expect(await found(keysOfConsul, file)).toEqual([expected]);
+});
+
+test.each([
+  [keysOfConsul, Buffer.from('[\n{"key":"ö","value":""}]', "latin1"), "FILE is not UTF-8 (line 2)"],
+  [keysOfLines, `\n[${line("")},\n]`, "FILE is not JSON (line 4)"],
+])("an array that cannot be read is refused with its line (%#)", async (read, file, expected) => {
+  await expect(found(read, file)).rejects.toThrow(expected);
+});
+
+test.each([
+  [VALKEY, "left out: h is a hash"],
+  [REDIS_ARRAY, "left out: arr is an array"],
+])("a recent dump gives its strings (%#)", async (dump, leftOut) => {
+  const keys = await found(keysOfRedis, Buffer.from(dump, "base64"));
+  expect(keys.toSorted()).toEqual(["greeting=hello", leftOut]);
+});
+
+test("a dump is checked against its checksum, unless that is 0", async () => {
+  const dump = Buffer.from(REDIS_ARRAY, "base64");
+  await expect(found(keysOfRedis, dump.subarray(0, -1))).rejects.toThrow("it ends too early");
+  dump.write("j", dump.indexOf("hello"));
+  await expect(found(keysOfRedis, dump)).rejects.toThrow("its checksum is wrong");
+  expect(await found(keysOfRedis, dump.fill(0, dump.length - 8))).toContain("greeting=jello");
+});

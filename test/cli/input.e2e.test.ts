@@ -1,0 +1,131 @@
+/** Passwords, standard input and variables, as the real program gets them. */
+import { Buffer } from "node:buffer";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { call } from "../integration/client.ts";
+import { until } from "../integration/until.ts";
+import { temporaryFolder } from "../server/offline/data-dirs.ts";
+import { type Given, PROGRAM, printed, Running } from "./run.ts";
+import { Site } from "./site.ts";
+
+const COMMAND = `'${process.execPath}' '${PROGRAM}'`;
+const hasScript = spawnSync("script", ["--version"]).status === 0;
+
+let site: Site;
+beforeAll(async () => {
+  site = await Site.start();
+  await call(`${site.endpoints}/v1/auth`, {
+    method: "PUT",
+    body: { enabled: true, password: "pw" },
+  });
+});
+afterAll(() => site.end());
+
+const asRoot = (args: readonly string[], given: Given = {}) => {
+  return site.run(args, { ...given, env: { QUORATE_USER: "root:pw", ...given.env } });
+};
+
+/** The status and the text of a key. */
+async function stored(key: string, user = "root:pw") {
+  const headers = { authorization: `Basic ${Buffer.from(user).toString("base64")}` };
+  const response = await fetch(`${site.endpoints}/v1/kv/${key}`, { headers });
+  return { status: response.status, value: ((await response.json()) as { value?: string }).value };
+}
+
+test.each(["put conf -", "import json -", "txn"])(
+  "%s takes no password from its data, and refuses without a terminal",
+  async (words) => {
+    const given = { input: "pw\nmy value\n", detached: true };
+    const { code, stderr } = await site.run([...words.split(" "), "--user", "root"], given);
+    expect(stderr).toContain("no terminal to ask for the password of root");
+    expect([code, (await stored("conf")).status]).toEqual([2, 404]);
+  },
+);
+
+test.skipIf(!hasScript)("with data in a pipe, the password comes from the terminal", async () => {
+  const line = `printf 'my value' | ${COMMAND} put typed - --user root -e ${site.endpoints}`;
+  const child = spawn("script", ["--quiet", "--return", "--command", line, "/dev/null"]);
+  onTestFinished(() => void child.kill());
+  const closed = once(child, "close");
+  let shown = "";
+  child.stdout.on("data", (text: Buffer) => (shown += text.toString()));
+  await until("it asks", () => shown.includes("the password of root: ") || child.exitCode !== null);
+  child.stdin.write("pw\r");
+  expect(await closed).toEqual([0, null]);
+  expect(shown).not.toContain("pw");
+  expect((await stored("typed")).value).toBe("my value");
+});
+
+test.each([
+  ["bom", "\ufeffpw\r\nnew"],
+  ["wide", Buffer.from("\ufeffpw\r\nnew\r\n", "utf16le")],
+])("two passwords are read from the lines of a file (%s)", async (name, input) => {
+  const args = ["user", "set", name, "--password", "--role", "root", "--user", "root"];
+  expect(printed(await site.run(args, { input }))).toMatchObject({ name });
+  expect((await stored("none", `${name}:new`)).status).toBe(404);
+});
+
+test("the input after the password is left for the program of a lock", async () => {
+  const args = ["lock", "l", "--user", "root", "--", "cat"];
+  expect(await site.run(args, { input: "pw\nrest" })).toMatchObject({ code: 0, stdout: "rest" });
+});
+
+test("a value is stored byte for byte, and a transaction is read as text", async () => {
+  await asRoot(["put", "exact", "-", "--ttl", "600"], { input: "\ufeffa\r\n" });
+  expect((await stored("exact")).value).toBe("\ufeffa\r\n");
+  const file = join(temporaryFolder(), "txn.json");
+  writeFileSync(file, '\ufeff{"success":[{"put":{"key":"txn","value":"1"}}]}\r\n');
+  expect(printed(await asRoot(["txn", "--file", file]))).toMatchObject({ succeeded: true });
+});
+
+test.each([
+  ["put bad - < /", "standard input is a directory"],
+  [`put bad "$(printf 'K\\366ln')"`, "an argument is not UTF-8"],
+])("%s is refused", async (words, expected) => {
+  const line = `${COMMAND} ${words} --user root:pw -e ${site.endpoints}`;
+  const { status, stderr } = spawnSync("sh", ["-c", line], { encoding: "utf8" });
+  expect(stderr).toContain(expected);
+  expect([status, (await stored("bad")).status]).toEqual([2, 404]);
+});
+
+test("an import writes nothing if the end of its file is damaged", async () => {
+  const keys = Array.from({ length: 300 }, (_, at) => `\0\x04k${100 + at}\x01v`).join("");
+  const file = join(temporaryFolder(), "dump.rdb");
+  writeFileSync(file, `REDIS0012${keys}\xff12345678`, "latin1");
+  const { code, stderr } = await asRoot(["import", "redis", file]);
+  expect(stderr).toContain("its checksum is wrong");
+  expect([code, (await stored("k100")).status]).toEqual([3, 404]);
+});
+
+test("a comma in a prefix and a misspelled variable each get a warning", async () => {
+  const env = { QUORATE_ENDPOINTS: `${site.endpoints},`, QUORATE_TOKNE: "x" };
+  const { stdout, stderr } = await asRoot(["role", "set", "r", "--read", "a/,b/"], { env });
+  expect(stdout).toContain('"prefix":"a/,b/"');
+  expect(stderr).toMatch(/did you mean QUORATE_TOKEN\?\n.*for several, repeat --read\n$/);
+});
+
+test("a node reads a settings file with a BOM, and logs a misspelled variable", async () => {
+  const file = join(temporaryFolder(), "q.json");
+  // The data directory is a file, so the node exits before it serves.
+  writeFileSync(file, `\ufeff${JSON.stringify({ "data-dir": file })}\r\n`);
+  const port = new URL(site.endpoints).port;
+  const env = { QUORATE_CLIENT_CERT_AUHT: "true", QUORATE_PEER_LISTEN: `127.0.0.1:${port}` };
+  const { stdout } = await new Running(["serve", "--config", file], { env }).ended;
+  expect(stdout).toContain("did you mean QUORATE_CLIENT_CERT_AUTH?");
+});
+
+test("control characters in an error message are escaped", async () => {
+  const { stderr } = await asRoot(["get", "\u001b[2J"]);
+  expect(stderr).toBe("quorate: there is no key \\u001b[2J\n");
+});
+
+test("a command that can never finish exits with 4", async () => {
+  const stuck = "process.stdin[Symbol.asyncIterator]=()=>({next:()=>new(Promise)(()=>{})})";
+  const env = { NODE_OPTIONS: `--import=data:text/javascript,${stuck}` };
+  const { code, stderr } = await asRoot(["txn"], { env });
+  expect(stderr).toContain("the command stopped before it finished");
+  expect(code).toBe(4);
+});

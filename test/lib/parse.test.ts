@@ -1,0 +1,47 @@
+/** The parsers for values that people type, and the reader for their text. */
+import { Buffer } from "node:buffer";
+import { expect, test } from "vitest";
+import { decodeText, parseJson } from "../../src/lib/node-text.ts";
+import { withScheme } from "../../src/lib/node-url.ts";
+import { parseBoolean, parseDuration, parseList, parseSize } from "../../src/lib/parse.ts";
+import { SAVED_AS } from "../saved-as.ts";
+
+test.each([
+  [parseSize, { 4096: 4096, "2GB": 2e9, "2G": 2e9, "2Gi": 2 ** 31, "1.5 MiB": 1_572_864 }],
+  [parseSize, { "": null, "1.5": null, "2,5GB": null, "-1": null, GB: null, "2iB": null }],
+  [parseDuration, { "500ms": 500, "4.03s": 4030, "1h30m": 5_400_000, "1m0s": 60_000, "1d": 864e5 }],
+  [parseDuration, { "": null, 5: null, "1h30": null, "1M": null, "-1s": null, "1,5s": null }],
+  [parseBoolean, { TRUE: true, 1: true, yes: true, Off: false, 0: false, "": null, 2: null }],
+])("%o reads %j", (parse, cases) => {
+  expect(Object.keys(cases).map((text) => parse(text))).toEqual(Object.values(cases));
+});
+
+test("a list ignores spaces and empty items, but needs one item and no invalid one", () => {
+  const lists = [" on, off,", ",", "on,x"].map((text) => parseList(text, parseBoolean));
+  expect(lists).toEqual([[true, false], null, null]);
+});
+
+test.each([
+  ["localhost", "https://localhost:4001"],
+  ["10.0.0.1:80/n1", "https://10.0.0.1:80/n1"],
+  ["[::1]", "https://[::1]:4001"],
+  [":4002", "https://127.0.0.1:4002"],
+  ...["http://a", "ftp://a", "4001", "/a", ""].map((text) => [text, text]),
+])("%j is completed to %j", (text, expected) => {
+  expect(withScheme(text, "https")).toBe(expected);
+});
+
+test.each(SAVED_AS)("text is the same with %s", (_, save) => {
+  expect(decodeText(save("größe\n😀\n"), "FILE").trimEnd()).toBe("größe\n😀");
+});
+
+test.each([
+  [Buffer.from("a\nb\nKöln\n", "latin1"), "FILE is not UTF-8 (line 3)"],
+  [Buffer.from("a\n\ud800b", "utf16le"), "FILE is not UTF-8 or UTF-16 (line 2)"],
+  [Buffer.from('{\n"a": 1,\n}'), "FILE is not JSON (line 3): Expected double-quoted property name"],
+  [Buffer.from('{\n"token": secret\n}'), "FILE is not JSON (line 2): Unexpected token 's'"],
+  [Buffer.from('{\n"a":\n'), "FILE is not JSON (line 2): Unexpected end of JSON input"],
+])("invalid text is reported with file and line (%#)", (bytes, message) => {
+  const read = () => parseJson(decodeText(bytes, "FILE"), "FILE");
+  expect(read).toThrow(expect.objectContaining({ message }));
+});

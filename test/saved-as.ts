@@ -1,0 +1,13 @@
+/** The ways in which editors and shells save a text whose lines end in LF. */
+import { Buffer } from "node:buffer";
+
+const windows = (text: string) => text.replaceAll("\n", "\r\n");
+
+export const SAVED_AS: readonly (readonly [name: string, save: (text: string) => Buffer])[] = [
+  ["no change", (text) => Buffer.from(text)],
+  ["no final line feed", (text) => Buffer.from(text.trimEnd())],
+  ["a BOM and CRLF", (text) => Buffer.from(`\ufeff${windows(text)}`)],
+  ["UTF-16LE", (text) => Buffer.from(`\ufeff${windows(text)}`, "utf16le")],
+  ["UTF-16BE", (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
+  ["UTF-16 without a BOM", (text) => Buffer.from(text, "utf16le")],
+];
