@@ -15,6 +15,7 @@ const common = {
   },
   // Node.js imports the source itself: through Vite, simulations take 50 % longer.
   experimental: { viteModuleRunner: false, nodeLoader: false },
+  setupFiles: ["test/property-seed.ts"],
   // Timeouts only end a test that hangs. They are far above what a busy machine needs.
   expect: { poll: { timeout: 60_000 } },
   testTimeout: 300_000,

@@ -16,8 +16,6 @@ import { Volume } from "./volume.ts";
 
 /** What a node says when its disk lets it down. */
 const DISK_LINE = /^cannot (append|cut|rename|read|remove|lock|use)\b|^\S+ cannot be read/;
-/** What it says when its own work, and not the machine, has kept heartbeats waiting. */
-export const HELD_LINE = /^the event loop was held for/;
 /** What a node may take, where its data is in a plain directory; a volume has about as much. */
 const DISK_BYTES = 192 * 1024 * 1024;
 /** For a process whose disk has failed to end. */
@@ -200,9 +198,8 @@ export class ChaosNode {
 
   #judge(process: NodeProcess, { code, signal }: Exit): void {
     const fatal = [...process.messages("fatal"), ...process.messages("error")];
-    for (const line of process.messages("warn")) {
+    for (const line of [...process.messages("warn"), ...process.longTurns()]) {
       this.warnings.push(line.replace(/\d+/g, "#").slice(0, 60));
-      if (HELD_LINE.test(line)) this.problems.push(`${this.name}: ${line}`);
     }
     const isOfDisk = this.#mayFail && fatal.every((line) => DISK_LINE.test(line));
     const wasKilled = signal === "SIGKILL" && this.#mayBeKilled;

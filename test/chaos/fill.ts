@@ -10,7 +10,6 @@ import { Agent } from "undici";
 import { Prng } from "../prng.ts";
 import { Cluster, type Member } from "../integration/cluster.ts";
 import { type Answer, Caller, type Ground, type Question } from "./ask.ts";
-import { HELD_LINE } from "./chaos-node.ts";
 import { ProcessorShare } from "./machine.ts";
 import { callers, Crew, type Feat } from "./workload.ts";
 import { tooLittle } from "./workloads.ts";
@@ -27,6 +26,8 @@ export interface FillReport {
   readonly problems: readonly string[];
   /** What was done, and how often. */
   readonly feats: Readonly<Record<string, number>>;
+  /** Warnings about a blocked event loop. They do not fail the run. */
+  readonly longTurns: readonly string[];
 }
 
 const MIB = 1024 * 1024;
@@ -64,11 +65,12 @@ async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Pr
   const fill = new Fill({ urls, agent, random });
   const startedAt = performance.now();
   const share = new ProcessorShare();
+  const longTurns: string[] = [];
   let restarts = 0;
   while (performance.now() - startedAt < seconds * 1_000) {
     await sleep(random.between(1_000, 4_000));
     const member = random.pick(cluster.members);
-    fill.problems.push(...longTurns(member));
+    longTurns.push(...longTurnsOf(member));
     await restart(member);
     await cluster.ready();
     restarts += 1;
@@ -79,10 +81,11 @@ async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Pr
   const perMinute = { seconds, share: share.now };
   await fill.finish();
   await agent.destroy();
-  fill.problems.push(...cluster.members.flatMap(longTurns));
+  longTurns.push(...cluster.members.flatMap(longTurnsOf));
   const feats = [...fill.feats, { name: "restarts", count: restarts, perMinuteMin: 1 }];
   const problems = [...fill.problems, ...tooLittle(feats, perMinute)];
-  return { problems, feats: Object.fromEntries(feats.map(({ name, count }) => [name, count])) };
+  const counts = Object.fromEntries(feats.map(({ name, count }) => [name, count]));
+  return { problems, feats: counts, longTurns };
 }
 
 /** What the last process of each node said, and what it lacks. Returns the folder. */
@@ -98,10 +101,8 @@ async function keep(members: readonly Member[]): Promise<string> {
   return folder;
 }
 
-/** In which its process has kept everybody waiting. */
-function longTurns({ name, process }: Member): readonly string[] {
-  const lines = process.messages("warn").filter((line) => HELD_LINE.test(line));
-  return lines.map((line) => `${name}: ${line}`);
+function longTurnsOf({ name, process }: Member): readonly string[] {
+  return process.longTurns().map((line) => `${name}: ${line}`);
 }
 
 async function restart(member: Member): Promise<void> {

@@ -183,15 +183,6 @@ describe("by revisions", () => {
     const unknown = op([2, null], "put", { in: { value: "c" } });
     expect(checkWitness([...history, unknown])).toBeNull();
   });
-
-  test("a hundred thousand operations in a second", () => {
-    const shape = { ...LARGE, operations: 100_000, groups: 200, unknownPercent: 1 };
-    const history = generate(new Prng("many"), shape);
-    const startedAt = process.cpuUsage();
-    expect(checkWitness(history)).toBeNull();
-    // Of the processor, as others may use it as well: in microseconds.
-    expect(process.cpuUsage(startedAt).user).toBeLessThan(8_000_000);
-  });
 });
 
 test("twenty thousand operations of ten clients on a hundred keys", () => {

@@ -49,7 +49,7 @@ test("any configuration is used or refused", () => {
         expect(error.message.length).toBeGreaterThan(10);
       }
     }),
-    { numRuns: 4_000, seed: 1 },
+    { numRuns: 4_000 },
   );
   expect(Object.keys(Object.prototype)).toEqual([]);
   expect(used).toBeGreaterThan(100);

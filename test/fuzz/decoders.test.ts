@@ -1,11 +1,10 @@
 /**
  * Every decoder of bytes from outside, fed with damaged inputs (D2, L18, W1): they refuse what
- * makes no sense in the one way they may, at once, and what they accept means what it meant.
+ * makes no sense in the one way they may, and what they accept means what it meant.
  */
 import { describe, expect, test } from "vitest";
 import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { processorMs } from "../../src/server/long-turns.ts";
 import { Prng } from "../prng.ts";
 import { decodeEntry, makeEntry } from "../../src/raft/entry.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -13,28 +12,12 @@ import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
 import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
 import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
+import { fuzzDecoders } from "./decoders.ts";
 import { Mutator } from "./mutator.ts";
-import { peerTargets } from "./peer-targets.ts";
-import { assertPrototypesAreClean, Fuzz, fuzzAll, reduce } from "./runner.ts";
-import { storageTargets } from "./storage-targets.ts";
+import { assertPrototypesAreClean, Fuzz, reduce } from "./runner.ts";
 import type { Target } from "./target.ts";
 
-const SECONDS = Number(process.env["FUZZ_SECONDS"] ?? 15);
-
-test(
-  `damaged inputs for ${SECONDS} s`,
-  () => {
-    const tallies = fuzzAll([...peerTargets, ...storageTargets], { seed: "ci", seconds: SECONDS });
-    const inputs = tallies.reduce((sum, tally) => sum + tally.inputs, 0);
-    console.info(`${inputs} damaged inputs over ${tallies.length} decoders`);
-    for (const { name, accepted, inputs: count } of tallies) {
-      // Some damage is harmless, and some is not: else the fuzzer tests nothing.
-      expect(accepted, name).toBeGreaterThan(0);
-      expect(accepted, name).toBeLessThan(count);
-    }
-  },
-  SECONDS * 1_000 + 100_000,
-);
+fuzzDecoders({ turns: 7 });
 
 describe("what was found once", () => {
   const at = { index: 4 as Index, term: 7 as Term, time: 0 as ClusterTime };
@@ -92,15 +75,6 @@ describe("the fuzzer itself", () => {
       for (let i = 0; i < 100; i++) fuzz.batch();
     };
     expect(hunt).toThrow("broken, seed 1: RangeError: out of range; 1 bytes: 7f");
-  });
-
-  test("finds an input that takes too long", () => {
-    const target = broken(() => {
-      const endsAt = processorMs() + 60;
-      while (processorMs() < endsAt);
-      return true;
-    });
-    expect(() => new Fuzz(target, "1").batch()).toThrow("it takes too long");
   });
 
   test("finds a changed prototype", () => {

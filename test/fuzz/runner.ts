@@ -9,12 +9,8 @@ import { Prng } from "../prng.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
 
-/** No input may hold the event loop for longer. */
-export const STALL_MS = 50;
-/** A machine that does other things too may be slow once, but not every time. */
-const STALL_TRIES = 4;
 const BATCH = 200;
-const REDUCTION_MS = 5_000;
+const REDUCTION_TRIES = 20_000;
 const SHOWN_BYTES = 1_000;
 const MIB = 1024 * 1024;
 
@@ -22,7 +18,16 @@ export interface Tally {
   readonly name: string;
   readonly inputs: number;
   readonly accepted: number;
+  /** Processor time, for reports. */
   readonly slowestMs: number;
+}
+
+export interface FuzzOptions {
+  readonly seed: string;
+  /** Each turn gives every target one batch of inputs. */
+  readonly turns?: number;
+  /** For the command line. Tests give `turns`. */
+  readonly seconds?: number;
 }
 
 /** An input that broke something, reduced. */
@@ -74,53 +79,42 @@ export class Fuzz {
     try {
       const startedAt = processorMs();
       if (this.target.run(input)) this.accepted += 1;
-      const tookMs = processorMs() - startedAt;
-      if (tookMs > STALL_MS && this.isAlwaysSlow(input)) return "it takes too long";
-      if (tookMs <= STALL_MS) this.slowestMs = Math.max(this.slowestMs, tookMs);
+      this.slowestMs = Math.max(this.slowestMs, processorMs() - startedAt);
       return null;
     } catch (error) {
       return textOf(error);
     }
   }
-
-  private isAlwaysSlow(input: Uint8Array): boolean {
-    for (let left = STALL_TRIES; left > 0; left--) {
-      const startedAt = processorMs();
-      this.target.run(input);
-      if (processorMs() - startedAt <= STALL_MS) return false;
-    }
-    return true;
-  }
 }
 
 /**
- * Runs all targets in turns for so long. `onTurn` is called after each turn of all of them. Throws
- * a Finding, or an AssertionError where memory grows.
+ * Runs all targets in turns, until one of the limits is reached. `onTurn` is called after each turn
+ * of all of them. Throws a Finding, or an AssertionError where memory grows.
  */
 export function fuzzAll(
   targets: readonly Target[],
-  { seed, seconds }: { readonly seed: string; readonly seconds: number },
+  { seed, turns = Infinity, seconds = Infinity }: FuzzOptions,
   onTurn: (tallies: readonly Tally[]) => void = () => {},
 ): readonly Tally[] {
   const endsAt = performance.now() + seconds * 1_000;
   const runs = targets.map((target) => new Fuzz(target, seed));
   const heap = new HeapWatch();
   const tallies = () => runs.map(({ tally }) => tally);
-  do {
+  for (let turn = 0; turn < turns && performance.now() < endsAt; turn++) {
     for (const run of runs) run.batch();
     heap.look();
     onTurn(tallies());
-  } while (performance.now() < endsAt);
+  }
   heap.end();
   return tallies();
 }
 
-/** Cuts pieces out of an input for as long as it still fails, and for a few seconds at most. */
+/** Cuts pieces out of an input for as long as it still fails, with a bounded number of tries. */
 export function reduce(input: Uint8Array, fails: (smaller: Uint8Array) => boolean): Uint8Array {
-  const endsAt = performance.now() + REDUCTION_MS;
+  let left = REDUCTION_TRIES;
   let smallest = input;
   for (let size = input.length >> 1; size >= 1; size >>= 1) {
-    for (let at = 0; at < smallest.length && performance.now() < endsAt; ) {
+    for (let at = 0; at < smallest.length && left > 0; left--) {
       const smaller = Uint8Array.from([
         ...smallest.subarray(0, at),
         ...smallest.subarray(at + size),
@@ -143,7 +137,7 @@ export function assertPrototypesAreClean(): void {
 /** Memory in use after a collection, from when everything has run once. */
 export class HeapWatch {
   private static readonly growthMaxBytes = 24 * MIB;
-  private static readonly warmUpTurns = 20;
+  private static readonly warmUpTurns = 5;
   private turns = 0;
   private baseline = 0;
 

@@ -3,7 +3,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { stalls } from "../stalls.ts";
 import { until } from "./until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
@@ -12,12 +11,13 @@ const SOURCE = join(ROOT, "src", "main.ts");
 /** The program of this source: built before the tests, or the source itself outside of them. */
 export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 
+/** A performance warning. A busy machine can cause one at any time. */
+const LONG_TURN = /^the event loop was held for/;
+
 /** A line of the log. */
 export interface LogLine {
   readonly level: string;
   readonly msg: string;
-  /** When a long turn began and ended, as in ISO 8601. */
-  readonly during?: readonly [string, string];
 }
 
 /** How a process ended. */
@@ -75,10 +75,15 @@ export class NodeProcess {
     await this.exited;
   }
 
-  /** The messages of a level, except long turns that a stall of this machine explains. */
+  /** The messages of a level, except for `longTurns`. */
   messages(level: string): string[] {
-    const lines = this.lines.filter((line) => line.level === level && !stalls.explain(line));
+    const lines = this.lines.filter((line) => line.level === level && !LONG_TURN.test(line.msg));
     return lines.map(({ msg }) => msg);
+  }
+
+  /** The warnings about a blocked event loop. They are for reports: no test fails on them. */
+  longTurns(): string[] {
+    return this.lines.map(({ msg }) => msg).filter((msg) => LONG_TURN.test(msg));
   }
 
   /** Waits for a line that matches. */

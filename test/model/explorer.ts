@@ -100,7 +100,7 @@ export class Explorer {
   }
 
   /** Explores for so many seconds of processor time at most, and so many states. */
-  run({ seconds, states = Number.POSITIVE_INFINITY }: Limits): Exploration {
+  run({ seconds = Infinity, states = Infinity }: Limits): Exploration {
     const endsAt = processorMs() + seconds * 1_000;
     let at = 0;
     let depth = 0;
@@ -251,7 +251,7 @@ function wayOf(node: number, event: Event): number {
 }
 
 interface Limits {
-  readonly seconds: number;
+  readonly seconds?: number;
   readonly states?: number;
 }
 

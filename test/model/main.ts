@@ -9,7 +9,8 @@ import { largeScenarios, scenarios } from "./scenarios.ts";
 
 const { values } = parseArgs({
   options: {
-    seconds: { type: "string", default: "300" },
+    seconds: { type: "string", default: "Infinity" },
+    states: { type: "string", default: "Infinity" },
     scenario: { type: "string" },
   },
 });
@@ -24,7 +25,7 @@ const startedAt = performance.now();
 for (const { name, options } of wanted) {
   const left = Number(values.seconds) - (performance.now() - startedAt) / 1_000;
   const from = performance.now();
-  const found = new Explorer(options).run({ seconds: left });
+  const found = new Explorer(options).run({ seconds: left, states: Number(values.states) });
   const { states, steps, depth, committed, leaders, complete, violation } = found;
   const seconds = ((performance.now() - from) / 1_000).toFixed(1);
   const end = complete ? "complete" : "not complete";

@@ -12,8 +12,8 @@ import { type Exploration, Explorer } from "./explorer.ts";
 import type { Plant } from "./node-model.ts";
 import { type Scenario, scenarios } from "./scenarios.ts";
 
-/** Of processor time: several times what each takes. */
-const SECONDS_MAX = 100;
+/** About twice what the largest scenario has. */
+const STATES_MAX = 1_000_000;
 /** For a busy machine. */
 const TIMEOUT_MS = 600_000;
 const root = join(import.meta.dirname, "../..");
@@ -29,7 +29,7 @@ describe("within the bounds nothing goes wrong", () => {
   test.each(scenarios)(
     "$name",
     ({ name, options }) => {
-      const found = new Explorer(options).run({ seconds: SECONDS_MAX });
+      const found = new Explorer(options).run({ states: STATES_MAX });
       console.info(`${name}: ${found.states} states, ${found.steps} steps, depth ${found.depth}`);
       expect(found.violation).toBeNull();
       expect(found.complete).toBe(true);
@@ -44,7 +44,7 @@ describe("within the bounds nothing goes wrong", () => {
 describe("a bug in how messages wait for the disk is found", () => {
   const plant = (planted: Plant, promises: boolean): Exploration => {
     const { options } = scenario("two elections, a crash");
-    return new Explorer({ ...options, promises, plant: planted }).run({ seconds: SECONDS_MAX });
+    return new Explorer({ ...options, promises, plant: planted }).run({ states: STATES_MAX });
   };
 
   test("a vote that leaves at once: by what it promises, and by its consequence", () => {
@@ -76,7 +76,7 @@ describe("a bug in the core is found", () => {
     const text = readFileSync(path, "utf8");
     expect(text).toContain(change[0]);
     writeFileSync(path, text.replace(...change));
-    const args = ["test/model/main.ts", "--seconds", "60", "--scenario", name];
+    const args = ["test/model/main.ts", "--states", "100000", "--scenario", name];
     const { stdout, status } = spawnSync(process.execPath, args, { cwd: copy, encoding: "utf8" });
     expect(status).toBe(1);
     return stdout;

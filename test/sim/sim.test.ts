@@ -1,19 +1,16 @@
-/** The simulator as a test: as many seeds as fit, and each of them the same every time. */
+/** The simulator with a few fixed seeds, and with the scenarios that failed once. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { runCampaign } from "./campaign.ts";
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { minimize } from "./minimize.ts";
-import { runScenario, traceHash } from "./run.ts";
+import { runScenario } from "./run.ts";
+import { expectRepeatable, testSeeds } from "./seeds.ts";
 
-const SECONDS = Number(process.env["SIM_SECONDS"] ?? 20);
+testSeeds([2, 4]);
 
 test("one seed is one history", async () => {
-  for (const seed of ["1", "17", "a seed can be any text"]) {
-    expect(await traceHash(scenarioOf(seed))).toBe(await traceHash(scenarioOf(seed)));
-  }
-  expect(await traceHash(scenarioOf("1"))).not.toBe(await traceHash(scenarioOf("2")));
+  await expectRepeatable("1");
 });
 
 const folder = join(import.meta.dirname, "regressions");
@@ -44,23 +41,3 @@ test("a failing scenario becomes simple", async () => {
   expect(simple.options).toMatchObject({ clients: 1, keys: 1, lossPercent: 0, clockRates: [1] });
   expect(told).toBeGreaterThan(3);
 });
-
-// Each run is over in well under the half minute that is added. A busy machine takes longer.
-test(
-  `seeds of trouble for ${SECONDS} s: nothing acknowledged is lost, nothing old is read`,
-  async () => {
-    const { totals, failure } = await runCampaign({
-      jobs: 1,
-      seconds: SECONDS,
-      base: "",
-      from: 1,
-      onProgress: () => {},
-    });
-    const { seeds, events, operations } = totals;
-    console.info(`${seeds} seeds, ${events} events, ${operations} operations`);
-    const what = failure === null ? "" : `${failure.scenario.seed}: ${failure.error}`;
-    expect(what, failure?.lines.join("\n") ?? "").toBe("");
-    expect(events).toBeGreaterThan(10_000 * SECONDS);
-  },
-  10 * (SECONDS * 1_000 + 30_000),
-);

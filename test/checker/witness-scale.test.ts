@@ -1,0 +1,14 @@
+/** The check by witness is about linear, so it can judge the history of a long chaos run. */
+import { expect, test } from "vitest";
+import { workOf } from "../work-done.ts";
+import { longHistory } from "./long-history.ts";
+import { checkWitness } from "./witness.ts";
+
+function workFor(operations: number): number {
+  const history = longHistory(operations);
+  return workOf(() => expect(checkWitness(history)).toBeNull());
+}
+
+test("four times as many operations take less than six times the work", () => {
+  expect(workFor(8_000)).toBeLessThan(6 * workFor(2_000));
+});

@@ -1,0 +1,71 @@
+/** Damages the disk of one node, and checks that the node recovers with the help of its peers. */
+import { expect } from "vitest";
+import { must } from "../../src/lib/assert.ts";
+import { Prng } from "../prng.ts";
+import { nothingIsDamaged } from "./verify.ts";
+import { type Acknowledged, type Files, usualCluster, World } from "./world.ts";
+
+const usual = usualCluster();
+const [first, ...others] = usual.disks;
+/** The undamaged files of n1. */
+export const whole = must(first ?? null, "three");
+
+/** Starts the cluster with another disk for n1, and waits until it is as it should be. */
+export function heals(seed: string, damaged: Files): void {
+  const world = new World(seed, [damaged, ...others]);
+  world.startAll();
+  world.mustBecome("all are whole", () => world.isWhole);
+  expectAll(world, usual.acknowledged);
+  // Not with n3: with the one that was damaged.
+  world.node("n3").stop("power");
+  const more = new Map([...usual.acknowledged, ["key1", "one more"]]);
+  expect(world.write("key1", "one more"), world.lines.join("\n")).toBe(true);
+  world.node("n3").start();
+  world.mustBecome("all are whole again", () => world.isWhole);
+  expectAll(world, more);
+  const n1 = world.node("n1");
+  const { scrub } = must(n1.life, "it runs");
+  world.mustBecome("all of it was read", () => scrub.counters().rounds > 0);
+  nothingIsDamaged(n1);
+}
+
+function expectAll(world: World, acknowledged: Acknowledged): void {
+  for (const node of world.nodes) {
+    for (const [key, value] of acknowledged) {
+      const found = world.read(node, key);
+      if (found !== value) throw new Error(`${node.id}: ${key} is ${found}, not ${value}`);
+    }
+  }
+}
+
+function flipped(name: string, at: number, bit: number): Files {
+  const bytes = must(whole.get(name) ?? null, "a file").slice();
+  bytes[at] = (bytes[at] ?? 0) ^ (1 << bit);
+  return new Map([...whole, [name, bytes]]);
+}
+
+/** Flips a bit in each of `count` bytes, chosen by a fixed seed. Returns how many were tried. */
+export function flippedBitsHeal(count: number): number {
+  const places = [...whole].flatMap(([name, bytes]) =>
+    Array.from({ length: bytes.length }, (_, at) => ({ name, at })),
+  );
+  const random = new Prng("every byte");
+  shuffle(places, random);
+  const chosen = places.slice(0, count);
+  for (const { name, at } of chosen) {
+    const bit = random.below(8);
+    try {
+      heals(`${name}/${at}`, flipped(name, at, bit));
+    } catch (cause) {
+      throw new Error(`bit ${bit} of byte ${at} of ${name}`, { cause });
+    }
+  }
+  return chosen.length;
+}
+
+function shuffle<T>(list: T[], random: Prng): void {
+  for (let last = list.length - 1; last > 0; last--) {
+    const at = random.below(last + 1);
+    [list[last], list[at]] = [list[at] as T, list[last] as T];
+  }
+}
