@@ -4,6 +4,7 @@
  * medians. Load, nodes and ceiling share the machine, so compare ratios, not absolute numbers.
  */
 import { cpus, loadavg } from "node:os";
+import { PIECE_MS } from "../src/server/long-turns.ts";
 import { startServer } from "./child.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
 import { syncMs } from "./disk.ts";
@@ -13,10 +14,11 @@ import { leaseLines, leases } from "./leases.ts";
 import { fillLists, lists, type ListRun, listTable } from "./lists.ts";
 import { get, load, type LoadOptions, type LoadResult, put, txn } from "./load.ts";
 import { median } from "./median.ts";
+import { report, reportTargets } from "./targets.ts";
 import { fanOut, type FanOutRun, fanOutTable } from "./watch.ts";
 
 const ROUNDS = Number(process.env["ROUNDS"] ?? 3);
-const SECONDS = Number(process.env["SECONDS"] ?? 5);
+const SECONDS = Number(process.env["SECONDS"] ?? 2);
 const PORT = 24_001;
 const ONE_CLIENT_WRITES = 1_000;
 const FAILOVERS = 5;
@@ -52,11 +54,14 @@ function scenarios(cluster: BenchCluster, echo: string): readonly Scenario[] {
   ];
 }
 
-async function loopDelay(url: string): Promise<string> {
+async function reportLoop(url: string): Promise<void> {
   const status = (await (await fetch(`${url}/v1/status`)).json()) as {
     loop_delay_ms: Record<string, number>;
+    long_turn: { ms: number; by: string } | null;
   };
-  return JSON.stringify(status.loop_delay_ms);
+  console.info(`event loop delay, ms: ${JSON.stringify(status.loop_delay_ms)}`);
+  const { ms, by } = status.long_turn ?? { ms: 0, by: "none" };
+  report(`long turn under load: ${by}`, ms, PIECE_MS);
 }
 
 async function measure(cluster: BenchCluster, echo: string): Promise<void> {
@@ -116,7 +121,7 @@ try {
   await measure(cluster, echo.url);
   await measureMany(cluster, echo.url);
   console.info(`resident memory, MiB: ${cluster.pids.map(residentMiB).join(", ")}`);
-  for (const url of cluster.urls) console.info(`event loop held, ms: ${await loopDelay(url)}`);
+  for (const url of cluster.urls) await reportLoop(url);
 } finally {
   echo.child.kill();
   await cluster.stop();
@@ -124,3 +129,4 @@ try {
 const { median: typical, longest } = await failover(PORT, FAILOVERS);
 console.info(`failover: median ${typical?.toFixed(0)} ms, longest ${longest?.toFixed(0)} ms`);
 for (const line of leaseLines(await leases(PORT))) console.info(line);
+await reportTargets();

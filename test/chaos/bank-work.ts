@@ -59,9 +59,9 @@ export class BankWork implements Workload {
     const done = this.#transfers.filter(({ outcome }) => outcome === "ok").length;
     const past = this.#readings.filter(({ isOfThePast }) => isOfThePast).length;
     return [
-      { name: "transfers", count: done, perMinuteMin: 60 },
-      { name: "sums checked", count: this.#readings.length, perMinuteMin: 60 },
-      { name: "sums of the past checked", count: past, perMinuteMin: 10 },
+      { name: "transfers", count: done, isRequired: true },
+      { name: "sums checked", count: this.#readings.length, isRequired: true },
+      { name: "sums of the past checked", count: past, isRequired: true },
     ];
   }
 

@@ -39,11 +39,11 @@ export class CountWork implements Workload {
     const finished = this.#counts.filter(({ value }) => value !== null).length;
     const again = this.#counts.filter((count) => count.again !== null).length;
     return [
-      { name: "increments counted once", count: finished, perMinuteMin: 60 },
-      { name: "increments asked again", count: again, perMinuteMin: 10 },
+      { name: "increments counted once", count: finished, isRequired: true },
+      { name: "increments asked again", count: again, isRequired: true },
       // That the first attempt was done, and its answer lost, is up to chance.
-      { name: "increments answered from memory", count: this.#rescued, perMinuteMin: 0 },
-      { name: "increments given up", count: this.#givenUp, perMinuteMin: 0 },
+      { name: "increments answered from memory", count: this.#rescued, isRequired: false },
+      { name: "increments given up", count: this.#givenUp, isRequired: false },
     ];
   }
 

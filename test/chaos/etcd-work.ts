@@ -102,12 +102,12 @@ export class EtcdWork implements Workload {
     const progress = messages.filter(({ event }) => event === "progress").length;
     const renewals = this.#lives.reduce((sum, life) => sum + life.renewals.length - 1, 0);
     return [
-      { name: "etcd transactions", count: count("ok"), perMinuteMin: 60 },
-      { name: "etcd transactions refused", count: count("refused"), perMinuteMin: 10 },
-      { name: "etcd ranges", count: this.#ranges.length, perMinuteMin: 60 },
-      { name: "etcd lease renewals", count: renewals, perMinuteMin: 10 },
-      { name: "etcd events", count: messages.length - progress, perMinuteMin: 200 },
-      { name: "etcd progress told", count: progress, perMinuteMin: 60 },
+      { name: "etcd transactions", count: count("ok"), isRequired: true },
+      { name: "etcd transactions refused", count: count("refused"), isRequired: true },
+      { name: "etcd ranges", count: this.#ranges.length, isRequired: true },
+      { name: "etcd lease renewals", count: renewals, isRequired: true },
+      { name: "etcd events", count: messages.length - progress, isRequired: true },
+      { name: "etcd progress told", count: progress, isRequired: true },
     ];
   }
 

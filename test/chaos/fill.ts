@@ -12,7 +12,7 @@ import { Cluster, type Member } from "../integration/cluster.ts";
 import { type Answer, Caller, type Ground, type Question } from "./ask.ts";
 import { ProcessorShare } from "./machine.ts";
 import { callers, Crew, type Feat } from "./workload.ts";
-import { tooLittle } from "./workloads.ts";
+import { neverDone } from "./workloads.ts";
 
 export interface FillOptions {
   readonly seconds: number;
@@ -64,7 +64,6 @@ async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Pr
   const urls = cluster.members.map(({ url }) => url);
   const fill = new Fill({ urls, agent, random });
   const startedAt = performance.now();
-  const share = new ProcessorShare();
   const longTurns: string[] = [];
   let restarts = 0;
   while (performance.now() - startedAt < seconds * 1_000) {
@@ -78,12 +77,11 @@ async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Pr
     const done = fill.feats.map(({ name, count }) => `${count} ${name}`).join(", ");
     tell(`${second} of ${seconds} s: ${restarts} restarts, ${done}`);
   }
-  const perMinute = { seconds, share: share.now };
   await fill.finish();
   await agent.destroy();
   longTurns.push(...cluster.members.flatMap(longTurnsOf));
-  const feats = [...fill.feats, { name: "restarts", count: restarts, perMinuteMin: 1 }];
-  const problems = [...fill.problems, ...tooLittle(feats, perMinute)];
+  const feats = [...fill.feats, { name: "restarts", count: restarts, isRequired: true }];
+  const problems = [...fill.problems, ...neverDone(feats)];
   const counts = Object.fromEntries(feats.map(({ name, count }) => [name, count]));
   return { problems, feats: counts, longTurns };
 }
@@ -138,10 +136,10 @@ class Fill {
 
   get feats(): readonly Feat[] {
     return [
-      { name: "writes", count: this.#written, perMinuteMin: 100 },
-      { name: "writes refused for want of room", count: this.#refused, perMinuteMin: 100 },
-      { name: "reads", count: this.#read, perMinuteMin: 100 },
-      { name: "deletes", count: this.#deleted, perMinuteMin: 100 },
+      { name: "writes", count: this.#written, isRequired: true },
+      { name: "writes refused for want of room", count: this.#refused, isRequired: true },
+      { name: "reads", count: this.#read, isRequired: true },
+      { name: "deletes", count: this.#deleted, isRequired: true },
     ];
   }
 

@@ -53,9 +53,9 @@ export class LeaseWork implements Workload {
     const looks = this.#lives.reduce((sum, life) => sum + life.sightings.length, 0);
     const ended = this.#lives.filter(isGone).length;
     return [
-      { name: "leases ended", count: ended, perMinuteMin: 5 },
-      { name: "lease renewals", count: renewals, perMinuteMin: 20 },
-      { name: "lease sightings", count: looks, perMinuteMin: 60 },
+      { name: "leases ended", count: ended, isRequired: true },
+      { name: "lease renewals", count: renewals, isRequired: true },
+      { name: "lease sightings", count: looks, isRequired: true },
     ];
   }
 

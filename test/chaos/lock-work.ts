@@ -62,10 +62,10 @@ export class LockWork implements Workload {
       this.#attempts.filter((attempt) => attempt.outcome === outcome).length;
     const done = this.#writes.filter(({ outcome }) => outcome === "ok").length;
     return [
-      { name: "locks taken", count: count("ok"), perMinuteMin: 10 },
-      { name: "locks refused", count: count("held"), perMinuteMin: 5 },
-      { name: "guarded writes", count: done, perMinuteMin: 10 },
-      { name: "guarded writes refused, too late", count: this.#late, perMinuteMin: 1 },
+      { name: "locks taken", count: count("ok"), isRequired: true },
+      { name: "locks refused", count: count("held"), isRequired: true },
+      { name: "guarded writes", count: done, isRequired: true },
+      { name: "guarded writes refused, too late", count: this.#late, isRequired: true },
     ];
   }
 

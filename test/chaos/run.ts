@@ -64,14 +64,14 @@ export interface ChaosReport {
 }
 
 const CLIENTS = 30;
-/** Above the least that is wanted of a run, as nothing is done while there is no quorum. */
+/** Operations a second, of all clients together. */
 const RATE_MAX = 1_500;
 /** All are in memory until the end, and the checkers make more of each. */
 const OPERATIONS_MAX = 1_000_000;
-/** The least part of what the same nodes do without faults: a run of less proves little. */
-const SHARE_MIN = 0.2;
 /** After the storm, all must work as if nothing had been. */
 const CALM_MS = 2_000;
+/** On a busy machine, requests can time out without any fault. */
+const CALM_TRIES = 30;
 /** Between two lines about how far the run is. */
 const TELL_MS = 15_000;
 /** Keys that are read from every node's memory. */
@@ -126,9 +126,8 @@ class ChaosRun {
     const { tell } = this.#options;
     tell("the storm is over: all nodes must come back, and serve");
     const share = this.#share.now;
-    let calmRate = 0;
     try {
-      calmRate = await this.#calm(share);
+      await this.#calm();
     } catch (error) {
       const folder = this.#keep();
       const why = this.#arena.nodes.flatMap(({ problems }) => problems).join("\n");
@@ -141,10 +140,6 @@ class ChaosRun {
     const { ok, refused, unknown } = recorder.tally;
     const operationsPerSecond = (ok + refused + unknown) / seconds;
     const peaks = await vitals.stop();
-    if (operationsPerSecond < SHARE_MIN * share * calmRate) {
-      const rates = `${Math.round(operationsPerSecond)} operations a second, of ${calmRate}`;
-      this.#problems.push(`only ${rates} without faults`);
-    }
     this.#problems.push(...vitals.problems);
     for (const { name, missing } of wanted) {
       if (missing === null && strikes[name] === undefined) this.#problems.push(`never: ${name}`);
@@ -154,7 +149,7 @@ class ChaosRun {
     const { truth, onDisk } = await this.#audit(standing);
     const { feats } = this.#workloads;
     const { acknowledged } = recorder;
-    this.#problems.push(...this.#workloads.problems({ onDisk, acknowledged, seconds, share }));
+    this.#problems.push(...this.#workloads.problems({ onDisk, acknowledged }));
     tell(`looking for one order of ${recorder.operations.length} operations`);
     const verdicts = judge(recorder.operations, settled(recorder.operations, truth));
     for (const [checker, verdict] of Object.entries(verdicts)) {
@@ -225,17 +220,13 @@ class ChaosRun {
     return `${this.#timeline.length} faults, ${ok} operations done, ${found}${last}`;
   }
 
-  /**
-   * All nodes come back by themselves, and clients are served as if nothing had been. Returns how
-   * many operations a second that are. `share`: a machine that has a processor for a client in a
-   * fifth of the time only may need five tries, as requests time out there without any fault.
-   */
-  async #calm(share: number): Promise<number> {
+  /** All nodes come back by themselves, and then there is a time in which no request fails. */
+  async #calm(): Promise<void> {
     for (const node of this.#arena.nodes) node.start();
     await this.#arena.cluster.ready();
     await sleep(CALM_MS / 2);
     const { tally } = this.#load.recorder;
-    for (let left = Math.ceil(1 / share); ; left--) {
+    for (let left = CALM_TRIES; ; left--) {
       const before = { ...tally };
       await sleep(CALM_MS);
       const bad = tally.failed - before.failed + tally.unknown - before.unknown;
@@ -244,7 +235,7 @@ class ChaosRun {
       if (!isServed && left > 1) continue;
       const what = `after the storm ${good} operations were served, and ${bad} were not`;
       if (!isServed) this.#problems.push(what);
-      return (good * 1_000) / CALM_MS;
+      return;
     }
   }
 

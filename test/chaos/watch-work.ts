@@ -36,15 +36,15 @@ export class WatchWork {
     const sum = (count: (client: WatchClient) => number) =>
       this.#clients.reduce((all, client) => all + count(client), 0);
     return [
-      { name: "events validated", count: sum(({ events }) => events), perMinuteMin: 2_000 },
-      { name: "watches resumed", count: sum(({ resumes }) => resumes), perMinuteMin: 15 },
+      { name: "events validated", count: sum(({ events }) => events), isRequired: true },
+      { name: "watches resumed", count: sum(({ resumes }) => resumes), isRequired: true },
       {
         name: "watches started with a list",
         count: sum(({ listings }) => listings),
-        perMinuteMin: 2,
+        isRequired: true,
       },
       // History is kept for minutes: only long runs can be too late.
-      { name: "watches too late to resume", count: sum(({ tooLate }) => tooLate), perMinuteMin: 0 },
+      { name: "watches too late to resume", count: sum(({ tooLate }) => tooLate), isRequired: false },
     ];
   }
 

@@ -11,7 +11,7 @@ import { type LeaseLife, leaseProblems } from "./lease-checks.ts";
 import { lockProblems, type LocksTold } from "./lock-checks.ts";
 import { end, put } from "./made-up.ts";
 import { callers, Crew } from "./workload.ts";
-import { tooLittle } from "./workloads.ts";
+import { neverDone } from "./workloads.ts";
 
 describe("an answer", () => {
   const body = (outcome: string) => JSON.stringify({ code: "NO_LEADER", outcome });
@@ -54,11 +54,13 @@ test("a client that meets what must not be is noted, and the others go on", asyn
   expect(steps).toBeGreaterThan(1);
 });
 
-test("a run that has done too little is found", () => {
-  const feats = [{ name: "transfers", count: 9, perMinuteMin: 60 }];
-  expect(tooLittle(feats, { seconds: 9, share: 1 })).toEqual([]);
-  expect(tooLittle(feats, { seconds: 10, share: 1 })).toEqual(["only 9 transfers, of 60 a minute"]);
-  expect(tooLittle(feats, { seconds: 10, share: 0.5 })).toEqual([]);
+test("a run fails if a required operation never happened", () => {
+  const feats = [
+    { name: "transfers", count: 0, isRequired: true },
+    { name: "audits", count: 1, isRequired: true },
+    { name: "expiries", count: 0, isRequired: false },
+  ];
+  expect(neverDone(feats)).toEqual(["no transfers"]);
 });
 
 describe("a bank", () => {

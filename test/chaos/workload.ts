@@ -6,7 +6,8 @@ import { Caller, type Ground } from "./ask.ts";
 export interface Feat {
   readonly name: string;
   readonly count: number;
-  readonly perMinuteMin: number;
+  /** Whether a run fails in which it never happened. */
+  readonly isRequired: boolean;
 }
 
 /** Begins when it is made. */

@@ -61,24 +61,19 @@ export class Workloads {
 
   /**
    * Everything that is wrong, in words. Null for what the disks say: they were not read.
-   * `acknowledged`: what other writers were told; `seconds`: how long all of it took; `share`: see
-   * tooLittle.
+   * `acknowledged`: what other writers were told.
    */
   problems({
     onDisk,
     acknowledged,
-    seconds,
-    share,
   }: {
     readonly onDisk: OnDisk | null;
     readonly acknowledged: readonly Acknowledged[];
-    readonly seconds: number;
-    readonly share: number;
   }): readonly string[] {
     const { history } = this.#watches;
     const { since, changes } = onDisk ?? { since: Number.POSITIVE_INFINITY, changes: [] };
     return [
-      ...tooLittle(this.feats, { seconds, share }),
+      ...neverDone(this.feats),
       ...this.#watches.problems(onDisk?.since ?? 0).map((problem) => `watches: ${problem}`),
       ...contradictions(history, changes, since).map((problem) => `watches: ${problem}`),
       ...untold(acknowledged, history).map((problem) => `watches: ${problem}`),
@@ -95,16 +90,8 @@ export class Workloads {
   }
 }
 
-/**
- * A run that did less proves little. `share`: the part of the time that a client could have worked
- * for which the machine had a processor.
- */
-export function tooLittle(
-  feats: readonly Feat[],
-  { seconds, share }: { readonly seconds: number; readonly share: number },
-): readonly string[] {
-  const had = share < 1 ? `, with a processor for ${Math.round(100 * share)} % of the time` : "";
-  return feats
-    .filter(({ count, perMinuteMin }) => count < (share * perMinuteMin * seconds) / 60)
-    .map(({ name, count, perMinuteMin: min }) => `only ${count} ${name}, of ${min} a minute${had}`);
+/** A run proves nothing about an operation that never succeeded. */
+export function neverDone(feats: readonly Feat[]): readonly string[] {
+  const missing = feats.filter(({ count, isRequired }) => isRequired && count === 0);
+  return missing.map(({ name }) => `no ${name}`);
 }

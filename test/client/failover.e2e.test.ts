@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { REPEAT_MAX_MS } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/index.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
@@ -113,16 +113,14 @@ test("X3: a right that is taken before the second attempt says nothing of the fi
 test("X1: a write of which nobody knows is repeated only while it is remembered", async () => {
   const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
   let attempts = 0;
-  server.on("connection", () => {
-    attempts += 1;
-  });
+  server.on("connection", (socket) => socket.once("data", () => attempts++));
   const client = clientOf({ endpoints: [await listen(server)], timeoutMs: 300_000 });
-  const begun = performance.now();
   expect(await failureOf(client.put("a", "b"))).toMatchObject({
     code: "NO_ANSWER",
     outcome: "unknown",
   });
-  expect(performance.now() - begun).toBeLessThan(RESPONSE_MIN_MS);
+  // Each attempt waits for half of REPEAT_MAX_MS. Until the timeout there would be twenty.
+  expect(attempts).toBeLessThanOrEqual(3);
   expect(attempts).toBeGreaterThan(1);
   // What is sent by then may arrive as much later.
   expect(2 * REPEAT_MAX_MS).toBeLessThanOrEqual(RESPONSE_MIN_MS);
@@ -154,8 +152,12 @@ test("retries are a tenth of the requests in the long run, however many fail", a
 test("nobody waits for a lock of a cluster that is not there", async () => {
   const client = clientOf({ endpoints: await deadUrls(3), timeoutMs: 300 });
   const waitMs = 60_000;
-  const begun = performance.now();
+  // A simulated clock, which advances with each reading.
+  let now = performance.now();
+  const begun = now;
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => (now += 20));
+  onTestFinished(() => clock.mockRestore());
   const error = await failureOf(client.lock("l", { waitMs }));
   expect(error).toMatchObject({ code: "UNREACHABLE", outcome: "not_applied" });
-  expect(performance.now() - begun).toBeLessThan(waitMs);
+  expect(now - begun).toBeLessThan(waitMs);
 });

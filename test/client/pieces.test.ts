@@ -1,7 +1,7 @@
 /** The small pieces of the client, by themselves. */
 import { Readable } from "node:stream";
 import { setTimeout } from "node:timers/promises";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Caller } from "../../src/client/caller.ts";
 import { errorIn, isTransient, QuorateError } from "../../src/client/error.ts";
 import { Lease } from "../../src/client/leases.ts";
@@ -146,18 +146,21 @@ describe("renewal", () => {
   });
 
   test("X8: failures are tried again while there is time, and not longer", async () => {
-    const startedAt = performance.now();
-    const attempts: number[] = [];
+    let now = 0;
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => now);
+    onTestFinished(() => clock.mockRestore());
+    const begun = process.hrtime.bigint();
+    const attempts: bigint[] = [];
     const renew = () => {
-      attempts.push(performance.now());
+      attempts.push(process.hrtime.bigint());
+      now += 50;
       return Promise.reject(failure("COMMIT_TIMEOUT"));
     };
     const { signal } = new AbortController();
-    const keeping = keepRenewed({ startedAt, ttlMs: 300 }, { renew, onRenewed: () => {}, signal });
+    const keeping = keepRenewed({ startedAt: 0, ttlMs: 300 }, { renew, onRenewed: () => {}, signal });
     await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");
-    expect(attempts.length).toBeGreaterThan(3);
-    expect((attempts[0] ?? 0) - startedAt).toBeGreaterThan(95);
-    expect(performance.now() - startedAt).toBeGreaterThan(280);
+    expect(now).toBe(300);
+    expect(Number((attempts[0] ?? 0n) - begun) / 1e6).toBeGreaterThan(95);
   });
 
   test("however long it lives, no attempt takes longer than a call may", async () => {

@@ -128,7 +128,7 @@ describe("a watch", () => {
     watch.send({ requestUnion: { case: "createRequest", value: createRequest } });
     await watch.response(0);
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("busy") }));
-    const told = await until("progress", () => watch.received[1] ?? null, 20_000);
+    const told = await until("progress", () => watch.received[1] ?? null);
     expect(told).toMatchObject({ watchId: 0n, events: [], header: { revision } });
   });
 

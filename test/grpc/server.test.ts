@@ -108,9 +108,9 @@ test("requests that wait behind an unread response count as memory, and have a l
   ask(1, 1);
   await until("the response waits", () => handled() === 1);
   ask(10, 3_000);
-  await until("the requests are counted", () => memory.bytes > 200_000, 10_000);
+  await until("the requests are counted", () => memory.bytes > 200_000);
   ask(55, 3_000);
-  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1, 10_000);
+  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1);
   await until("its memory is free", () => memory.bytes === 0);
   expect(handled()).toBe(1);
 });
@@ -118,9 +118,9 @@ test("requests that wait behind an unread response count as memory, and have a l
 test("many small responses that are not read count as memory, and have a limit", async () => {
   const { connection, memory, ask } = await deafCall(10);
   ask(1, 500);
-  await until("they are counted", () => memory.bytes > 100_000, 10_000);
+  await until("they are counted", () => memory.bytes > 100_000);
   ask(1, 3_000);
-  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1, 10_000);
+  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1);
   await until("its memory is free", () => memory.bytes === 0);
 });
 
@@ -134,5 +134,5 @@ test("what is sent while a call waits to be let in counts as memory", async () =
   connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
   const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };
   connection.send(...Array<Frame>(4).fill(data));
-  await until("it is counted", () => memory.bytes > 50_000, 10_000);
+  await until("it is counted", () => memory.bytes > 50_000);
 });

@@ -1,7 +1,7 @@
 /** Rules of the HTTP API about nodes that do not lead, and about clusters without a leader. */
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { TIMEOUT_MAX_MS } from "../../src/http/limits.ts";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { keyOf } from "../../src/kv/key.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
@@ -103,10 +103,14 @@ describe("without a leader", () => {
   });
 
   test("a request waits for one for 5 s, unless it says otherwise (sections 1 and 7)", async () => {
+    const write = vi.spyOn(follower.service, "write");
     const began = performance.now();
-    const reply = await site.ask("/keys/k/", { method: "PUT", body: { value: "lost" } });
+    const replied = site.ask("/keys/k/", { method: "PUT", body: { value: "lost" } });
+    await eventually(() => expect(write).toHaveBeenCalled());
+    expect(write.mock.calls[0]?.[1].deadline).toBeLessThanOrEqual(nodeClock.now() + 5_000);
+    write.mockRestore();
+    const reply = await replied;
     expect(performance.now() - began).toBeGreaterThan(4_900);
-    expect(performance.now() - began).toBeLessThan(TIMEOUT_MAX_MS);
     expect(reply.status).toBe(503);
     expect(errorIn(reply)).toMatchObject({ code: "NO_LEADER", outcome: "not_applied" });
     expect(reply.headers["retry-after"]).toBe("1");

@@ -56,11 +56,12 @@ async function isThere(key: string): Promise<boolean> {
 
 describe("a time to live", () => {
   test("is told, and ends the key", async () => {
-    const since = performance.now();
-    await json(`/v1/kv/${name}`, { method: "PUT", body: { value: "v", ttl: 0.3 } });
+    await json(`/v1/kv/${name}`, { method: "PUT", body: { value: "v", ttl: 300 } });
     const reply = await site.ask(`/v1/kv/${name}`);
     expect(Number(reply.headers["quorate-ttl-ms"])).toBeGreaterThan(0);
-    expect((JSON.parse(reply.text) as Json)["ttl_ms"]).toBeLessThanOrEqual(300);
+    expect((JSON.parse(reply.text) as Json)["ttl_ms"]).toBeLessThanOrEqual(300_000);
+    const since = performance.now();
+    await json(`/v1/kv/${name}`, { method: "PUT", body: { value: "v", ttl: 0.3 } });
     await eventually(async () => expect(await isThere(name)).toBe(false));
     expect(performance.now() - since).toBeGreaterThan(300);
   });

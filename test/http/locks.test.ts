@@ -99,19 +99,13 @@ describe("locks", () => {
   });
 
   test("the same owner finds what it has, with all of its time (X7)", async () => {
-    const first = await post(url(), { owner: "a", ttl: 0.4 });
-    const [, again] = await Promise.all([
-      eventually(async () => {
-        const { ttl_ms: left } = await json(`/v1/kv/${String(first["key"])}`);
-        expect(left).toBeLessThan(200);
-      }),
-      post(url(), { owner: "b", ttl: 30, wait: 0.1 }),
-    ]);
-    expect(again).toMatchObject({ code: "LOCK_HELD" });
+    const first = await post(url(), { owner: "a", ttl: 300 });
+    const leftMs = async () => Number((await json(`/v1/kv/${String(first["key"])}`))["ttl_ms"]);
+    await eventually(async () => expect(await leftMs()).toBeLessThan(299_700));
+    expect(await post(url(), { owner: "b", ttl: 30 })).toMatchObject({ code: "LOCK_HELD" });
     const since = performance.now();
-    expect(await post(url(), { owner: "a", ttl: 0.4 })).toEqual(first);
-    await post(url(), { owner: "b", ttl: 30, wait: 10 });
-    expect(performance.now() - since).toBeGreaterThan(390);
+    expect(await post(url(), { owner: "a", ttl: 300 })).toEqual(first);
+    expect((await leftMs()) + (performance.now() - since)).toBeGreaterThan(299_900);
   });
 
   test("who goes away does not wait any more, unless it came again by another way", async () => {

@@ -135,8 +135,10 @@ test("a connection whose client leaves while a request waits is closed", async (
 test("a watch and a backup behind another answer end with their connection", async () => {
   const paths = ["/v1/watch?key=k", "/v1/admin/backup"];
   // As in Node.js 22, where only the answer that is sent next is told.
-  const tellNobody = ({ url = "" }: IncomingMessage, response: ServerResponse) => {
+  const closings: Promise<void>[] = [];
+  const tellNobody = ({ url = "", socket }: IncomingMessage, response: ServerResponse) => {
     if (!paths.includes(url)) return;
+    closings.push(closed(socket));
     const emit = response.emit.bind(response) as (...event: unknown[]) => boolean;
     response.emit = (...event: unknown[]) => event[0] !== "close" && emit(...event);
   };
@@ -148,12 +150,12 @@ test("a watch and a backup behind another answer end with their connection", asy
   await eventually(() => expect(node.service.watches.count).toBe(2));
   await eventually(() => expect(backup).toHaveResolved());
   const release = vi.spyOn(backup.mock.settledResults[0]?.value as Backup, "release");
-  const closedAt = performance.now();
   connection.destroy();
-  await eventually(() => expect(node.service.watches.count).toBe(0));
-  await eventually(() => expect(release).toHaveBeenCalledTimes(1));
-  // After half a minute, both would be given up as clients that read nothing.
-  expect(performance.now() - closedAt).toBeLessThan(20_000);
+  await Promise.all(closings);
+  // A few turns, and not the timeout for clients that read nothing.
+  for (let turn = 0; turn < 10; turn++) await new Promise(setImmediate);
+  expect(node.service.watches.count).toBe(0);
+  expect(release).toHaveBeenCalledTimes(1);
   site.app.server.off("request", tellNobody);
   backup.mockRestore();
 });

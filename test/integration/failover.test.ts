@@ -18,6 +18,7 @@ async function moreWrites(writers: Writers, count: number): Promise<void> {
 
 test("kill -9 of the leader under load: writes go on, and none is lost", async () => {
   const leader = await cluster.leader();
+  const { term } = await until("it responds", () => leader.status());
   const writers = new Writers(cluster.members, 64);
   await moreWrites(writers, 500);
 
@@ -32,7 +33,7 @@ test("kill -9 of the leader under load: writes go on, and none is lost", async (
   await moreWrites(writers, 200);
   await writers.stop();
   for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
-  expect((await cluster.leader()).name).not.toBe(leader.name);
+  expect((await until("it responds", () => leader.status())).term).toBeGreaterThan(term);
 });
 
 test("kill -9 of two: the third acknowledges nothing; back again, nothing is lost", async () => {

@@ -61,17 +61,20 @@ test("over leader changes no key goes early, and none begins anew (section 6, X8
   const keeper = await Keeper.start({ nodes: cluster.members, ...kept });
   const { sentAt } = await putWithTtl(cluster.members, put);
   const ending = goneAt(() => cluster.running, put.key);
+  const leftMs = async () => {
+    const { body } = await settled(cluster.running, `/v1/kv/${put.key}`);
+    return Number(body["ttl_ms"] ?? 0);
+  };
+  await until("some of its time has passed", async () => (await leftMs()) < put.ttlMs - 4_000);
   // As many as end well before the key does.
   for (let change = 0; change < CHANGES_MAX; change++) {
-    if (performance.now() - sentAt > put.ttlMs / 2) break;
+    const before = await leftMs();
     await changeLeader();
+    expect(await leftMs(), "the new leader does not restart the TTL").toBeLessThanOrEqual(before);
+    if (performance.now() - sentAt > put.ttlMs / 2) break;
   }
-  const lastChangeAt = performance.now();
   await endsInTime(keeper, kept);
-  const ended = await ending;
-  expect(ended - sentAt).toBeGreaterThan(put.ttlMs);
-  // One that had begun anew with the last leader would end later.
-  expect(ended).toBeLessThan(lastChangeAt + put.ttlMs);
+  expect((await ending) - sentAt).toBeGreaterThan(put.ttlMs);
 });
 
 test("a leader that slept for longer than a ttl revokes nothing (X8, etcd #15247)", async () => {

@@ -262,7 +262,7 @@ test("M13: a member that has lost its directory comes back by --join, and counts
   n4.wipe();
   n4.start();
   await n4.process.said(/does not know what it has promised/);
-  await n4.process.said(/all is there again/, 20_000);
+  await n4.process.said(/all is there again/);
   expect(await get(n4, "k")).toBe("v");
   await seated(n4, "n1 n2 n3 n4");
   // Three of four are a majority, and it is one of them.
@@ -300,7 +300,7 @@ test("M12: who founded alone and lost all founds another cluster, and can come b
   await founder.kill();
   founder.wipe();
   founder.start({ join: n2.url }, ["initial-cluster"]);
-  await founder.process.said(/all is there again/, 20_000);
+  await founder.process.said(/all is there again/);
   expect(await get(founder, "k")).toBe("v");
   expect(await seats(founder)).toBe("n1 n2 n3");
 });

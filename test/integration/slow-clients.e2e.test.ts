@@ -109,7 +109,7 @@ describe("clients that never read", () => {
     await until("those who never read are closed", () => connections() === 0, stalled);
     await expectServed();
     await reader.close();
-  }, 120_000);
+  });
 
   test("watches that share nothing hold no more together than answers may (K8)", async () => {
     const name = "w".repeat(150);
@@ -132,7 +132,7 @@ describe("clients that never read", () => {
     for (const socket of sockets.splice(0)) socket.destroy();
     await until("their connections are closed", () => connections() === 0);
     await expectServed();
-  }, 60_000);
+  });
 
   test("large answers that are asked for all at once are not made all at once", async () => {
     const value = "v".repeat(MIB);

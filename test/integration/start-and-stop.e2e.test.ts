@@ -4,8 +4,8 @@ import { writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
-import { DRAIN_MS } from "../../src/server/limits.ts";
 import { KV } from "../../src/grpc/proto/etcd_pb.ts";
+import { closed } from "../eventually.ts";
 import { RpcClient } from "../grpc/rpc-client.ts";
 import { call, keyUrl, put } from "./client.ts";
 import { Cluster, type ClusterOptions, type Member, serve } from "./cluster.ts";
@@ -158,19 +158,35 @@ async function leaderWithWrite(three: Cluster) {
 
 test("SIGTERM: what is under way is answered, and the exit code is 0", async () => {
   const three = await clusterOfThree();
-  const silent = connect(Number(new URL((await three.leader()).url).port), "127.0.0.1");
-  await once(silent, "connect");
   const { leader, followers, write } = await leaderWithWrite(three);
-  const stoppedAt = performance.now();
   const stopping = leader.stop();
   await leader.process.said(/^SIGTERM/);
   for (const follower of followers) follower.process.signal("SIGCONT");
   expect(await write).toMatchObject({ status: 200, body: { value: "v" } });
   expect(await stopping).toEqual({ code: 0, signal: null });
   expect(leader.process.messages("fatal")).toEqual([]);
-  // Nobody waits for a connection on which nothing is asked.
-  expect(performance.now() - stoppedAt).toBeLessThan(DRAIN_MS);
-  silent.destroy();
+});
+
+test("SIGTERM: an idle connection is closed while running requests may still finish", async () => {
+  node.start();
+  await until("it is ready", () => node.isReady());
+  const port = Number(new URL(node.url).port);
+  const silent = connect(port, "127.0.0.1");
+  await once(silent, "connect");
+  const busy = connect(port, "127.0.0.1");
+  let received = "";
+  busy.on("data", (bytes) => (received += bytes.toString()));
+  const ends = { silent: closed(silent), busy: closed(busy) };
+  const head = ["PUT /v1/kv/k HTTP/1.1", "host: 127.0.0.1", "content-length: 1"];
+  head.push("content-type: application/octet-stream", "expect: 100-continue");
+  busy.write(`${head.join("\r\n")}\r\n\r\n`);
+  await until("the request has begun", () => received.includes("100 Continue"));
+  const stopping = node.stop();
+  await ends.silent;
+  busy.write("v");
+  await ends.busy;
+  expect(received).toMatch(/HTTP\/1\.1 (201|503) /);
+  expect(await stopping).toEqual({ code: 0, signal: null });
 });
 
 test("SIGTERM: no client of etcd is told that a write was refused, and it was done", async () => {

@@ -94,7 +94,7 @@ test("its disk hangs: a second signal ends it at once", async () => {
   // To open a pipe that nobody reads takes until somebody does.
   execFileSync("mkfifo", [join(node.dataDir, "wal-0000000000000001.log")]);
   const process = node.start();
-  await process.said(/^quorate .* starts: /, 30_000);
+  await process.said(/^quorate .* starts: /);
   process.signal("SIGTERM");
   await process.said(/^SIGTERM/);
   process.signal("SIGHUP");

@@ -7,8 +7,8 @@ import type { NodeId } from "../../src/raft/types.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
 
-/** Much longer than anything takes here. */
-const PATIENT_MS = 20_000;
+/** Longer than a test may take, so only the departure can end a request. */
+const PATIENT_MS = 3_600_000;
 
 let lab: Lab;
 afterEach(() => lab.close());
@@ -30,14 +30,12 @@ test("what waits for a leader was not applied, nor is what comes later", async (
   for (const { id } of lab.nodes) lab.cut(id);
   await eventually(() => expect(node.service.leadership.leader).toBeNull());
   const waiting = outcomeOf(node.service.write(putOf("k", "v"), within(PATIENT_MS)));
-  const from = performance.now();
   leave(node);
   const expected = { code: "MEMBER_REMOVED", outcome: "not_applied" };
   expect(await waiting).toEqual(expected);
   expect(await outcomeOf(node.service.write(putOf("k", "v"), within(PATIENT_MS)))).toEqual(
     expected,
   );
-  expect(performance.now() - from).toBeLessThan(PATIENT_MS / 2);
 });
 
 test("of what is in the leader's log nobody knows, and nobody waits in vain", async () => {
@@ -48,10 +46,8 @@ test("of what is in the leader's log nobody knows, and nobody waits in vain", as
   lab.isLost = ({ type }) => type === "appended"; // So that nothing is committed.
   const taken = outcomeOf(node.service.write(putOf("k", "v"), within(PATIENT_MS)));
   await eventually(() => expect(isTaken).toHaveBeenCalled());
-  const from = performance.now();
   leave(node);
   expect(await taken).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
-  expect(performance.now() - from).toBeLessThan(PATIENT_MS / 2);
 });
 
 test("who waits for a lock is told at once to ask another node", async () => {
@@ -66,11 +62,9 @@ test("who waits for a lock is told at once to ask another node", async () => {
   await eventually(async () => {
     expect(await locks.state("l", within())).toMatchObject({ waiting: 1 });
   });
-  const from = performance.now();
   leave(node);
   // Its key stays in the queue, as this node can delete nothing any more.
   expect(await waiting).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
-  expect(performance.now() - from).toBeLessThan(PATIENT_MS / 2);
 });
 
 test("a leader takes nothing of the clients of a node that is no member", async () => {

@@ -2,15 +2,12 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { HeldLock } from "../../src/service/locks.ts";
 import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
-import { QUEUE_MAX } from "../../src/service/lock-queues.ts";
-import { processorMs } from "../../src/server/long-turns.ts";
+import { LockQueues, QUEUE_MAX } from "../../src/service/lock-queues.ts";
 import { keyFor, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
 
 /** Longer than any test takes. */
 const LONG_MS = 300_000;
-/** To look at all keys each time would be some seconds. */
-const LOOKS_MS_MAX = 500;
 
 let lab: Lab;
 afterEach(() => lab.close());
@@ -54,14 +51,14 @@ test("500 who wait for a lock cost the writes elsewhere nothing", async () => {
   await eventually(async () => expect(await waiting(node)).toBe(500));
 
   const scan = vi.spyOn(node.store, "read");
-  const before = processorMs();
-  for (let round = 0; round < 200; round++) {
+  const wakeAll = vi.spyOn(LockQueues.prototype, "wakeAll");
+  for (let round = 0; round < 20; round++) {
     const puts = Array.from({ length: 50 }, (_, at) => putOf(`other-${at}`, "v"));
     await Promise.all(puts.map((put) => node.service.write(put, within())));
     expect(scan).not.toHaveBeenCalled();
   }
-  // With the writes themselves. If each round looked at all who wait, it were a minute.
-  expect(processorMs() - before).toBeLessThan(20_000);
+  expect(wakeAll).not.toHaveBeenCalled();
+  wakeAll.mockRestore();
 
   await release(node, held);
   await waits;
@@ -101,13 +98,14 @@ describe("a queue with more keys than want the lock, as anybody can put them the
 
   test("its keys are not all looked at, and who asks is told so at once", async () => {
     await fill(40_000);
-    const before = processorMs();
+    const scan = vi.spyOn(node.store, "read");
     for (let times = 0; times < 20; times++) {
       const refused = { code: "OVERLOADED", outcome: "not_applied" };
       await expect(take(node, { owner: "late", waitMs: LONG_MS })).rejects.toMatchObject(refused);
       await expect(waiting(node)).rejects.toMatchObject(refused);
     }
-    expect(processorMs() - before).toBeLessThan(LOOKS_MS_MAX);
+    // Null: the read stopped at its limit.
+    expect(new Set(scan.mock.results.map(({ value }): unknown => value))).toEqual(new Set([null]));
   });
 });
 

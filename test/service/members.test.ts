@@ -180,9 +180,8 @@ test("whoever is removed passes no change on any more", async () => {
   const asker = await lab.follower();
   for (const { id } of lab.nodes) lab.cut(id);
   await eventually(() => expect(asker.service.leadership.leader).toBeNull());
-  const waiting = outcomeOf(ask(asker, learner("n8")));
-  const from = performance.now();
+  // Longer than a test may take, so only the departure can end the request.
+  const waiting = outcomeOf(asker.service.members.change([learner("n8")], within(3_600_000)));
   leave(asker);
   expect(await waiting).toEqual({ code: "MEMBER_REMOVED", outcome: "not_applied" });
-  expect(performance.now() - from).toBeLessThan(PATIENT_MS / 2);
 });

@@ -76,7 +76,7 @@ const script: readonly Step[] = [
   ],
 ].flat();
 
-test("every crash, at every step, in every state of the disk", { timeout: 120_000 }, () => {
+test("every crash, at every step, in every state of the disk", () => {
   const machine = new Machine();
   let states = 0;
   let points = 0;

@@ -307,7 +307,7 @@ describe("the lock", () => {
   });
 });
 
-test("kill -9 at any moment: what was durable is found again", { timeout: 90_000 }, async () => {
+test("kill -9 at any moment: what was durable is found again", async () => {
   let acknowledged = 0;
   let openings = 0;
   for (let round = 1; round <= 12; round++) {

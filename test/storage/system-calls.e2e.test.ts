@@ -76,7 +76,6 @@ function fileOf(name: string, args: string): string {
 
 test.skipIf(!canTrace)(
   "what is said to be durable was synced, and so was its name",
-  { timeout: 60_000 },
   async () => {
     const trace = join(folder, "trace");
     const args = ["-f", "-y", "-s", "256", "-e", `trace=${CALLS}`, "-o", trace];

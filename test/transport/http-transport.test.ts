@@ -75,19 +75,21 @@ test("a peer of version 0.1 gets one request after the other", async () => {
 
 test("where the peer is far away, a batch does not wait for a response", async () => {
   const server = await lab.server();
-  const oneWayMs = 50;
-  const { transport } = lab.transport();
-  transport.setPeers(new Map([[n2, await lab.distant(server, oneWayMs)]]));
+  const link = { isMuted: false };
+  const proxy = await lab.raw((near) => {
+    const far = lab.connect(server);
+    near.pipe(far);
+    far.on("data", (bytes) => link.isMuted || near.write(bytes));
+  });
+  const { transport } = lab.transport({ limits: { messageTimeoutMs: 3_600_000 } });
+  transport.setPeers(new Map([[n2, proxy.url]]));
   transport.send(n2, [append(0)]);
   await until(() => server.received.length === 1, "the stream is open");
-  const startedAt = performance.now();
+  link.isMuted = true;
   for (let i = 1; i <= 20; i++) {
     transport.send(n2, [append(i)]);
-    await new Promise(setImmediate);
+    await until(() => server.received.length === i + 1, "it arrives without any response");
   }
-  await until(() => server.received.length === 21, "all received");
-  // One after the other, they would take twenty round trips.
-  expect(performance.now() - startedAt).toBeLessThan(10 * oneWayMs);
   expect(server.received.map(prevOf)).toEqual(Array.from({ length: 21 }, (_, i) => i));
 });
 
@@ -131,16 +133,15 @@ describe("a peer that is not well", () => {
     });
     transport.setPeers(new Map([[n2, url]]));
     const start = performance.now();
-    while (performance.now() - start < 600) {
+    while (performance.now() - start < 600 || onUnreachable.mock.calls.length <= 3) {
       transport.send(n2, [heartbeatOf(0, 1)]);
       await new Promise(setImmediate);
     }
     const { failures = 0 } = transport.stats().get(n2) ?? {};
     expect(onUnreachable.mock.calls.length).toBe(failures);
     expect(new Set(onUnreachable.mock.calls.flat())).toEqual(new Set([n2]));
-    // Without waits there would be hundreds, with the longest from the start about ten.
-    expect(failures).toBeGreaterThan(3);
-    expect(failures).toBeLessThan(25);
+    // Without waits there would be one in each millisecond or so.
+    expect(performance.now() - start).toBeGreaterThan(24 * failures);
   });
 
   test("loses the batch that it does not answer in time, and no more", async () => {

@@ -46,7 +46,7 @@ describe("changes", () => {
     expect(client.sizes).toHaveLength(90);
     expect(Math.max(...client.sizes)).toBeLessThan(6.1 * VALUE_BYTES);
     expect(client.last.toString()).toMatch(new RegExp(`^id: ${revision + 1}\nevent: delete\n`));
-  }, 90_000);
+  });
 
   test("what was told is forgotten while others are still to be told", () => {
     const world = new World();

@@ -1,0 +1,114 @@
+/**
+ * Latency and processor time beside their targets: `node bench/targets.ts`, and the last part of
+ * `make bench`. Tests count steps instead, as these figures depend on the machine.
+ */
+import { PIECE_MS, processorMs } from "../src/server/long-turns.ts";
+import { TXN_KEYS_MAX } from "../src/kv/read-budget.ts";
+import { longHistory } from "../test/checker/long-history.ts";
+import { checkWitness } from "../test/checker/witness.ts";
+import { peerTargets } from "../test/fuzz/peer-targets.ts";
+import { fuzzAll } from "../test/fuzz/runner.ts";
+import { storageTargets } from "../test/fuzz/storage-targets.ts";
+import { call, put } from "../test/integration/client.ts";
+import { Cluster } from "../test/integration/cluster.ts";
+import { apply } from "../test/kv/fixtures.ts";
+import * as large from "../test/kv/large-stores.ts";
+import { collect } from "../test/memory-in-use.ts";
+
+/** Below 1, the data sets are smaller. */
+const SCALE = Number(process.env["SCALE"] ?? 1);
+const ONE_WAY_MS = 50;
+
+/** Prints a figure as soon as it is known. */
+export function report(what: string, ms: number, targetMs: number): void {
+  const figures = `${ms.toFixed(1).padStart(8)} ms, target ${String(targetMs).padStart(5)} ms`;
+  console.info(`${what.padEnd(52)}${figures}${ms > targetMs ? "  MISSED" : ""}`);
+}
+
+function processorMsOf(step: () => unknown): number {
+  const before = processorMs();
+  step();
+  return processorMs() - before;
+}
+
+async function elapsedMsOf(request: () => Promise<unknown>): Promise<number> {
+  const before = performance.now();
+  await request();
+  return performance.now() - before;
+}
+
+/** The longest step of each kind. */
+function storeSteps(): void {
+  const runs = [
+    ["keys", 300_000, large.manyKeys],
+    ["keys on one lease", 100_000, large.manyKeysOnOneLease],
+    ["leases", 100_000, large.manyLeases],
+  ] as const;
+  const targets: Record<string, number> = { freeze: 10, "list a page": 20, "list no keys": 20 };
+  for (const [name, size, run] of runs) {
+    const count = Math.round(size * SCALE);
+    const longest = new Map<string, number>();
+    collect();
+    run(count, (kind, step) => {
+      longest.set(kind, Math.max(processorMsOf(step), longest.get(kind) ?? 0));
+    });
+    for (const [kind, ms] of longest) {
+      report(`${count} ${name}: ${kind}`, ms, targets[kind] ?? PIECE_MS);
+    }
+  }
+}
+
+function otherWork(): void {
+  const store = large.filled(Math.round((SCALE * TXN_KEYS_MAX) / 2));
+  const read = (count: number) => processorMsOf(() => apply(store, large.readsOfAll(count)));
+  report("a transaction that reads many keys", read(1), PIECE_MS);
+  report("a transaction that reads too much", read(127), PIECE_MS);
+  apply(store, large.DELETE_ALL);
+  report("a transaction that reads deleted keys", read(127), PIECE_MS);
+
+  const turns = Math.ceil(10 * SCALE);
+  const tallies = fuzzAll([...peerTargets, ...storageTargets], { seed: "bench", turns });
+  const slowestMs = Math.max(...tallies.map((tally) => tally.slowestMs));
+  report("the slowest damaged input of any decoder", slowestMs, PIECE_MS);
+
+  const history = longHistory(Math.round(100_000 * SCALE));
+  const checkMs = processorMsOf(() => checkWitness(history));
+  report(`checking a history of ${history.length} operations`, checkMs, 8_000);
+}
+
+async function distantWrites(): Promise<void> {
+  await using cluster = await Cluster.start({ partitionable: true, settings: { "election-ms": 2_000 } });
+  const leader = await cluster.leader();
+  const delay = { minMs: ONE_WAY_MS, maxMs: ONE_WAY_MS };
+  for (const { proxy } of cluster.members) proxy?.slowDown(delay);
+  const times: number[] = [];
+  for (let at = 0; at < 20; at++) times.push(await elapsedMsOf(() => put(leader, "k", "v")));
+  const what = `the fastest write, ${2 * ONE_WAY_MS} ms round trip`;
+  report(what, Math.min(...times), 3.5 * ONE_WAY_MS);
+}
+
+/** Requests that would take seconds if the node did not refuse them early. */
+async function costlyRequests(): Promise<void> {
+  await using cluster = await Cluster.start({ size: 1 });
+  const { url } = await cluster.leader();
+  await call(`${url}/v1/auth`, { method: "PUT", body: { enabled: true, password: "root" } });
+  const password = `a${"\u0301".repeat(20_000)}${"\u0327".repeat(20_000)}`;
+  const requests = [
+    ["a very long password", "auth/authenticate", JSON.stringify({ name: "root", password })],
+    ["a million messages", "auth/status", "{}".repeat(1_000_000)],
+    ["a million filters", "watch", `{"create_request":{"filters":[${"0,".repeat(1_000_000)}0]}}`],
+  ] as const;
+  for (const [what, path, body] of requests) {
+    const send = async () => (await fetch(`${url}/v3/${path}`, { method: "POST", body })).text();
+    report(`refusing ${what}`, await elapsedMsOf(send), 1_000);
+  }
+}
+
+export async function reportTargets(): Promise<void> {
+  await distantWrites();
+  await costlyRequests();
+  storeSteps();
+  otherWork();
+}
+
+if (import.meta.main) await reportTargets();
