@@ -77,7 +77,10 @@ function otherWork(): void {
 }
 
 async function distantWrites(): Promise<void> {
-  await using cluster = await Cluster.start({ partitionable: true, settings: { "election-ms": 2_000 } });
+  await using cluster = await Cluster.start({
+    partitionable: true,
+    settings: { "election-ms": 2_000 },
+  });
   const leader = await cluster.leader();
   const delay = { minMs: ONE_WAY_MS, maxMs: ONE_WAY_MS };
   for (const { proxy } of cluster.members) proxy?.slowDown(delay);

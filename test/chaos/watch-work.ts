@@ -44,7 +44,11 @@ export class WatchWork {
         isRequired: true,
       },
       // History is kept for minutes: only long runs can be too late.
-      { name: "watches too late to resume", count: sum(({ tooLate }) => tooLate), isRequired: false },
+      {
+        name: "watches too late to resume",
+        count: sum(({ tooLate }) => tooLate),
+        isRequired: false,
+      },
     ];
   }
 

@@ -157,7 +157,10 @@ describe("renewal", () => {
       return Promise.reject(failure("COMMIT_TIMEOUT"));
     };
     const { signal } = new AbortController();
-    const keeping = keepRenewed({ startedAt: 0, ttlMs: 300 }, { renew, onRenewed: () => {}, signal });
+    const keeping = keepRenewed(
+      { startedAt: 0, ttlMs: 300 },
+      { renew, onRenewed: () => {}, signal },
+    );
     await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");
     expect(now).toBe(300);
     expect(Number((attempts[0] ?? 0n) - begun) / 1e6).toBeGreaterThan(95);

@@ -109,7 +109,7 @@ export function manyKeysOnOneLease(count: number, meter: Meter): void {
 }
 
 /** Leases are granted, renewed, saved and expired, beside as many cached responses. */
-export function manyLeases(count: number, meter: Meter): void {
+export function manyLeases(count: number, meter: Meter, batch = LEASES_MAX): void {
   const store = new KvStore();
   for (let at = 0; at < count; at++) {
     meter("grant and put", () => {
@@ -120,8 +120,8 @@ export function manyLeases(count: number, meter: Meter): void {
       apply(store, { type: "once", key: `request-${at}`, command: { type: "clock" } });
     });
   }
-  for (let from = 0; from < count; from += LEASES_MAX) {
-    const length = Math.min(LEASES_MAX, count - from);
+  for (let from = 0; from < count; from += batch) {
+    const length = Math.min(batch, count - from);
     const ids = Array.from({ length }, (_, at) => from + at + 1);
     meter("renew", () => apply(store, { type: "renew", ids }, count));
   }

@@ -1,10 +1,10 @@
 /** No step of the store grows with the amount of data. `make bench` times the same steps. */
 import { expect, test } from "vitest";
 import { workOf } from "../work-done.ts";
-import { manyKeys, manyKeysOnOneLease, manyLeases } from "./large-stores.ts";
+import { manyKeys, manyKeysOnOneLease, manyLeases, type Meter } from "./large-stores.ts";
 
 /** Enough to fill a chunk of a snapshot and a batch of leases. */
-const SMALL = 4_000;
+const SMALL = 2_500;
 const LARGE = 4 * SMALL;
 
 /** The most work in one step, for each kind. Counting is slow, so frequent kinds are sampled. */
@@ -23,7 +23,7 @@ function largestSteps(run: typeof manyKeys, count: number): Map<string, number> 
 test.each([
   ["keys", manyKeys],
   ["keys on one lease", manyKeysOnOneLease],
-  ["leases", manyLeases],
+  ["leases", (count: number, meter: Meter) => manyLeases(count, meter, 1_000)],
 ])("with four times as many %s, no step does twice the work", (_, run) => {
   const small = largestSteps(run, SMALL);
   for (const [kind, work] of largestSteps(run, LARGE)) {

@@ -74,26 +74,23 @@ function fileOf(name: string, args: string): string {
   return path?.startsWith(data) ? basename(path) : `${name} elsewhere`;
 }
 
-test.skipIf(!canTrace)(
-  "what is said to be durable was synced, and so was its name",
-  async () => {
-    const trace = join(folder, "trace");
-    const args = ["-f", "-y", "-s", "256", "-e", `trace=${CALLS}`, "-o", trace];
-    const child = spawn("strace", [...args, process.execPath, writer, data], {
-      stdio: ["ignore", "pipe", "inherit"],
-      detached: true,
-    });
-    const ended = once(child, "close");
-    let output = "";
-    child.stdout.on("data", (part: Buffer) => {
-      output += part.toString();
-    });
-    await expect.poll(() => /^400$/m.test(output)).toBe(true);
-    process.kill(-(child.pid ?? 0), "SIGKILL");
-    await ended;
-    check(callsIn(readFileSync(trace, "utf8")));
-  },
-);
+test.skipIf(!canTrace)("what is said to be durable was synced, and so was its name", async () => {
+  const trace = join(folder, "trace");
+  const args = ["-f", "-y", "-s", "256", "-e", `trace=${CALLS}`, "-o", trace];
+  const child = spawn("strace", [...args, process.execPath, writer, data], {
+    stdio: ["ignore", "pipe", "inherit"],
+    detached: true,
+  });
+  const ended = once(child, "close");
+  let output = "";
+  child.stdout.on("data", (part: Buffer) => {
+    output += part.toString();
+  });
+  await expect.poll(() => /^400$/m.test(output)).toBe(true);
+  process.kill(-(child.pid ?? 0), "SIGKILL");
+  await ended;
+  check(callsIn(readFileSync(trace, "utf8")));
+});
 
 /** Goes through the calls, and knows what is not synced at each moment. */
 function check(calls: readonly Call[]): void {
