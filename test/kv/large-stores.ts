@@ -109,7 +109,7 @@ export function manyKeysOnOneLease(count: number, meter: Meter): void {
 }
 
 /** Leases are granted, renewed, saved and expired, beside as many cached responses. */
-export function manyLeases(count: number, meter: Meter, batch = LEASES_MAX): void {
+export function manyLeases(count: number, meter: Meter, batch: number = LEASES_MAX): void {
   const store = new KvStore();
   for (let at = 0; at < count; at++) {
     meter("grant and put", () => {

@@ -7,7 +7,6 @@ import type { Operation } from "../../src/kv/operation.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { processorMs } from "../../src/server/long-turns.ts";
 import { apply, chunksOf, compact, key, restored } from "./fixtures.ts";
 
 const {
@@ -21,8 +20,6 @@ type TxnCommand = Extract<PlainCommand, { readonly type: "txn" }>;
 
 /** Of which eight are too many, with their keys. */
 const LARGE = TXN_READ_BYTES_MAX / 8;
-/** Many times what was measured, for a machine that is busy. */
-const APPLY_MS_MAX = 500;
 /** As many operations as a transaction may have, but for a put. */
 const DELETED_COUNTS = 127;
 
@@ -223,31 +220,4 @@ test("every node counts alike, whatever it has purged, and so does a restored on
   }
   expect(store.purge(1e9)).toBeGreaterThan(TXN_KEYS_MAX);
   expect(store.readTxn(counts)).toMatchObject({ ok: true });
-});
-
-test.each([false, true])("deleted keys cost nothing, compacted: %s, while all is kept", (is) => {
-  const store = filled(100_000);
-  const view = store.freeze(); // As long as it is open, nothing is purged.
-  apply(store, txn(remove("k/")));
-  apply(store, txn(marker));
-  if (is) apply(store, compact(store.revision));
-  const counts = txn(marker, ...repeated(DELETED_COUNTS, get("k/", { countOnly: true })));
-  const before = processorMs();
-  for (let times = 0; times < 3; times++) expect(apply(store, counts).ok).toBe(true);
-  expect(processorMs() - before).toBeLessThan(APPLY_MS_MAX);
-  view.release();
-});
-
-test("the largest reads do not hold the event loop for long", () => {
-  const count = TXN_KEYS_MAX / 2;
-  const size = Math.floor(TXN_READ_BYTES_MAX / count) - READ_KEY_BYTES - 10;
-  const store = filled(count, { value: "v".repeat(size) });
-  const much = encodeCommand(txn(putOf("marker"), get("k/")));
-  const tooMuch = encodeCommand(txn(putOf("marker"), ...repeated(127, get("k/"))));
-  for (const command of [much, tooMuch]) {
-    const before = processorMs();
-    const { ok } = store.apply(command, store.clusterTime);
-    expect(ok).toBe(command === much);
-    expect(processorMs() - before).toBeLessThan(APPLY_MS_MAX);
-  }
 });

@@ -1,6 +1,6 @@
 /** The work of a transaction is bounded by its read budget. */
 import { expect, test } from "vitest";
-import { TXN_KEYS_MAX } from "../../src/kv/read-budget.ts";
+import { FIXED } from "../../src/kv/rules.ts";
 import { workOf } from "../work-done.ts";
 import { apply, compact } from "./fixtures.ts";
 import { DELETE_ALL, filled, readsOfAll } from "./large-stores.ts";
@@ -21,7 +21,7 @@ test.each([false, true])("deleted keys cost nothing, compacted: %s, while all is
 });
 
 test("a transaction that reads too much is refused when its budget is used up", () => {
-  const store = filled(TXN_KEYS_MAX / 2);
+  const store = filled(FIXED.txnKeysMax / 2);
   const allowed = workOf(() => expect(apply(store, readsOfAll(1)).ok).toBe(true));
   const refused = workOf(() => expect(apply(store, readsOfAll(READS)).ok).toBe(false));
   expect(refused).toBeLessThan(4 * allowed);

@@ -6,6 +6,8 @@ import { manyKeys, manyKeysOnOneLease, manyLeases, type Meter } from "./large-st
 /** Enough to fill a chunk of a snapshot and a batch of leases. */
 const SMALL = 2_500;
 const LARGE = 4 * SMALL;
+/** For short steps whose work varies. It is much less than one block for each added item. */
+const SLACK = 2_000;
 
 /** The most work in one step, for each kind. Counting is slow, so frequent kinds are sampled. */
 function largestSteps(run: typeof manyKeys, count: number): Map<string, number> {
@@ -27,6 +29,6 @@ test.each([
 ])("with four times as many %s, no step does twice the work", (_, run) => {
   const small = largestSteps(run, SMALL);
   for (const [kind, work] of largestSteps(run, LARGE)) {
-    expect(work, kind).toBeLessThan(2 * (small.get(kind) ?? 0));
+    expect(work, kind).toBeLessThan(2 * (small.get(kind) ?? 0) + SLACK);
   }
 });
