@@ -11,6 +11,8 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
   delimiter: "tell what goes on behind this as one prefix",
   end: "where to end, before this key",
   events: "which kinds of events: put, delete and expire, with commas between; all by default",
+  fail: "409: respond with 409 TXN_FAILED if a compare fails; not with operations in failure",
+  initial: "start with a put event for each existing key, followed by synced; not with since",
   key: "watch this key",
   keys: "tell the keys of the lease, too",
   keys_only: "leave the values out",
@@ -19,7 +21,7 @@ export const PARAMETERS: Readonly<Record<string, string>> = {
   max_stale: "stale reads: refuse when the leader was last heard longer ago than this",
   min_revision:
     "wait until the node has this revision of the store: read your own writes anywhere; 400 " +
-    "where the cluster never had it, 410 where it is from before a restore",
+    "if it is more than 100,000 ahead of the cluster, 410 if it is from before a restore",
   prefix: "keys that begin so",
   prev: "tell what was there before, too",
   raw: "send the bytes of the value, and nothing else",

@@ -17,17 +17,14 @@ export interface Identity {
   readonly password?: string | undefined;
 }
 
-/** Throws TypeError if the text is not an HTTP URL, or has a part that requests cannot have. */
+/** Throws TypeError if the text is not an HTTP URL. A query or fragment is ignored. */
 export function endpointOf(text: string, identity: Identity = {}): Endpoint {
   const url = URL.parse(text);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") {
     throw new TypeError(`an endpoint is a URL such as http://127.0.0.1:4001, not ${text}`);
   }
-  const { origin, pathname, search, hash } = url;
+  const { origin, pathname } = url;
   const path = pathname.replace(/\/+$/, "");
-  if (search !== "" || hash !== "") {
-    throw new TypeError(`an endpoint has no query or fragment: leave ${search}${hash} out`);
-  }
   return { url: origin + path, origin, path, headers: authorizationOf(url, identity) };
 }
 

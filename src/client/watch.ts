@@ -105,7 +105,10 @@ async function* eventsOf(
       if (isLost) yield* currentKeys(caller, options, { signal, position, isReset: true });
       isLost = false;
       const path = pathOf(options, position.revision);
-      const { chunks } = await caller.open({ method: "GET", path }, { signal });
+      // A node waits for a `since` in the near future, but refuses an event id that it never sent.
+      const isGiven = position.revision === options.since;
+      const headers = isGiven ? {} : { "last-event-id": String(position.revision) };
+      const { chunks } = await caller.open({ method: "GET", path, headers }, { signal });
       hasStarted = true;
       for await (const batch of batchesIn(chunks)) {
         failures = 0;

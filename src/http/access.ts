@@ -47,7 +47,7 @@ export class Access {
     const { headers } = request;
     // A health check may leave the name out or empty; a browser never does.
     const { host = "", origin } = headers;
-    if (host !== this.#known) {
+    if (host !== this.#known && !isProbe(request)) {
       if (host !== "" && !this.#isOwnHost(host)) return hostRefused(host);
       this.#known = host;
     }
@@ -67,6 +67,11 @@ export class Access {
     const name = withoutPort(host).toLowerCase().replace(/\.$/, "");
     return this.#hosts.has(name) || (this.#allowPrivateHosts && isPrivate(name));
   }
+}
+
+/** Probes and scrapers use any name that reaches the node, and get no keys or values. */
+function isProbe({ method = "", url = "" }: IncomingMessage): boolean {
+  return READS.has(method) && /^\/(livez|readyz|health|metrics)(\?|$)/.test(url);
 }
 
 /** Whether the request comes from a page of this node, or from no web page at all. */

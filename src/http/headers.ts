@@ -22,8 +22,12 @@ export const REQUEST_HEADERS = {
     example: "812",
   },
   Accept: {
-    text: "text/event-stream for a watch of the key",
+    text: "text/event-stream for a watch of the key; at /v1/kv, application/octet-stream for ?raw",
     example: "text/event-stream",
+  },
+  Prefer: {
+    text: "wait=<seconds>: the same as the parameter wait, which takes precedence",
+    example: "wait=20",
   },
   "Quorate-Forward": {
     text: "never: a node that does not lead answers 307 with the URL of the leader",

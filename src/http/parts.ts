@@ -97,6 +97,7 @@ export const KEY_READ: readonly RequestHeader[] = [
   "If-Match",
   "If-None-Match",
   "Last-Event-ID",
+  "Prefer",
 ];
 export const NODE_REQUEST = ANY;
 

@@ -14,7 +14,7 @@ import { ServiceError } from "../service/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { Client } from "./client.ts";
 import { noRoute } from "./errors.ts";
-import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, TIMEOUT_MAX_MS } from "./limits.ts";
+import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
 
 /** The URL as it was sent: nothing is decoded, and no path is resolved. */
 export function urlOf({ raw }: FastifyRequest): string {
@@ -139,11 +139,14 @@ export async function authorOf(
   return author;
 }
 
-/** Makes the context for the service. `timeout` is the query parameter, in milliseconds. */
+/**
+ * Makes the context for the service. `timeout` is the query parameter, in milliseconds. Without
+ * `checksKey`, a malformed `Idempotency-Key` is ignored.
+ */
 export function callOf(
   { method, headers, raw }: FastifyRequest,
   author: Author | null,
-  timeout: number | undefined,
+  { timeout, checksKey }: { readonly timeout: number | undefined; readonly checksKey: boolean },
 ): Call {
   const forward = headers["quorate-forward"];
   if (forward !== undefined && forward !== "never") {
@@ -152,7 +155,8 @@ export function callOf(
   return {
     ...callWithin(timeoutOf(headers, timeout)),
     // Reads have no result to remember.
-    idempotencyKey: method === "GET" || method === "HEAD" ? null : idempotencyKeyOf(headers),
+    idempotencyKey:
+      method === "GET" || method === "HEAD" ? null : idempotencyKeyOf(headers, checksKey),
     mayForward: forward === undefined,
     author,
     client: Client.of(raw.socket).address,
@@ -170,10 +174,11 @@ function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): n
 }
 
 /** The client's own name for its write; null: none. */
-function idempotencyKeyOf(headers: IncomingHttpHeaders): string | null {
+function idempotencyKeyOf(headers: IncomingHttpHeaders, isChecked: boolean): string | null {
   const key = headers["idempotency-key"];
   if (key === undefined) return null;
   if (typeof key === "string" && isIdempotencyKey(key)) return key;
+  if (!isChecked) return null;
   throw invalid(
     `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_MAX} visible characters of ASCII, given once`,
   );
@@ -182,6 +187,20 @@ function idempotencyKeyOf(headers: IncomingHttpHeaders): string | null {
 /** Whether the client wants a stream of events. */
 export function acceptsEvents({ accept }: IncomingHttpHeaders): boolean {
   return accept?.toLowerCase().includes("text/event-stream") === true;
+}
+
+/** Whether the client wants the bytes of a value, and not JSON. */
+export function acceptsOnlyBytes({ accept = "" }: IncomingHttpHeaders): boolean {
+  return /application\/octet-stream/i.test(accept) && !/application\/json/i.test(accept);
+}
+
+/** The time in `Prefer: wait=<seconds>` (RFC 7240); 0 if it is missing or malformed. */
+export function preferredWaitMs({ prefer = "" }: IncomingHttpHeaders): number {
+  const seconds = String(prefer)
+    .split(/[,;]/)
+    .map((preference) => /^wait\s*=\s*"?(\d{1,9})"?$/i.exec(preference.trim())?.[1])
+    .find((digits) => digits !== undefined);
+  return Math.min(Number(seconds ?? 0) * 1_000, WAIT_MAX_MS);
 }
 
 /** The value of `If-Match` or `If-None-Match`: a mod revision, or `*` for any existing key. */

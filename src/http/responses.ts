@@ -137,6 +137,17 @@ export class Responder {
     const { raw: response } = reply;
     const hasRoom = this.memory.hasRoomFor(Client.of(socket));
     if (!hasRoom) return this.fail(request, reply, noRoomFor(request));
+    const typed = { "content-type": JSON_TYPE, ...headers };
+    if (request.method === "HEAD") {
+      let length = withLineEnd(request, "")?.length ?? 0;
+      for (const text of body.pieces()) {
+        length += Buffer.byteLength(text);
+        yield text.length;
+        if (socket.destroyed) return;
+      }
+      const sized = { ...typed, "content-length": String(length) };
+      return void this.begin(request, reply, { status, headers: sized }).end();
+    }
     let writes: CountedWrites | null = null;
     for (const text of body.pieces()) {
       if (writes === null) {
@@ -146,9 +157,7 @@ export class Responder {
           yield text.length;
           return;
         }
-        const typed = { "content-type": JSON_TYPE, ...headers };
         this.begin(request, reply, { status, headers: typed });
-        if (request.method === "HEAD") return void response.end();
         writes = new CountedWrites(this.memory, response);
         writes.keep(body.bytes);
       }

@@ -186,6 +186,7 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
   const { watch, headers, errors } = declared;
   const isAboutKey = headers.includes("If-Match");
   const isTimed = headers.includes("Quorate-Timeout-Ms");
+  const checksKey = headers.includes("Idempotency-Key");
   const refusesEvents = errors.includes("NOT_ACCEPTABLE");
   // Answers to writes of single keys and leases are small, and what a stream tells waits for room.
   const { methods, isLarge = methods[0] === "get", isStream = false } = declared;
@@ -201,7 +202,8 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
     if (needsRoom && !wantsEvents) responder.checkRoom(request);
     const query = queryOf(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
-    const call = callOf(request, author, query["timeout"] as number | undefined);
+    const timeout = query["timeout"] as number | undefined;
+    const call = callOf(request, author, { timeout, checksKey });
     service.requestLimit?.take(call, bytesOf(request.body));
     const { body, raw } = bodyOf(request, declared);
     const context = {

@@ -2,7 +2,7 @@
 
 /** Properties and items in a request: several times what the largest transaction needs. */
 const JSON_PARTS_MAX = 10_000;
-/** Bytes of a request outside of strings, which take longer to check than those inside. */
+/** Bytes of a request outside of strings and whitespace, which take longest to parse. */
 export const JSON_OUTSIDE_BYTES_MAX = 256 * 1024;
 /** The nesting of arrays and objects: several times what any request needs. */
 const JSON_DEPTH_MAX = 16;
@@ -19,6 +19,7 @@ export function excessOf(text: Uint8Array): string | null {
 
 export const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
+const SPACE = 0x20;
 
 /** The structure of a JSON text, without its strings. */
 export interface Outline {
@@ -26,7 +27,7 @@ export interface Outline {
   readonly parts: number;
   /** The greatest depth of nested arrays and objects. */
   readonly depth: number;
-  /** The number of bytes outside of strings, and one for each string. */
+  /** The number of bytes outside of strings, without whitespace, and one for each string. */
   readonly outside: number;
 }
 
@@ -40,8 +41,10 @@ function outlineOf(text: Uint8Array, outsideMax: number): Outline {
   let deepest = 0;
   let outside = 0;
   for (let at = 0; at < text.length && outside <= outsideMax; at++) {
+    const byte = text[at] ?? 0;
+    if (byte <= SPACE) continue;
     outside += 1;
-    switch (text[at] ?? 0) {
+    switch (byte) {
       case QUOTE:
         at = endOfString(text, at + 1);
         break;

@@ -32,6 +32,10 @@ export interface ReadCall extends Call {
   readonly maxStaleMs: number | null;
   /** The read waits until the store has this revision. Null: it does not wait. */
   readonly minRevision: number | null;
+  /** The revision that the client continues from. A lagging node catches up before it checks it. */
+  readonly since?: number;
+  /** Whether `since` may be a revision in the near future. */
+  readonly mayBeAhead?: boolean;
 }
 
 /** The user who asks. Null: the client is anonymous, or this node itself asks. */

@@ -70,14 +70,17 @@ export class Freshness {
   async reach(call: ReadCall): Promise<HowRead> {
     const { store, node, clock } = this.#deps;
     const begunAt = clock.now();
-    const { consistency, maxStaleMs, minRevision, deadline } = call;
+    const { consistency, maxStaleMs, minRevision, deadline, since = 0, mayBeAhead } = call;
     const isStale = consistency === "stale";
     if (isStale && maxStaleMs !== null) this.#checkContact(maxStaleMs);
     if (!isStale && !call.mayForward) await this.admit(call);
     const wanted = consistency === "lease" ? "lease" : "quorum";
     const proof = isStale ? null : await this.caughtUp(deadline, wanted);
+    const newest = Math.max(minRevision ?? 0, since);
+    if (isStale && store.revision < newest) await this.#catchUpTo(newest, deadline);
+    if (!mayBeAhead || !isNearFuture(store, since)) mustKnow(store, since);
     if (minRevision !== null) {
-      if (isStale && store.revision < minRevision) await this.#catchUpTo(minRevision, deadline);
+      if (isNearFuture(store, minRevision)) await this.#waitFor(minRevision, deadline);
       mustKnow(store, minRevision);
     }
     this.#count(begunAt);
@@ -160,11 +163,38 @@ export class Freshness {
       await this.caughtUp(deadline);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
-      const { revision: current } = this.#deps.store;
-      const text = `this node is at revision ${current}, not yet at ${revision}: ${error.message}`;
-      throw new ServiceError("REVISION_NOT_REACHED", text, { details: { current }, cause: error });
+      throw notReached(this.#deps.store, revision, error.message);
     }
   }
+
+  /** Waits for the write that creates a revision. */
+  #waitFor(revision: number, deadline: Millis): Promise<void> {
+    const { store, clock } = this.#deps;
+    return new Promise((resolve, reject) => {
+      const stopTimer = clock.after(deadline - clock.now(), () => {
+        stopListening();
+        reject(notReached(store, revision, "it was not written before the timeout"));
+      });
+      const stopListening = store.listen(() => {
+        if (store.revision < revision) return;
+        stopListening();
+        stopTimer();
+        resolve();
+      });
+    });
+  }
+}
+
+/** Clients may wait this many revisions ahead. A later revision comes from another cluster. */
+const REVISIONS_AHEAD_MAX = 100_000;
+
+function isNearFuture(store: KvStore, revision: number): boolean {
+  return revision > store.revision && revision <= store.revision + REVISIONS_AHEAD_MAX;
+}
+
+function notReached({ revision: current }: KvStore, revision: number, why: string): ServiceError {
+  const text = `this node is at revision ${current}, not yet at ${revision}: ${why}`;
+  return new ServiceError("REVISION_NOT_REACHED", text, { details: { current } });
 }
 
 function notConfirmed(leader: NodeId | null): ServiceError {

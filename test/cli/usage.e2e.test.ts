@@ -19,7 +19,6 @@ test.each([
     ["get", "a", "--endpoints", "4001"],
     "An endpoint is a URL such as http://127.0.0.1:4001, not 4001.",
   ],
-  [["get", "a", "-e", "http://a:1/?x=1"], "An endpoint has no query or fragment: leave ?x=1 out."],
   [["get", ""], "It must have at least one character."],
   [["get", "a", "--timeout", "5x"], "Use a time such as 500ms, 30s or 5m."],
   [["get", "a", "--timeout", "1h"], "Use a time of 1ms to 5m."],

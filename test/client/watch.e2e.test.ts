@@ -175,7 +175,7 @@ test("K5: since a revision, it tells what came after, and refuses what never was
   const events = client.watch({ prefix, since: revision });
   expect(await take(events, 1)).toMatchObject([{ value: "2", revision: second.revision }]);
   await events.return?.();
-  const future = client.watch({ prefix, since: second.revision + 1_000 });
+  const future = client.watch({ prefix, since: second.revision + 1_000_000 });
   expect(await failureOf(future.next())).toMatchObject({ code: "REVISION_IN_FUTURE", status: 400 });
 });
 

@@ -45,7 +45,7 @@ const REQUESTS: readonly (Question & { readonly url: string })[] = [
   { url: "/v1/watch?prefix=" },
   { url: "/v1/admin/backup" },
   { url: "/v1/status", method: "HEAD" },
-  { url: "/livez" },
+  { url: "/version" },
   { url: "/docs" },
   { url: "/" },
   { url: "/nowhere", method: "OPTIONS" },
@@ -97,7 +97,7 @@ test("refusals name the flag that allows it, and the request", async () => {
     "web pages of http://evil.example may not do this: if they should, start this node with " +
       "--allow-origin and that origin",
   );
-  const host = errorIn(await site.ask("/livez", { headers: { host: "Evil.example:80" } }));
+  const host = errorIn(await site.ask("/version", { headers: { host: "Evil.example:80" } }));
   expect(host.error).toBe(
     'this node does not go by the name "Evil.example": if it should, start it with --allow-host ' +
       "Evil.example",
@@ -150,7 +150,7 @@ describe("the names of a node", () => {
   ] as const)("%s", async (_name, allowPrivateHosts, known, unknown) => {
     await withAccess({ hosts: ["n1.test"], allowPrivateHosts }, async (other) => {
       const statusFor = async (host: string) => {
-        return (await other.ask("/livez", { headers: { host } })).status;
+        return (await other.ask("/version", { headers: { host } })).status;
       };
       for (const host of known) expect(await statusFor(host), host).toBe(200);
       for (const host of unknown) expect(await statusFor(host), host).toBe(421);

@@ -11,6 +11,8 @@ import type { Question } from "./site.ts";
 /** Where the store is compacted, and where it is. */
 const OLDEST = 4;
 const NEWEST = 6;
+/** The first revision that is too far ahead to wait for. */
+const AHEAD = NEWEST + 100_001;
 const FAR = Number.MAX_SAFE_INTEGER;
 
 let refusals: Refusals;
@@ -101,16 +103,18 @@ describe("the future", () => {
   });
 
   test.each<[string, Question?]>([
-    [`/keys/k/?min_revision=${NEWEST + 1}`],
+    [`/keys/k/?min_revision=${AHEAD}`],
     [`/v1/kv/k?min_revision=${FAR}&consistency=stale`],
     [`/v1/kv?min_revision=${FAR}`],
     [`/v1/batch/get?min_revision=${FAR}`, batch],
     [`/v1/watch?prefix=&min_revision=${FAR}`],
-    [`/v1/watch?prefix=&since=${NEWEST + 1}`],
+    [`/v1/watch?prefix=&since=${AHEAD}`],
+    ["/v1/watch?prefix=", { headers: { "last-event-id": String(NEWEST + 1) } }],
+    [`/v1/kv?cursor=${forged(NEWEST + 1)}`],
     ["/v1/watch?prefix=", { headers: { "last-event-id": String(FAR) } }],
     [`/keys/k/?since=${FAR}`, events],
     [`/keys/k/?since=${FAR}&wait=30s`],
-    [`/v1/kv/none?since=${NEWEST + 1}&wait=30s`],
+    [`/v1/kv/none?since=${AHEAD}&wait=30s`],
     [`/v1/kv?prefix=&since=${FAR}&wait=30s`],
     [`/v1/kv?cursor=${forged(FAR)}`],
   ])(

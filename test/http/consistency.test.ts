@@ -128,9 +128,9 @@ describe("min_revision", () => {
     expect((await site.ask(url)).text).toBe('{"value":"v"}');
   });
 
-  test("that the cluster never had is a 400, which says how far it is", async () => {
+  test("far ahead of the cluster is a 400, which says how far it is", async () => {
     for (const consistency of ["stale", "linearizable"]) {
-      const reply = await site.ask(`/keys/k/?consistency=${consistency}&min_revision=99`);
+      const reply = await site.ask(`/keys/k/?consistency=${consistency}&min_revision=999999`);
       expect(reply.status).toBe(400);
       expect(errorIn(reply)).toMatchObject({
         code: "REVISION_IN_FUTURE",

@@ -34,6 +34,7 @@ const TABLE: Readonly<Record<number, readonly Code[]>> = {
   409: [
     "VERSION_MISMATCH",
     "LOCK_HELD",
+    "TXN_FAILED",
     "IDEMPOTENCY_CONFLICT",
     "LEASE_EXISTS",
     "NOT_A_NUMBER",
@@ -95,6 +96,7 @@ const OF_HTTP: ReadonlySet<Code> = new Set<Code>([
   "METHOD_NOT_ALLOWED",
   "NOT_ACCEPTABLE",
   "REQUEST_TIMEOUT",
+  "TXN_FAILED",
   "URL_TOO_LONG",
   "UNSUPPORTED_MEDIA_TYPE",
   "EXPECTATION_FAILED",

@@ -174,7 +174,7 @@ describe("over a network", () => {
 
   test("a body of very much beside its strings is refused before it is parsed", async () => {
     const headers = { "content-type": "application/json" };
-    const body = `{"value":"x"${" ".repeat(JSON_OUTSIDE_BYTES_MAX)}}`;
+    const body = `{"value":"x","ttl":1.${"0".repeat(JSON_OUTSIDE_BYTES_MAX)}}`;
     const reply = await site.ask("/v1/kv/a", { method: "PUT", headers, body });
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_JSON" });
     expect(reply.text).toMatch(/outside of strings/);

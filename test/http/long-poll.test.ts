@@ -152,7 +152,7 @@ describe("lists", () => {
     const start = performance.now();
     expect((await list(`&since=${since}&wait=200ms`)).status).toBe(304);
     expect(performance.now() - start).toBeGreaterThan(190);
-    const future = failureIn(await list(`&since=${since + 100}&wait=30s`));
+    const future = failureIn(await list(`&since=${since + 1_000_000}&wait=30s`));
     expect(future).toMatchObject({ status: 400, code: "REVISION_IN_FUTURE" });
   });
 

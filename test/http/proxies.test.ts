@@ -178,9 +178,13 @@ describe("a client behind a proxy with a path and a password", () => {
     await watch.return?.();
   });
 
+  test("the query and the fragment of an endpoint are ignored", async () => {
+    const client = new QuorateClient({ endpoints: ["http://a?x=1", "http://a/b#c"] });
+    expect(client.endpoints).toEqual(["http://a", "http://a/b"]);
+    await client.close();
+  });
+
   test.each([
-    ["http://a?x=1", "an endpoint has no query or fragment: leave ?x=1 out"],
-    ["http://a/b#c", "an endpoint has no query or fragment: leave #c out"],
     ["http://%:b@a", "a % that must be written as %25"],
     ["ftp://a", "an endpoint is a URL such as http://127.0.0.1:4001"],
   ])("%s is no endpoint", (endpoint, why) => {

@@ -51,6 +51,8 @@ describe("before the node runs", () => {
     expect(await site.ask("/readyz")).toMatchObject({ status: 503, text: "not ready\n" });
     expect(failureIn(await site.ask("/v1/status"))).toMatchObject({ code: "NOT_READY" });
     expect(JSON.parse((await site.ask("/version")).text)).toEqual({
+      version: "1.2.3",
+      api: "v1",
       etcdserver: "3.7.4",
       etcdcluster: "3.7.0",
       storage: "3.7.0",

@@ -214,7 +214,6 @@ describe("bounds", () => {
     ["neither key nor prefix", "/v1/watch"],
     ["both", "/v1/watch?key=a&prefix=b"],
     ["an unknown kind", "/v1/watch?key=a&events=put,rename"],
-    ["initial, which 0.1 had", "/v1/watch?key=a&initial=true"],
     ["a misspelt parameter", "/v1/watch?key=a&sicne=3"],
   ])("400 for %s", async (_, path) => {
     const reply = await site.ask(path);

@@ -158,7 +158,7 @@ describe("stale", () => {
     const waiting = after(revision, TIMEOUT_MS);
     lab.heal();
     expect((await waiting).value).toBe("new");
-    expect(await errorOf(after(revision + 1, TIMEOUT_MS))).toMatchObject({
+    expect(await errorOf(after(revision + 1_000_000, TIMEOUT_MS))).toMatchObject({
       code: "REVISION_IN_FUTURE",
       details: { current: revision },
     });

@@ -7,7 +7,7 @@ import { keyAfter } from "../../src/kv/key.ts";
 import type { Operation } from "../../src/kv/operation.ts";
 import { isIn, prefixRange } from "../../src/kv/query.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { encodeEvents, encodeFailure, encodeProgress } from "../../src/http/routes/sse.ts";
+import { encodeBookmark, encodeEvents, encodeFailure } from "../../src/http/routes/sse.ts";
 import type { Fragment } from "../../src/watch/batch.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../../src/watch/hub.ts";
 import type { WatchLimits } from "../../src/watch/limits.ts";
@@ -84,7 +84,7 @@ export class Client implements Sink {
   }
 
   progress(revision: number): boolean {
-    return this.#take(encodeProgress(revision));
+    return this.#take(encodeBookmark("progress", revision));
   }
 
   keepAlive(): boolean {

@@ -208,8 +208,8 @@ export const clusterRoutes = [
     successes: { 200: json(leader) },
     errors: [...CHANGE_ERRORS, "MEMBER_NOT_FOUND"],
     example: { url: LEADER, body: { target: "n1" } },
-    async handle({ service, call, body: { target } }) {
-      refuseName(call);
+    async handle({ service, call, request, body: { target } }) {
+      refuseName(request);
       await service.members.transfer(target === undefined ? null : memberName(target), call);
       return leaderOf(service);
     },
@@ -226,14 +226,15 @@ async function change(context: RouteContext, changes: MemberChanges): Promise<An
 }
 
 /** Returns whether there was nothing to do. */
-function makeChanges({ service, call }: RouteContext, changes: MemberChanges): Promise<boolean> {
-  refuseName(call);
+function makeChanges(context: RouteContext, changes: MemberChanges): Promise<boolean> {
+  const { service, call, request } = context;
+  refuseName(request);
   return service.members.change(changes, call);
 }
 
 /** Refuses an idempotency key, as changes of members are not remembered. */
-function refuseName({ idempotencyKey }: RouteContext["call"]): void {
-  if (idempotencyKey === null) return;
+function refuseName({ headers }: RouteContext["request"]): void {
+  if (headers["idempotency-key"] === undefined) return;
   throw invalid("an Idempotency-Key is for writes: ask who is a member before you try again");
 }
 

@@ -28,7 +28,7 @@ import {
   PUT_ERRORS,
   WRITE_ERRORS,
 } from "../parts.ts";
-import { keyFromPath } from "../request.ts";
+import { acceptsOnlyBytes, keyFromPath } from "../request.ts";
 import { type Answer, expiryHeaders, keyHeaders, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "./answers.ts";
@@ -83,12 +83,12 @@ export const kvRoutes = [
     errorHeaders: KEY_READ_ERRORS,
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
-      const { path, query } = context;
+      const { path, query, request } = context;
       const read = await readOrWait(context, keyFromPath(path, PREFIX), query.revision ?? null);
       const { found, headers, isKnown } = read;
       if (isKnown) return { status: 304, headers, body: null };
       if (found === null) throw noSuchKey(read);
-      if (query.raw) return bytesAnswer(found.value, headers);
+      if (query.raw || acceptsOnlyBytes(request.headers)) return bytesAnswer(found.value, headers);
       const whole = () => ({ ...describe(found), ...describeExpiry(found) });
       return { status: 200, headers, body: jsonOf(found.value.length, whole) };
     },

@@ -1,6 +1,6 @@
 /** Leases: keys that live as long as a client renews them. */
 import { z } from "zod";
-import { type Lease, TTL_LEASE_ID_MIN } from "../../kv/leases.ts";
+import type { Lease } from "../../kv/leases.ts";
 import type { LeaseId } from "../../kv/version.ts";
 import { must } from "../../lib/assert.ts";
 import type { KvService } from "../../service/kv-service.ts";
@@ -53,13 +53,7 @@ export const leaseRoutes = [
     query: anyParams,
     body: component("LeaseRequest", "A lease to grant.", {
       ttl,
-      id: leaseId
-        .refine(
-          (id) => id < TTL_LEASE_ID_MIN,
-          `the ids from ${TTL_LEASE_ID_MIN} on are for keys with a ttl`,
-        )
-        .optional()
-        .describe("an id to take; the server finds one otherwise"),
+      id: leaseId.optional().describe("an id to take; the server finds one otherwise"),
     }),
     successes: { 201: json(lease, ["Location"], "it begins") },
     errors: [...WRITE_ERRORS, "LEASE_EXISTS", "NO_SPACE"],

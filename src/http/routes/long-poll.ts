@@ -13,7 +13,7 @@ import type { Sink, WatchFailure } from "../../watch/watcher.ts";
 import { Client } from "../client.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
-import { invalid, type Tag, tagsOf } from "../request.ts";
+import { invalid, preferredWaitMs, type Tag, tagsOf } from "../request.ts";
 import { expiryHeaders, keyHeaders, readHeaders } from "../responses.ts";
 import type { RouteContext, Values } from "../route.ts";
 
@@ -54,7 +54,8 @@ export async function readOrWait(
   revision: number | null,
 ): Promise<Found> {
   const { service, request, query } = context;
-  const { since, wait: waitMs = 0 } = query;
+  const { since } = query;
+  const waitMs = query.wait ?? (revision === null ? preferredWaitMs(request.headers) : 0);
   if (revision !== null && (query.wait ?? since) !== undefined) {
     throw invalid("the past does not change: leave out revision, or since and wait");
   }
@@ -62,12 +63,12 @@ export async function readOrWait(
   const wanted = { key, revision, call };
   if (since === undefined && waitMs === 0) return readKey(service, request, wanted);
   // The client may have `since` from another node, which was ahead of this one.
-  const minRevision = Math.max(since ?? 0, call.minRevision ?? 0);
+  const position = { since: since ?? 0, mayBeAhead: true };
   // Each read has the same time as the first one, without the wait between them.
   const timeoutMs = call.deadline - performance.now();
   const read = () => {
     const { deadline } = callWithin(timeoutMs);
-    return readKey(service, request, { ...wanted, call: { ...call, minRevision, deadline } });
+    return readKey(service, request, { ...wanted, call: { ...call, ...position, deadline } });
   };
   const until = performance.now() + waitMs;
   for (;;) {

@@ -16,7 +16,7 @@ import {
 } from "../limits.ts";
 import { flag, keyText, pageParams, readParams, waitParams, wholeNumber } from "../params.ts";
 import { component, json, notModified, READ_ANSWER, READ_ERRORS, REQUEST } from "../parts.ts";
-import { invalid } from "../request.ts";
+import { invalid, preferredWaitMs } from "../request.ts";
 import { type Answer, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type Values } from "../route.ts";
 import { batch, list } from "./answers.ts";
@@ -64,6 +64,7 @@ export const manyRoutes = [
       "The cursor of a page leads to the next one, at the same revision. " +
       "With since and wait it waits for a change under the prefix, and says 304 if none comes.",
     query: listParams,
+    headers: [...REQUEST, "Prefer"],
     successes: { 200: json(list, READ_ANSWER), 304: notModified(READ_ANSWER) },
     errors: [...READ_ERRORS, "NOT_ACCEPTABLE", "TOO_MANY_WATCHERS"],
     example: { url: "/v1/kv?prefix=app/&limit=10" },
@@ -122,11 +123,14 @@ async function newsOrTimeout(
   { service, request, query }: RouteContext<ListQuery>,
   { call }: Wanted,
 ): Promise<Quiet | null> {
-  const { prefix, since, wait: waitMs, start, end } = query;
-  if (waitMs === undefined) return null;
+  const { prefix, since, start, end, revision, cursor } = query;
+  // Unlike `wait`, the header is ignored where it does not apply.
+  const canWait = since !== undefined && (start ?? end ?? revision ?? cursor) === undefined;
+  const waitMs = query.wait ?? (canWait ? preferredWaitMs(request.headers) : 0);
+  if (query.wait === undefined && waitMs === 0) return null;
   if (since === undefined) throw invalid('"wait" needs "since"');
   if (start !== undefined || end !== undefined) throw invalid('"wait" is for a "prefix"');
-  const { consistency } = await service.reads.reached(call);
+  const { consistency } = await service.reads.reached({ ...call, mayBeAhead: true });
   const selection = prefixRange(prefix ?? FIRST_KEY);
   const storeRevision = await changeOrQuiet(service, request, { selection, since, waitMs, call });
   return storeRevision === null ? null : { storeRevision, consistency };
@@ -183,7 +187,7 @@ function wantedBy(query: ListQuery, asked: ReadCall): Wanted {
   const range = rangeOf(query);
   const revision = query.revision ?? null;
   // The client may have `since` from another node, which was ahead of this one.
-  const call = { ...asked, minRevision: Math.max(asked.minRevision ?? 0, range.since) };
+  const call = { ...asked, since: range.since };
   if (query.cursor === undefined) return { range, rest: range, revision, call };
   const place = placeOf(query.cursor, range);
   if (revision !== null && revision !== place.revision) {
@@ -191,8 +195,7 @@ function wantedBy(query: ListQuery, asked: ReadCall): Wanted {
   }
   const { position } = place;
   const rest = range.isReverse ? { ...range, end: position } : { ...range, start: position };
-  const minRevision = Math.max(asked.minRevision ?? 0, place.revision);
-  return { range, rest, revision: place.revision, call: { ...asked, minRevision } };
+  return { range, rest, revision: place.revision, call: { ...asked, since: place.revision } };
 }
 
 function rangeOf({ prefix, start, end, delimiter, reverse, since }: ListQuery): ListRange {

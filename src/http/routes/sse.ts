@@ -1,9 +1,10 @@
 /** The events of a watch as text: Server-Sent Events. */
+import type { Item } from "../../kv/range.ts";
 import { keyValueOf } from "../../kv/version.ts";
 import type { Encoder } from "../../watch/batch.ts";
 import type { WatchEvent } from "../../watch/selection.ts";
 import type { WatchFailure } from "../../watch/watcher.ts";
-import { describe, describeKey } from "./describe.ts";
+import { describe, describeItem, describeKey } from "./describe.ts";
 
 /** The start of a stream. A client that loses it reconnects after a second. */
 export const STREAM_START = Buffer.from("retry: 1000\n\n");
@@ -26,8 +27,14 @@ export const encodeEvents: Encoder = ({ events, endsRevision }) => {
   return Buffer.from(text);
 };
 
-export function encodeProgress(revision: number): Uint8Array {
-  return Buffer.from(`id: ${revision}\nevent: progress\ndata: {"revision":${revision}}\n\n`);
+/** The keys that exist when a watch starts. They have no id, as a watch cannot resume there. */
+export function encodeKeys(items: readonly Item[]): Uint8Array {
+  const events = items.map((item) => `event: put\ndata: ${JSON.stringify(describeItem(item))}\n\n`);
+  return Buffer.from(events.join(""));
+}
+
+export function encodeBookmark(kind: "progress" | "synced", revision: number): Uint8Array {
+  return Buffer.from(`id: ${revision}\nevent: ${kind}\ndata: {"revision":${revision}}\n\n`);
 }
 
 /** The last event of a watch that fails: its code, and which revisions can still be read. */

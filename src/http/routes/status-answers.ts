@@ -73,7 +73,9 @@ export const status = component("Status", "How the node is doing.", {
   ready: z.boolean(),
 });
 
-export const version = component("Version", "The version of etcd whose API this node also has.", {
+export const version = component("Version", "The versions of Quorate and of its etcd API.", {
+  version: z.string().describe("of Quorate"),
+  api: z.literal("v1"),
   etcdserver: z.string(),
   etcdcluster: z.string(),
   storage: z.string(),

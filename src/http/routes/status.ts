@@ -26,9 +26,9 @@ export interface About {
   readonly overview: () => Promise<Overview> | null;
 }
 
-function versionOf({ etcdVersion }: About) {
+function versionOf({ version: own, etcdVersion }: About) {
   const etcdcluster = etcdVersion.replace(/\d+$/, "0");
-  return { etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
+  return { version: own, api: "v1", etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
 }
 
 type Delay = ReturnType<typeof monitorEventLoopDelay>;
@@ -57,7 +57,7 @@ export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
       example: { url: "/readyz?verbose" },
       answer: (_request, { verbose }) => readiness(gate, verbose === true),
     }),
-    nodeRoute("/version", "Of etcd, for its clients", {
+    nodeRoute("/version", "The versions of Quorate and of its etcd API", {
       isPublic: true,
       successes: { 200: json(version) },
       answer: () => jsonAnswer(versionOf(about)),

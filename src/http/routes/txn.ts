@@ -6,7 +6,7 @@ import { isReadOnly } from "../../kv/txn.ts";
 import { must } from "../../lib/assert.ts";
 import type { Call } from "../../service/call.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import { type Headers } from "../errors.ts";
+import { type Headers, HttpError } from "../errors.ts";
 import { jsonOf } from "../json-pieces.ts";
 import { anyParams, flag } from "../params.ts";
 import { json, TXN_ANSWER, WRITE_ERRORS } from "../parts.ts";
@@ -57,7 +57,7 @@ export const txnRoutes = [
       "get names a key or a prefix. What would read more than 20,000 keys or 8 MiB is refused " +
       "as a whole: use a list. An answer that comes again, under an Idempotency-Key, repeats no " +
       "values that were read: more says where there were some.",
-    query: anyParams,
+    query: { ...anyParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
     body: txnBody,
     successes: { 200: json(txnResult, TXN_ANSWER) },
     errors: [
@@ -69,6 +69,7 @@ export const txnRoutes = [
       "NOT_A_NUMBER",
       "READ_TIMEOUT",
       "NO_SPACE",
+      "TXN_FAILED",
     ],
     example: {
       url: "/v1/txn",
@@ -78,10 +79,18 @@ export const txnRoutes = [
         failure: [{ get: { key: "app/color" } }],
       },
     },
-    async handle({ service, call, body }) {
-      const done = await run(service, call, txnFrom(body));
+    async handle({ service, call, query: { fail }, body }) {
+      const txn = txnFrom(body);
+      if (fail !== undefined && txn.failure.length > 0) {
+        throw invalid('fail=409 cannot be used with operations in "failure"');
+      }
+      const done = await run(service, call, txn);
       const { revision } = done;
       const { succeeded, results } = must(done.txn, "a transaction has results");
+      if (fail !== undefined && !succeeded) {
+        const about = { details: { revision }, isReplay: done.isReplay === true };
+        throw new HttpError("TXN_FAILED", "a compare failed, so nothing was written", about);
+      }
       const answer = () => ({ succeeded, revision, results: describeResults(results) });
       return { status: 200, headers: txnHeaders(done), body: jsonOf(resultBytes(done), answer) };
     },

@@ -1,10 +1,15 @@
 /** `/v1/watch`, and watches of single keys where a client accepts events. */
 import { z } from "zod";
-import { FIRST_KEY } from "../../kv/key.ts";
+import { FIRST_KEY, type Key, keyAfter } from "../../kv/key.ts";
 import { type KeyRange, prefixRange } from "../../kv/query.ts";
-import type { ReadCall } from "../../service/call.ts";
+import type { Item, ListRange } from "../../kv/range.ts";
+import { callWithin, type ReadCall } from "../../service/call.ts";
+import { ServiceError } from "../../service/errors.ts";
+import type { KvService } from "../../service/kv-service.ts";
 import { EVENT_KINDS, type EventKind } from "../../watch/selection.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
+import { PIECE_CHARS } from "../json-pieces.ts";
+import { LIST_ENTRIES_MAX, TIMEOUT_MAX_MS } from "../limits.ts";
 import { flag, readParams, wholeNumber } from "../params.ts";
 import { events, READ_ERRORS } from "../parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
@@ -22,6 +27,7 @@ const eventKinds = z
 const watchParams = {
   ...readParams,
   since: wholeNumber().optional(),
+  initial: flag(),
   events: eventKinds,
   prev: flag(),
 };
@@ -30,8 +36,8 @@ type WatchQuery = Values<typeof watchParams>;
 const stream = z.string().meta({
   description:
     "Server-Sent Events: put, delete and expire with the key; progress, when everything up to a " +
-    "revision was sent; error, and then the end. Only the last event of a revision has an id: " +
-    "send it as Last-Event-ID to go on, at any node.",
+    "revision was sent; synced, after the keys of initial=true; error, and then the end. Only " +
+    "the last event of a revision has an id: send it as Last-Event-ID to resume at any node.",
 });
 
 export const watchRoutes = [
@@ -67,10 +73,10 @@ export function keyWatch(prefix: string): NonNullable<Route["watch"]> {
 /** Begins the stream. Throws ServiceError where there cannot be one. */
 async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promise<typeof SENT> {
   const { service, request, reply, responder, query } = context;
-  const { selection, since: from } = wantedBy(context, target);
+  const { selection, since: from, isResumed } = wantedBy(context, target);
   const call = { ...readCall({ call: context.call, query }), mayForward: true };
   const { storeRevision } = await service.reads.reached(
-    from === null ? call : resuming(call, from),
+    from === null ? call : { ...resuming(call, from), mayBeAhead: !isResumed },
   );
   const { raw } = reply;
   if (raw.destroyed) return SENT;
@@ -91,20 +97,54 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
     },
   });
   sink.begin(opened);
+  if (!query.initial || isResumed) return SENT;
+  const pages = pagesOf(service, target, { ...call, since: storeRevision });
+  void sink.list(pages, storeRevision).catch((error: unknown) => {
+    if (!(error instanceof ServiceError)) throw error;
+    opened.close();
+    if (sink.isEnded) return;
+    // The client has no event id yet, so it gets all keys again when it reconnects.
+    if (error.code !== "REVISION_COMPACTED") return sink.abort();
+    const { compactRevision: oldest, revision: current } = service.storeStatus();
+    sink.fail({ code: error.code, oldest, current });
+  });
   return SENT;
 }
 
+/** Reads the watched keys as they are at the revision `since`, from this node's own state. */
+async function* pagesOf(
+  service: KvService,
+  { key, end = keyAfter(key) }: KeyRange,
+  call: ReadCall & { readonly since: number },
+): AsyncGenerator<readonly Item[], void, void> {
+  const limits = { entries: LIST_ENTRIES_MAX, bytes: PIECE_CHARS, isKeysOnly: false };
+  for (let start: Key | null = key; start !== null; ) {
+    const range: ListRange = { start, end, isReverse: false, since: 0, grouping: null };
+    const { deadline } = callWithin(TIMEOUT_MAX_MS);
+    const { found } = await service.reads.list(
+      { range, revision: call.since, limits },
+      { ...resuming(call, call.since), deadline },
+    );
+    yield found.items;
+    start = found.next;
+  }
+}
+
 /** A watch that resumes reads this node's own state, once that has reached the revision. */
-function resuming(call: ReadCall, minRevision: number): ReadCall {
-  return { ...call, consistency: "stale", maxStaleMs: null, minRevision };
+function resuming(call: ReadCall, since: number): ReadCall {
+  return { ...call, consistency: "stale", maxStaleMs: null, minRevision: null, since };
 }
 
 function wantedBy({ request, query }: RouteContext<WatchQuery>, target: KeyRange) {
-  const { events: kinds = new Set(EVENT_KINDS), prev, since } = query;
+  const { events: kinds = new Set(EVENT_KINDS), prev, since, initial } = query;
+  if (initial && since !== undefined) throw invalid('"initial" cannot be used with "since"');
+  if (initial && !kinds.has("put")) throw invalid('"initial" needs put in "events"');
+  const lastId = lastEventId(request.headers["last-event-id"]);
   return {
     selection: { ...target, kinds, withPrevious: prev },
     // A browser comes back with the same URL, and says in a header how far it was. Null: begin now.
-    since: lastEventId(request.headers["last-event-id"]) ?? since ?? null,
+    since: lastId ?? since ?? null,
+    isResumed: lastId !== null,
   };
 }
 
