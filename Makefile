@@ -35,9 +35,9 @@ run: $(stamp) ## Run three nodes on ports 4001 to 4003, until Ctrl-C; their data
 kill-leader: $(stamp) ## Kill the leader of `make run` with kill -9
 	@node_modules/.bin/node dev/tell.ts $(DIR) kill-leader
 
-# npm has a variable NODE in its environment, too: only the one of the command line counts.
+# npm sets NODE to the path of Node.js, which is not the name of a node.
 start: $(stamp) ## Start again what has ended of `make run`, or one node: make start NODE=n1
-	@node_modules/.bin/node dev/tell.ts $(DIR) start "$(if $(filter command,$(origin NODE)),$$NODE)"
+	@node_modules/.bin/node dev/tell.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
 
 add-node: $(stamp) ## Have one node more join the cluster of `make run`
 	@node_modules/.bin/node dev/tell.ts $(DIR) add-node

@@ -2,7 +2,7 @@
  * Writes the program into `dist`, as an npm package that needs no others. `npm run build` adds the
  * types of the client.
  */
-import { copyFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import about from "../package.json" with { type: "json" };
 import { bundle } from "./bundle.ts";
@@ -13,6 +13,11 @@ const DIST = join(ROOT, "dist");
 
 rmSync(DIST, { recursive: true, force: true });
 await bundle(DIST);
+// The paths of the program and the client in 0.1.0.
+mkdirSync(join(DIST, "src/client"), { recursive: true });
+const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
+writeFileSync(join(DIST, "src/main.js"), main, { mode: 0o755 });
+writeFileSync(join(DIST, "src/client/index.js"), 'export * from "../../client.js";\n');
 const { name, version, description, license, type, engines } = about;
 const manifest = {
   name,

@@ -94,11 +94,18 @@ describe.skipIf(registryMissing !== null)(
       const parts = files.filter((path) => /^lib\/[\w-]+\.js$/.test(path));
       const rest = files.filter((path) => !types.includes(path) && !parts.includes(path));
       const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "package.json", "quorate.js"];
-      expect(rest.sort()).toEqual(fixed);
+      expect(rest.sort()).toEqual([...fixed, "src/client/index.js", "src/main.js"]);
       const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });
       const isOfNode = (name: string) => name.startsWith("node") || name.startsWith(".");
       const names = installed.map(({ name }) => name).filter((name) => !isOfNode(name));
       expect(names).toEqual(["quorate"]);
+    });
+
+    test("has the program and the client at their paths of 0.1.0", async () => {
+      const old = "./node_modules/quorate/src";
+      expect(await inFolder("node", `${old}/main.js`, "--version")).toContain(about.version);
+      const code = `import("${old}/client/index.js").then((m) => console.log(Object.keys(m)))`;
+      expect(await inFolder("node", "-e", code)).toContain("QuorateClient");
     });
 
     test("serves, and is written and read by command and client", async () => {

@@ -33,6 +33,9 @@ describe.skipIf(toolMissing !== null)(
       if (killed === undefined) throw new Error("nobody was killed");
       expect(running.nodes()).toHaveLength(2);
       expect(await make(running, "start", "NODE=n9")).toBe("no: NODE must be one of n1, n2, n3");
+      vi.stubEnv("NODE", "n9");
+      expect(await make(running, "start")).toMatch(/^no: NODE must be/);
+      vi.stubEnv("NODE", process.execPath);
       // It is a word for this program, and nothing to the shell.
       expect(await make(running, "start", "NODE=n1;kill $$$$ 'x'")).toMatch(/^no: NODE must be/);
       expect(await make(running, "start")).toBe(
