@@ -227,7 +227,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: "/keys/", status: 400 },
     { url: `/keys/${"x".repeat(1_025)}/`, status: 414 },
     { url: "/keys/bin", status: 406, before: [BINARY] },
-    { url: "/keys/a?min_revision=99999", status: 400 },
+    { url: "/keys/a?min_revision=999999", status: 400 },
   ],
   putValue: [
     { url: "/keys/c/", status: 400, body: "{" },
@@ -345,7 +345,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
   ],
   backup: [
     { url: "/v1/admin/backup?revision=1", status: 400 },
-    { url: "/v1/admin/backup?min_revision=99999", status: 400 },
+    { url: "/v1/admin/backup?min_revision=999999", status: 400 },
     { url: "/v1/admin/backup", status: 406, headers: { accept: "text/event-stream" } },
   ],
   hash: [
