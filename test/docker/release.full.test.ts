@@ -96,11 +96,18 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
 
     await there("dpkg -i /quorate.deb");
     expect((await machine.exec(["systemctl", "is-active", "quorate"])).output).toMatch("inactive");
+    await there("install -d -o quorate /mnt/backups");
+    await there("echo QUORATE_BACKUP_TO=/mnt/backups >> /etc/quorate/quorate.conf");
+    await there("echo QUORATE_BACKUP_EVERY=2s >> /etc/quorate/quorate.conf");
     await there("systemctl enable --now quorate");
     const isWritten = async () => {
       return (await machine.exec(["quorate", "put", "greeting", "hello"])).exitCode === 0;
     };
     await until("the service takes writes", isWritten);
+    await until("there is a backup", async () =>
+      (await there("ls /mnt/backups")).endsWith("backup"),
+    );
+    await there("test $(stat --format %U /run/quorate) = quorate");
     const processId = "systemctl show --property MainPID --value quorate";
     const first = await there(processId);
     await there("systemctl reload quorate");
@@ -117,8 +124,12 @@ describe.skipIf(missing !== null)(missing ?? "the package for Debian", () => {
     await until("the service is back after a crash", () => reads("hello"));
 
     const traces = "find / -xdev -name '*quorate*' ! -path '/proc/*' ! -path '/var/lib/dpkg/*'";
-    await there("dpkg --remove quorate");
-    const kept = ["/etc/quorate", "/etc/quorate/quorate.conf", "/var/lib/quorate"];
+    await there("dpkg --remove quorate && dpkg -i /quorate.deb");
+    await until("the service is back after a new installation", () => reads("hello"));
+
+    await there("dpkg --remove quorate && rm -r /mnt/backups");
+    const enabled = "/etc/systemd/system/multi-user.target.wants/quorate.service";
+    const kept = ["/etc/quorate", "/etc/quorate/quorate.conf", enabled, "/var/lib/quorate"];
     const left = (await there(traces)).split("\n").filter((path) => path !== "/quorate.deb");
     expect(left.sort()).toEqual([...kept, "/var/log/quorate"]);
     await there("dpkg --purge quorate");
