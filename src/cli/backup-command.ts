@@ -2,7 +2,7 @@
  * `quorate backup`: copies the whole state into a file, which exists only if the copy is complete,
  * or to standard output, where only the exit code says whether the copy is complete.
  */
-import { open, rename, rm } from "node:fs/promises";
+import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Command } from "commander";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
@@ -34,13 +34,14 @@ export function addBackupCommand(program: Command): void {
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action((file: string, flags: CommonOptions) => {
-      if (file === "-" && process.stdout.isTTY) {
+      const isStdout = file === "-" || file === "/dev/stdout";
+      if (isStdout && process.stdout.isTTY) {
         const text = "a backup is nothing for a terminal: name a file, or a program behind |";
         throw new CommandError(text, EXIT.usage);
       }
       return withSession(flags, "copy", (session) => {
         return interruptible((signal) => {
-          return file === "-" ? print(session, signal) : backUp(session, file, signal);
+          return isStdout ? print(session, signal) : backUp(session, file, signal);
         });
       });
     });
@@ -55,20 +56,27 @@ async function print({ client, output }: Session, signal: AbortSignal): Promise<
   await receive(await client.backup({ signal }), { write, output });
 }
 
-/** Writes a temporary file, and renames it. Rejects with CommandError, or as the client does. */
+/**
+ * Writes a temporary file, and renames it. A pipe or a device is written directly, as the rename
+ * would replace it. Rejects with CommandError, or as the client does.
+ */
 async function backUp(
   { client, output }: Session,
   file: string,
   signal: AbortSignal,
 ): Promise<void> {
+  const isDirect = (await stat(file).catch(() => null))?.isFile() === false;
   const temporary = `${file}.${process.pid}.tmp`;
   // It contains all data, so only its owner may read it.
-  const handle = await onDisk(file, () => open(temporary, "wx", 0o600));
+  const handle = await onDisk(file, () =>
+    isDirect ? open(file, "w") : open(temporary, "wx", 0o600),
+  );
   try {
     const backup = await client.backup({ signal });
     const write = (piece: Uint8Array) => onDisk(file, () => handle.writeFile(piece));
     const bytes = await receive(backup, { write, output });
     await onDisk(file, async () => {
+      if (isDirect) return;
       await handle.sync();
       await rename(temporary, file);
       await syncDirectory(dirname(file));
@@ -82,7 +90,7 @@ async function backUp(
     });
   } finally {
     await handle.close();
-    await rm(temporary, { force: true });
+    if (!isDirect) await rm(temporary, { force: true });
   }
 }
 

@@ -71,6 +71,16 @@ describe("backup", () => {
     expect(shown).toMatchObject({ code: 2, stdout: "" });
   });
 
+  test("is written into a named pipe, which stays one", async () => {
+    const pipe = join(temporaryFolder(), "pipe");
+    await run("mkfifo", [pipe]);
+    const reading = run("cat", [pipe], { encoding: "buffer", maxBuffer: 2 ** 26 });
+    onTestFinished(() => void reading.child.kill());
+    const { revision } = printed(await site.run(["backup", pipe]));
+    expect(statSync(pipe).isFIFO()).toBe(true);
+    expect(contentOf((await reading).stdout).store.revision).toBe(revision);
+  });
+
   test("replaces a file only by one that is whole", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
