@@ -14,7 +14,9 @@ tests:
       - { series: 'quorate_disk_needed_bytes{job="quorate"}', values: "1e9x80" }
       - { series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate"}', values: "5e8x80" }
       - { series: 'etcd_server_quota_backend_bytes{job="quorate"}', values: "1e9x80" }
-      - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate"}', values: "0x80" }
+      - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate"}', values: "1x80" }
+      # A node that cannot list the backups raises no alert while others make them.
+      - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate",instance="n2"}', values: "0x80" }
       - { series: 'quorate_certificate_end_timestamp_seconds{job="quorate"}', values: "9e9x80" }
       - { series: 'quorate_disk_damages_total{job="quorate"}', values: "0x80" }
     alert_rule_test:
@@ -27,6 +29,7 @@ tests:
       - { eval_time: 20m, alertname: QuorateDiskNearlyFull }
       - { eval_time: 20m, alertname: QuorateDataNearlyFull }
       - { eval_time: 20m, alertname: QuorateBackupTooOld }
+      - { eval_time: 20m, alertname: QuorateBackupMissing }
       - { eval_time: 20m, alertname: QuorateCertificateEnds }
       - { eval_time: 20m, alertname: QuorateDamageFound }
 
@@ -68,6 +71,19 @@ tests:
           - { labels: '{alertname="QuorateBackupTooOld"}', value: 1 }
           - { labels: '{alertname="QuorateCertificateEnds"}', value: 1 }
           - { labels: '{alertname="QuorateDamageFound"}', value: 1 }
+
+  - name: a schedule of backups has never succeeded
+    interval: 1m
+    input_series:
+      - { series: 'quorate_backup_last_success_timestamp_seconds{job="quorate"}', values: "0x20" }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~"QuorateBackup.*"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing",alertname=~"QuorateBackup.*"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="QuorateBackupMissing"}', value: 1 }
 
   - name: nobody answers
     interval: 15s

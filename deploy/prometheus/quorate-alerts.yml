@@ -73,12 +73,20 @@ groups:
           description: Delete keys, or raise --quota-bytes on all nodes.
 
       - alert: QuorateBackupTooOld
-        expr: time() - max by (job) (quorate_backup_last_success_timestamp_seconds{job="quorate"}) > 86400
+        expr: time() - max by (job) (quorate_backup_last_success_timestamp_seconds{job="quorate"} != 0) > 86400
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The newest backup is {{ $value | humanizeDuration }} old.
           description: The log of the nodes says why there is no newer one.
+
+      - alert: QuorateBackupMissing
+        expr: max by (job) (quorate_backup_last_success_timestamp_seconds{job="quorate"}) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Backups are scheduled, but no node has made or found one.
+          description: The log of the nodes says why.
 
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_end_timestamp_seconds{job="quorate"} - time() < 14 * 86400

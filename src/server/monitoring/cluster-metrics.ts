@@ -3,11 +3,13 @@ import { NO_QUOTA } from "../../kv/quota.ts";
 import type { FollowerStatus } from "../../raft/status.ts";
 import type { PeerStats } from "../../transport/http-transport.ts";
 import type { Parts } from "../assemble.ts";
+import type { Config } from "../config.ts";
 import type { Metrics, Sample } from "./metrics.ts";
 
-export function addClusterMetrics(metrics: Metrics, parts: Parts): void {
+export function addClusterMetrics(metrics: Metrics, parts: Parts, config: Config): void {
   addConsensus(metrics, parts);
   addData(metrics, parts);
+  addBackups(metrics, parts, config);
   addDisk(metrics, parts);
   addPeers(metrics, parts);
   addWatches(metrics, parts);
@@ -72,9 +74,12 @@ function addData(metrics: Metrics, { service, store }: Parts): void {
   metrics.counter("quorate_audit_lost_lines_total", "Records that were not written.", () => {
     return service.audit?.lostLines ?? null;
   });
-  metrics.gauge("quorate_backup_last_success_timestamp_seconds", "The newest backup.", () => {
-    const { last } = service.backups;
-    return last === null ? null : last.at / 1_000;
+}
+
+function addBackups(metrics: Metrics, { service }: Parts, { backupTo }: Config): void {
+  const help = "The newest scheduled backup; 0: there is none.";
+  metrics.gauge("quorate_backup_last_success_timestamp_seconds", help, () => {
+    return backupTo === null ? null : (service.backups.last?.at ?? 0) / 1_000;
   });
 }
 

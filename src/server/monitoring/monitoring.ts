@@ -57,7 +57,7 @@ export class Monitoring {
   /** Begins to look at these parts. Returns what this node tells others of itself. */
   watch(parts: Parts): SelfReport {
     const { service, leaders, opened, transport } = parts;
-    addClusterMetrics(this.metrics, parts);
+    addClusterMetrics(this.metrics, parts, this.#config);
     const processStatus = () => this.#processStatus(opened);
     const self = new SelfReport({ service, leaders, clock: nodeClock, processStatus });
     const { calls } = transport;
