@@ -37,6 +37,8 @@ export async function importKeys(
     await caller.close();
   }
   const { imported, leftOut } = work;
+  // A failed export leaves an empty file.
+  if (imported + leftOut === 0) session.warn("there are no keys to import");
   const others = leftOut === 0 ? "" : `; ${leftOut} left out`;
   session.output.say(`${imported} keys imported${others}`, { imported, left_out: leftOut });
   return leftOut === 0 ? EXIT.done : EXIT.partly;

@@ -15,6 +15,7 @@ import {
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { endOfString, excessOf, QUOTE } from "../lib/json-outline.ts";
 import { addressOf, networkOf } from "../lib/node-network.ts";
+import { toUtf8 } from "../lib/node-text.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
 import { callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
@@ -242,10 +243,10 @@ function contextOf(
  */
 function messagesIn(body: unknown, schema: DescMessage): MessageShape<DescMessage>[] {
   if (body instanceof Error) throw new RpcError(Code.invalidArgument, body.message);
-  const bytes = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
-  const excess = excessOf(bytes);
-  if (excess !== null) throw new RpcError(Code.invalidArgument, excess);
   try {
+    const bytes = Buffer.isBuffer(body) ? toUtf8(body, "the body") : Buffer.alloc(0);
+    const excess = excessOf(bytes);
+    if (excess !== null) throw new Error(excess);
     const values = isBlank(bytes) ? [{}] : documentsIn(bytes);
     return values.map((value) => fromJson(schema, value, { ignoreUnknownFields: true }));
   } catch (error) {

@@ -87,6 +87,7 @@ export async function* decodeLines(
   source: string,
 ): AsyncGenerator<string | null> {
   let parts: Uint8Array[] = [];
+  let hasLineFeed = false;
   const takeLine = (): string | null => {
     // Files that were concatenated have a byte order mark each.
     const line = withoutBom(Buffer.concat(parts));
@@ -97,11 +98,15 @@ export async function* decodeLines(
     let start = 0;
     for (let end; (end = chunk.indexOf(LINE_FEED, start)) !== -1; start = end + 1) {
       parts.push(chunk.subarray(start, end));
+      hasLineFeed = true;
       yield takeLine();
     }
     if (start < chunk.length) parts.push(chunk.subarray(start));
   }
-  if (parts.length > 0) yield takeLine();
+  if (parts.length === 0) return;
+  const last = takeLine();
+  // A file without any LF may end its lines with CR.
+  yield* last === null || hasLineFeed ? [last] : last.split("\r");
 }
 
 /** Passes UTF-8 through. UTF-16 is rare, so it is collected and converted at once. */

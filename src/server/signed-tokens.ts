@@ -1,7 +1,8 @@
 /** Tokens that a key has signed (JWT, RFC 7519), as `--auth-token jwt,…` of etcd wants them. */
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
-import { readFileSync } from "node:fs";
 import type { Author } from "../kv/auth/users.ts";
+import { readPemFile } from "../lib/node-pem.ts";
+import { parseDuration } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { byteName, textOfName } from "../service/auth/names.ts";
 import { ServiceError } from "../service/errors.ts";
@@ -9,7 +10,6 @@ import { StartError } from "./lifetime.ts";
 
 /** etcd has the same defaults. */
 const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" };
-const UNITS_MS = { s: 1_000, m: 60_000, h: 3_600_000 } as const;
 
 /**
  * `setting`: `jwt,name=value,…`, or `simple` for tokens without a signature. Rejects with
@@ -22,9 +22,8 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
     .slice(1)
     .map((part) => part.split("=", 2));
   const { "sign-method": alg, ttl, ...files } = { ...DEFAULTS, ...Object.fromEntries(given) };
-  const [, count, unit] = /^(\d+)(s|m|h)(?:0s)?$/.exec(ttl) ?? [];
-  const ttlMs = Number(count) * UNITS_MS[unit as keyof typeof UNITS_MS];
-  if (alg === "" || files["pub-key"] === "" || !(ttlMs > 0)) {
+  const ttlMs = parseDuration(ttl) ?? 0;
+  if (alg === "" || files["pub-key"] === "" || ttlMs === 0) {
     throw new StartError(
       "--auth-token jwt needs pub-key=file, sign-method=RS256 or so, and ttl=5m",
     );
@@ -59,7 +58,7 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
 
 function keyIn(path: string, read: (pem: string) => KeyObject): KeyObject {
   try {
-    return read(readFileSync(path, "utf8"));
+    return read(readPemFile(path, "key"));
   } catch (cause) {
     const why = (cause as Error).message;
     throw new StartError(`--auth-token names ${path}, which has no such key: ${why}`, { cause });

@@ -43,6 +43,7 @@ test.each([
   [Buffer.from(`${line("")}{"key":"größe","value":"1"}`, "latin1"), "line 2: this is not UTF-8"],
   [line(',"ttl":60'), "a=1 60000"],
   [line(',"ttl":"1m"'), "a=1 60000"],
+  [line(',"ttl_ms":"500"'), "a=1 500"],
   [line(',"ttl":true'), 'left out: line 1: "ttl" must be a number of seconds'],
   [line(',"ttl":1,"ttl_ms":5'), 'left out: line 1: give either "ttl" or "ttl_ms"'],
   [line(',"flags":0'), 'left out: line 1: the field "flags" is unknown'],

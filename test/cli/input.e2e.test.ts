@@ -100,6 +100,11 @@ test("an import writes nothing if the end of its file is damaged", async () => {
   expect([code, (await stored("k100")).status]).toEqual([3, 404]);
 });
 
+test("an empty import gets a warning", async () => {
+  const { code, stderr } = await asRoot(["import", "json", "-"]);
+  expect({ code, stderr }).toEqual({ code: 0, stderr: "quorate: there are no keys to import\n" });
+});
+
 test("a comma in a prefix and a misspelled variable each get a warning", async () => {
   const env = { QUORATE_ENDPOINTS: `${site.endpoints},`, QUORATE_TOKNE: "x" };
   const { stdout, stderr } = await asRoot(["role", "set", "r", "--read", "a/,b/"], { env });

@@ -43,6 +43,16 @@ test("an answer or a revision that is too large for one text is refused", async 
   expect(await linesOf(watch, 2)).toEqual([expect.stringContaining("created"), refusal]);
 });
 
+test("a body may have a BOM, and invalid UTF-8 is refused", async () => {
+  const site = await started();
+  const statusOf = async (body: Buffer) => {
+    const [response] = await once(site.request("POST", "/v3/auth/role/add").end(body), "response");
+    return (response as IncomingMessage).resume().statusCode;
+  };
+  expect(await statusOf(Buffer.from('\ufeff{"name":"größe"}\r\n'))).toBe(200);
+  expect(await statusOf(Buffer.from('{"name":"grüße"}', "latin1"))).toBe(400);
+});
+
 test("each message of a stream counts as a request", async () => {
   const site = await started({ limits: { requestsPerSecond: 10 } });
   const renewals = (length: number) => Array.from({ length }, () => ({ ID: 1 }));

@@ -45,6 +45,13 @@ test("keys that do not fit end the start, and not the node when a token comes", 
   expect(await openSignedTokens(setting("ES256", "own.pub"))).not.toBeNull();
 });
 
+test("the key may be saved as UTF-16, and the ttl may have several units", async () => {
+  writeFileSync(join(folder, "wide.key"), `\ufeff${own.privateKey}`, "utf16le");
+  const tokens = await openSignedTokens(`${setting("ES256", "own.pub", "wide.key")},ttl=1h30m`);
+  const verified = await tokens?.verify(await tokens.sign({ user: "ann", authRevision: 3 }));
+  expect(verified?.leftMs).toBeGreaterThan(3_600_000);
+});
+
 test("only a token that was signed by the key, and has not ended, is believed", async () => {
   const tokens = await openSignedTokens(setting("ES256", "own.pub", "own.key"));
   const author = { user: "ann", authRevision: 3 };

@@ -1,7 +1,7 @@
 /** Reads what `quorate export` writes: a key with its value on each line, as JSON. */
 import { Buffer } from "node:buffer";
 import { decodeLines, InputError, parseJson } from "../../lib/node-text.ts";
-import { parseDuration } from "../../lib/parse.ts";
+import { parseDuration, type TimeUnit, UNIT_MS } from "../../lib/parse.ts";
 import type { Found, FoundKey } from "./found.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -63,15 +63,14 @@ function keyOf(entry: unknown): FoundKey | string {
 
 /** The time to live in milliseconds, null for none, or what is wrong with it. */
 function ttlOf({ ttl = null, ttl_ms: ttlMs = null }: Fields): number | string | null {
-  if (ttlMs !== null) {
-    if (ttl !== null) return 'give either "ttl" or "ttl_ms"';
-    const isValid = typeof ttlMs === "number" && ttlMs > 0;
-    return isValid ? ttlMs : '"ttl_ms" must be a number of milliseconds';
-  }
-  if (ttl === null) return null;
-  const ms =
-    typeof ttl === "string" ? parseDuration(ttl, "s") : typeof ttl === "number" && ttl * 1e3;
-  return typeof ms === "number" && ms > 0 ? ms : '"ttl" must be a number of seconds';
+  if (ttl !== null && ttlMs !== null) return 'give either "ttl" or "ttl_ms"';
+  if (ttlMs !== null) return timeIn(ttlMs, "ms") ?? '"ttl_ms" must be a number of milliseconds';
+  return ttl === null ? null : (timeIn(ttl, "s") ?? '"ttl" must be a number of seconds');
+}
+
+function timeIn(time: unknown, unit: TimeUnit): number | null {
+  if (typeof time === "string") return parseDuration(time, unit) || null;
+  return typeof time === "number" && time > 0 ? time * UNIT_MS[unit] : null;
 }
 
 function jsonIn(line: string): unknown {
