@@ -1,6 +1,5 @@
 /** How a request wants to be served: consistency, time, and who is to serve it. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { TIMEOUT_DEFAULT_MS } from "../../src/service/call.ts";
 import { Lab, type LabNode, within } from "../service/lab.ts";
 import { errorIn, failureIn, type Question, type Reply, Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
@@ -10,8 +9,10 @@ let leader: LabNode;
 let follower: LabNode;
 /** In front of the follower. */
 let site: Site;
+let startedAt: number;
 
 beforeEach(async () => {
+  startedAt = performance.now();
   lab = await Lab.start(["n1", "n2", "n3"]);
   leader = await lab.leader();
   follower = await lab.follower();
@@ -23,6 +24,18 @@ afterEach(async () => {
   await site.close();
   await lab.close();
 });
+
+/** No contact with a leader can be older than the cluster. */
+const age = () => performance.now() - startedAt;
+
+/** Runs `requests`, and expects them to end before an earlier one with the default timeout. */
+async function beforeDefaultTimeout(requests: () => Promise<void>): Promise<void> {
+  const patient = site.ask("/keys/k/");
+  const first = await Promise.race([patient.then(() => "default"), requests().then(() => "own")]);
+  expect(first).toBe("own");
+  lab.heal();
+  await patient;
+}
 
 function put(value: string, url = "/keys/k/", more: Question = {}): Promise<Reply> {
   return site.ask(url, { method: "PUT", body: { value }, ...more });
@@ -61,7 +74,7 @@ describe("consistency=stale", () => {
     await put("v");
     const near = await site.ask("/keys/k/?consistency=stale");
     expect(near.headers["quorate-consistency"]).toBe("stale");
-    expect(Number(near.headers["quorate-last-contact-ms"])).toBeLessThan(10_000);
+    expect(Number(near.headers["quorate-last-contact-ms"])).toBeLessThan(age());
     await cutOff();
     const read = await site.ask("/v1/kv/k?consistency=stale");
     expect(JSON.parse(read.text)).toMatchObject({ value: "v" });
@@ -86,7 +99,7 @@ describe("consistency=stale", () => {
     expect(read).toMatchObject({ status: 200, text: '{"value":"v"}' });
     // It has led until it had heard nobody for as long as an election takes.
     expect(Number(read.headers["quorate-last-contact-ms"])).toBeGreaterThan(50);
-    expect(Number(read.headers["quorate-last-contact-ms"])).toBeLessThan(10_000);
+    expect(Number(read.headers["quorate-last-contact-ms"])).toBeLessThan(age());
     const late = await there.ask("/keys/k/?consistency=stale&max_stale=50ms");
     expect(failureIn(late)).toMatchObject({ status: 503, code: "TOO_STALE" });
     await there.close();
@@ -100,7 +113,7 @@ describe("consistency=stale", () => {
     const reply = await site.ask(`${url}consistency=stale`);
     expect(reply.status).toBe(status);
     expect(reply.headers["quorate-consistency"]).toBe("stale");
-    expect(Number(reply.headers["quorate-last-contact-ms"])).toBeLessThan(10_000);
+    expect(Number(reply.headers["quorate-last-contact-ms"])).toBeLessThan(age());
     const fresh = await site.ask(url);
     expect(fresh.status).toBe(status);
     expect(fresh.headers).not.toHaveProperty("quorate-last-contact-ms");
@@ -158,7 +171,7 @@ describe("min_revision", () => {
 describe("without a leader", () => {
   test.each(["timeout=100ms", "timeout=0.1s"])("%s ends a request", async (query) => {
     await cutOff();
-    for (const method of ["GET", "PUT", "DELETE"] as const) {
+    const ask = async (method: "GET" | "PUT" | "DELETE") => {
       const began = performance.now();
       const body = method === "PUT" ? { body: { value: "lost" } } : {};
       const reply = await site.ask(`/keys/k/?${query}`, { method, ...body });
@@ -166,9 +179,10 @@ describe("without a leader", () => {
       expect(reply.headers["retry-after"]).toBe("1");
       expect(errorIn(reply)).toMatchObject({ leader: null, retryable: true });
       expect(performance.now() - began).toBeGreaterThan(95);
-      expect(performance.now() - began).toBeLessThan(TIMEOUT_DEFAULT_MS);
-    }
-    lab.heal();
+    };
+    await beforeDefaultTimeout(async () => {
+      await Promise.all([ask("GET"), ask("PUT"), ask("DELETE")]);
+    });
     await lab.leader();
     expect((await site.ask("/keys/k/")).text).toBe('{"value":""}');
   });
@@ -237,12 +251,17 @@ describe("Quorate-Forward: never", () => {
 
   test("without a leader a request waits for one until its timeout (section 7)", async () => {
     await cutOff();
-    const began = performance.now();
-    for (const reply of await Promise.all(askAll(site, "200ms"))) {
-      expect(failureIn(reply)).toEqual({ status: 503, code: "NO_LEADER", outcome: "not_applied" });
-    }
-    expect(performance.now() - began).toBeGreaterThan(195);
-    expect(performance.now() - began).toBeLessThan(TIMEOUT_DEFAULT_MS);
+    await beforeDefaultTimeout(async () => {
+      const began = performance.now();
+      for (const reply of await Promise.all(askAll(site, "200ms"))) {
+        expect(failureIn(reply)).toEqual({
+          status: 503,
+          code: "NO_LEADER",
+          outcome: "not_applied",
+        });
+      }
+      expect(performance.now() - began).toBeGreaterThan(195);
+    });
   });
 
   test("and is told where to go when there is one again (section 7)", async () => {
