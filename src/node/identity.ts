@@ -129,7 +129,7 @@ export function startNumber(segment: number, random: Random): number {
  * Whether the log of this start lacks the segment of the `known` start: then the node runs from an
  * older copy of its directory. Nodes with an older version of Quorate send 0.
  */
-function isOlderCopy(start: number, known: number): boolean {
+export function isOlderCopy(start: number, known: number): boolean {
   if (start === 0 || start === known) return false;
   return Math.floor(start / RANDOM_PART) <= Math.floor(known / RANDOM_PART);
 }
@@ -144,7 +144,7 @@ interface Presented {
 }
 
 /** What this node has saved about a peer. */
-interface Known {
+export interface Known {
   readonly incarnation: string;
   readonly since: number;
   /** The number of the peer's newest start; 0: unknown. */
@@ -182,6 +182,11 @@ export class PeerBook {
   /** Renames a damaged file, and calls `done` when that is durable. */
   static setAside(disk: Disk, done: () => void): void {
     disk.rename(PEERS_FILE, `${PEERS_FILE}.damaged`, done);
+  }
+
+  /** Null: this node has never accepted a message of the peer. */
+  get(id: NodeId): Known | null {
+    return this.known.get(id) ?? null;
   }
 
   /** The known incarnation of a peer; null: none. */

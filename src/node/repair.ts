@@ -111,6 +111,7 @@ function hasLog(disk: Disk): boolean {
 function cannotRecover({ message }: DamageError, voters: number): StorageError {
   return new StorageError(
     `${message}; what was promised to clients may be affected, and with ${voters} members no ` +
-      "others can make it good, so nothing was changed: restore the data directory from a copy",
+      "others can make it good, so nothing was changed: keep this directory, and restore a " +
+      "backup into another one, or use quorate recover on a node whose data is whole",
   );
 }

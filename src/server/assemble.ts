@@ -63,7 +63,7 @@ export interface Parts {
 /** What the operator can do about a refusal. */
 const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
   // Both nodes log this, as neither can know which of them is the new one.
-  CLUSTER_MISMATCH: "the one that was set up anew has to join with --join, and its log says how",
+  CLUSTER_MISMATCH: "one side was set up again without the other, or restored from another backup",
   NAME_IN_USE: "end the other one; if it has ended, this one is let in soon",
   WRONG_INCARNATION: "end the other one; if it is gone, remove this member and let it join again",
 };
@@ -106,7 +106,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   const random = new Prng(randomBytes(16).toString("hex"));
   let node: RaftNode<KvResult> | null = null;
   let service: KvService | null = null;
-  const { transport, peers } = connect(options, { self, disk, random, nodeOf: () => node });
+  const { transport, peers } = connect(options, { self, book, disk, random, nodeOf: () => node });
   const leaders = new LeaderWatch(config.name);
   const store = new KvStore();
   const { opened, identity, damage } = await open({
@@ -210,13 +210,14 @@ function connect(
   { config, log, security, onRemoved }: AssembleOptions,
   parts: {
     readonly self: LocalIdentity;
+    readonly book: PeerBook;
     readonly disk: NodeDisk;
     readonly random: Prng;
     /** Null: it is not open yet. */
     readonly nodeOf: () => RaftNode<KvResult> | null;
   },
 ): Pick<Parts, "transport" | "peers"> {
-  const { self, disk, random, nodeOf } = parts;
+  const { self, book, disk, random, nodeOf } = parts;
   const peers = new Peers(
     config.name,
     (urls) => transport.setPeers(urls),
@@ -229,6 +230,7 @@ function connect(
     readAt: (name, range, done) => disk.readAt(name, range, done),
     ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
     epochOf: (peer) => peers.get(peer)?.epoch ?? null,
+    knownOf: (peer) => book.get(peer),
     onUnreachable: (peer) => nodeOf()?.enqueue({ type: "unreachable", peer }),
     onRefused: (peer, code, text) => {
       const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;

@@ -17,7 +17,7 @@ export const QUARANTINE_FILE = "quarantine.txt";
 /** Limits the text from the file, which may be damaged. */
 const REASON_CHARACTERS_MAX = 80;
 const CURE =
-  "stop it, remove its data directory, start it again with --join <the URL of another node>";
+  "stop it, move its data directory aside, start it again with --join <the URL of another node>";
 
 export interface Quarantined {
   readonly parts: Parts;
@@ -26,8 +26,11 @@ export interface Quarantined {
   readonly cutClients: () => void;
 }
 
-/** Puts this node into quarantine if the file exists, or as soon as its state is wrong. */
-export function watchOverState(target: Quarantined, log: Log): void {
+/**
+ * Puts this node into quarantine if the file exists, or as soon as its state is wrong. Returns how
+ * to do so for another reason.
+ */
+export function watchOverState(target: Quarantined, log: Log): (why: string) => void {
   const { disk, service } = target.parts;
   const enter = (what: string) => {
     const line = `this node's state differs from the majority's (${what}): ${CURE}`;
@@ -35,13 +38,16 @@ export function watchOverState(target: Quarantined, log: Log): void {
     log.error(line);
   };
   if (disk.list().includes(QUARANTINE_FILE)) {
-    return enter(printable(byteString(disk.read(QUARANTINE_FILE)).trim(), REASON_CHARACTERS_MAX));
+    enter(printable(byteString(disk.read(QUARANTINE_FILE)).trim(), REASON_CHARACTERS_MAX));
   }
-  service.consistencyCheck.whenWrong((where) => {
+  const begin = (where: string) => {
+    if (target.gate.quarantined !== null) return;
     enter(where);
     const file = { name: QUARANTINE_FILE, bytes: bytesOf(`${where}\n`) };
     replaceFile(disk, file, () => log.error("that is written down: a restart will not forget it"));
-  });
+  };
+  service.consistencyCheck.whenWrong(begin);
+  return begin;
 }
 
 /** Compares the states of all members while this node leads. Returns how to stop. */

@@ -12,7 +12,7 @@ import type { SignedTokens } from "../service/auth/credentials.ts";
 import { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
 import type { Claim } from "../transport/call-codec.ts";
-import type { Sender } from "../transport/identity.ts";
+import type { Admission, Sender } from "../transport/identity.ts";
 import { createPeerServer, peerServerLimits } from "../transport/peer-server.ts";
 import { memberOf } from "../raft/membership.ts";
 import { admission } from "./members/admission.ts";
@@ -24,7 +24,9 @@ import { ClientListener } from "./client-listener.ts";
 import { RECOVERING_LINE } from "./damage.ts";
 import { affordable, fewFilesLine, filesMax } from "./descriptors.ts";
 import { permissionToStart } from "./members/first-start.ts";
+import { otherClusterLine } from "./members/other-cluster.ts";
 import { Proofs } from "./members/proofs.ts";
+import { PUT_BACK, showsPutBack } from "./members/put-back.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import type { Running } from "./lifetime.ts";
 import { DRAIN_MS, largeQuotaLine } from "./limits.ts";
@@ -100,21 +102,22 @@ export async function serve(given: ServeOptions): Promise<Running> {
   parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining });
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
-  let isRunning = false;
+  // It is set when the node begins to run.
+  let quarantine: ((why: string) => void) | null = null;
   const { self, opened, transport, service } = parts;
   const peerListener = peerServer(parts, options, {
     turns,
     monitoring,
-    isRunning: () => isRunning,
+    isRunning: () => quarantine !== null,
+    onPutBack: () => quarantine?.(PUT_BACK),
   });
   await release();
   await listen(peerListener, config.peerListen, "--peer-listen");
   log.info(`clients: ${config.clientUrl}, peers: ${config.peerUrl}, data: ${config.dataDir}`);
   if (!self.joined) await firstStart(parts, options);
   signal.throwIfAborted();
-  isRunning = true;
   openGate(gate, parts, config.electionMs);
-  watchOverState({ parts, gate, cutClients: () => clients.cut() }, log);
+  quarantine = watchOverState({ parts, gate, cutClients: () => clients.cut() }, log);
   const stops = [
     monitoring.longTurns.start(),
     opened.node.start(),
@@ -203,12 +206,13 @@ function inUseMs({ electionMs }: Config): number {
 interface PeerServerParts extends Pick<PeerTarget, "isRunning"> {
   readonly turns: Turns;
   readonly monitoring: Monitoring;
+  readonly onPutBack: () => void;
 }
 
 function peerServer(
   parts: Parts,
   { config, log, files, security }: Options,
-  { turns, monitoring, isRunning }: PeerServerParts,
+  { turns, monitoring, isRunning, onPutBack }: PeerServerParts,
 ): FastifyInstance {
   const { self, book, opened, peers, service, transport } = parts;
   peers.listen();
@@ -232,14 +236,7 @@ function peerServer(
   });
   return createPeerServer({
     self,
-    admission: admission({
-      node,
-      book,
-      isProven: (sender) => proofs.has(sender),
-      meet: (sender) => peers.meet(sender),
-      note: (sender) => peers.note(sender),
-      isInUse,
-    }),
+    admission: admissionOf(parts, { proofs, isInUse, onPutBack }),
     handlers: peerHandlers({
       self,
       clientUrl: config.clientUrl,
@@ -261,16 +258,31 @@ function peerServer(
     onWork: (path) => turns.begin(`another node's ${path}`),
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     limits: { ...peerServerLimits, connectionsMax: affordable(wantedConnections, files).peers },
-    onMistaken: tellMistaken(self.id, log),
+    onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
   });
 }
 
-function tellMistaken(self: NodeId, log: Log): (cluster: string) => void {
-  return throttled((cluster) => {
-    log.error(
-      `nodes of another cluster (${cluster}) take this node for their member ${self}. If it is: ` +
-        "stop it, remove its data directory, start it again with --join <the URL of one>",
-    );
+interface AdmissionParts extends Pick<PeerServerParts, "onPutBack"> {
+  readonly proofs: Proofs;
+  readonly isInUse: (sender: Sender) => boolean;
+}
+
+function admissionOf(
+  { self, book, peers, service, opened: { node } }: Parts,
+  { proofs, isInUse, onPutBack }: AdmissionParts,
+): Admission {
+  return admission({
+    node,
+    book,
+    isProven: (sender) => proofs.has(sender),
+    meet: (sender) => peers.meet(sender),
+    note: (sender) => peers.note(sender),
+    isInUse,
+    isOwnStateWrong(sender) {
+      const isPutBack = showsPutBack(sender, self, node.currentMembers());
+      if (isPutBack) onPutBack();
+      return isPutBack || service.consistencyCheck.isWrong;
+    },
   });
 }
 

@@ -22,8 +22,8 @@ const VERSION = 1;
 const PREFIX_BYTES = 16;
 const CHUNK_HEAD_BYTES = 8;
 const END_BYTES = 12;
-/** A configuration has some dozens of nodes at most. */
-const META_BYTES_MAX = 64 * 1024;
+/** Has room for MEMBERS_MAX members with the longest names and URLs, which take about 130 KiB. */
+const META_BYTES_MAX = 1024 * 1024;
 /** A chunk has at least one record, so it can be larger than the largest value. */
 const CHUNK_BYTES_MAX = 32 * 1024 * 1024;
 

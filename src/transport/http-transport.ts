@@ -8,7 +8,7 @@ import { isPlainName } from "../lib/text.ts";
 import type { Message } from "../raft/message.ts";
 import type { NodeId } from "../raft/types.ts";
 import { PeerCalls } from "./call.ts";
-import type { Identity, RefusalCode } from "./identity.ts";
+import type { Identity, KnownPeer, RefusalCode } from "./identity.ts";
 import { MessageSender, type MessageStats } from "./message-sender.ts";
 import type { OutboxLimits } from "./outbox.ts";
 import { PeerCallError, PeerLink } from "./peer-link.ts";
@@ -24,6 +24,8 @@ export interface TransportOptions {
   readonly connectorTo?: (peer: NodeId, timeoutMs: number) => buildConnector.connector;
   /** The membership epoch of the peer, as far as this node knows; null: unknown. */
   epochOf(peer: NodeId): number | null;
+  /** What this node has saved about the peer; null or left out: nothing. */
+  knownOf?(peer: NodeId): KnownPeer | null;
   /** Called when messages to the peer may be lost. */
   onUnreachable(peer: NodeId): void;
   /** The peer refuses this node, for another reason than before. `text` is a line for the log. */
@@ -163,6 +165,7 @@ export class HttpTransport {
       connectTimeoutMs,
       connector: this.#options.connectorTo?.(id, connectTimeoutMs) ?? null,
       epoch: () => this.#options.epochOf(id),
+      known: () => this.#options.knownOf?.(id) ?? null,
       onRefused: (peer, code, text) => this.#options.onRefused(peer, code, text),
     });
     const messages = new MessageSender({

@@ -3,6 +3,7 @@
  * body is read. Without them, nodes could lose data if two clusters were mixed up, if two nodes had
  * one name, or if a node had lost its data directory.
  */
+import { hash } from "node:crypto";
 import { isPeerUrl, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isPlainName, printable } from "../lib/text.ts";
 import { isNodeId, type NodeId } from "../raft/types.ts";
@@ -30,7 +31,15 @@ export interface Identity {
 /** The sender of a request with valid headers. */
 export interface Sender extends Omit<Identity, "cluster" | "id"> {
   readonly from: NodeId;
+  /**
+   * The newest start of the receiver that the sender has seen. Left out: the sender has not proven
+   * that it knows the receiver's incarnation, as only members do.
+   */
+  readonly knownStart?: number;
 }
+
+/** What a node has saved about the receiver of its request. */
+export type KnownPeer = Pick<Identity, "incarnation" | "start">;
 
 /** Why a node refuses requests of another one, and the HTTP status of the response. */
 export const REFUSALS = {
@@ -100,6 +109,25 @@ export function identityHeaders(
   };
 }
 
+/** The headers from which the receiver gets `knownStart`. Older versions ignore them. */
+export function knownPeerHeaders(self: Identity, known: KnownPeer | null): Record<string, string> {
+  if (known === null) return {};
+  return { "quorate-to-start": String(known.start), "quorate-to-proof": proofOf(self, known) };
+}
+
+/** A hash, as whatever listens at the peer's address must not learn the peer's incarnation. */
+function proofOf(sender: Pick<Identity, "incarnation" | "epoch">, known: KnownPeer): string {
+  const parts = [known.incarnation, known.start, sender.incarnation, sender.epoch];
+  return hash("sha256", parts.join(" "), "base64url");
+}
+
+function withKnownStart(sender: Sender, { incarnation }: Identity, headers: Headers): Sender {
+  const start = readIndex(header(headers, "quorate-to-start"));
+  if (start === undefined) return sender;
+  const isProven = headers["quorate-to-proof"] === proofOf(sender, { incarnation, start });
+  return isProven ? { ...sender, knownStart: start } : sender;
+}
+
 /** The sender, or why `self` refuses its requests, whether or not it is a member. */
 export function checkAddress(self: Identity, headers: Headers): Sender | Refusal {
   // Browsers send Origin with every POST, also after DNS rebinding. Nodes never send it.
@@ -136,7 +164,7 @@ export function checkAddress(self: Identity, headers: Headers): Sender | Refusal
     return { code: "BAD_HEADERS", text: "was not told who is speaking" };
   }
   if (from === self.id) return { code: "DUPLICATE_NAME", text: `is named ${from} too` };
-  return { from, incarnation, since, start, epoch, peerUrl };
+  return withKnownStart({ from, incarnation, since, start, epoch, peerUrl }, self, headers);
 }
 
 /** The sender's cluster, if it is another one that has `self` as a member, and else null. */

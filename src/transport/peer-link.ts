@@ -8,6 +8,8 @@ import {
   type Identity,
   identityHeaders,
   isRefusalCode,
+  type KnownPeer,
+  knownPeerHeaders,
   type Refusal,
   type RefusalCode,
 } from "./identity.ts";
@@ -64,6 +66,8 @@ export interface PeerLinkOptions {
   readonly connector: buildConnector.connector | null;
   /** The membership epoch that requests are for; null: any. */
   epoch(): number | null;
+  /** Null: this node has saved nothing about the peer. */
+  known(): KnownPeer | null;
   /** The peer refuses this node, for another reason than before. `text` is a line for the log. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
 }
@@ -195,7 +199,10 @@ export class PeerLink {
   ): Promise<PostReply> {
     const { self } = this.#options;
     const { incarnation, since } = self;
-    const identity = identityHeaders(self, this.peer, this.#options.epoch());
+    const identity = {
+      ...identityHeaders(self, this.peer, this.#options.epoch()),
+      ...knownPeerHeaders(self, this.#options.known()),
+    };
     const reply = await send(identity).catch((cause) => this.#fail(cause));
     const isOld = path === PATHS.stream && reply.status === 404;
     if (reply.status < 300 || isOld) {

@@ -60,13 +60,13 @@ export const FORWARD_BODY_BYTES_MAX = MESSAGES_BODY_BYTES_MAX;
 export const FORWARD_COUNT_MAX = 4096;
 export const SNAPSHOT_CHUNK_BYTES_MAX = MIB;
 export const SNAPSHOT_BODY_BYTES_MAX = SNAPSHOT_CHUNK_BYTES_MAX + KIB;
-/** A change of the members has some names and URLs. */
-export const MEMBERS_BODY_BYTES_MAX = 64 * KIB;
+/** A change can have the names and URLs of all members. */
+export const MEMBERS_BODY_BYTES_MAX = 256 * KIB;
 /** A larger call has its own connection, so that no message waits behind it. */
 export const STREAMED_CALL_BYTES_MAX = 64 * KIB;
 /** For calls that carry almost nothing. */
 export const QUESTION_BODY_BYTES_MAX = KIB;
 /** A question for digests has a key of up to 4 KiB. */
 export const DIGEST_BODY_BYTES_MAX = 5 * KIB;
-/** The largest reply has the positions of FORWARD_COUNT_MAX proposals. */
-export const REPLY_BODY_BYTES_MAX = 32 * FORWARD_COUNT_MAX;
+/** The largest reply is the report of a leader of MEMBERS_MAX members with long names and URLs. */
+export const REPLY_BODY_BYTES_MAX = 512 * KIB;

@@ -8,7 +8,7 @@ import { until } from "./until.ts";
 
 const VALUE = "flipped-value";
 const VERSION = "flipped-version";
-const LINE = /state differs from the majority's .*: stop it, remove its data directory, start/;
+const LINE = /state differs from the majority's .*: stop it, move its data directory aside,/;
 
 let cluster: Cluster;
 beforeEach(async () => {

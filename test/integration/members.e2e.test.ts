@@ -1,5 +1,5 @@
 /** Members come and go while clients write: nothing is lost, and nobody has to wait for it. */
-import { existsSync } from "node:fs";
+import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Cluster as ClusterApi } from "../../src/grpc/proto/etcd_pb.ts";
@@ -190,7 +190,7 @@ test("a name is used again with a new data directory only", async () => {
 
   const again = await cluster.newcomer(gone.name, { "data-dir": gone.dataDir });
   again.start();
-  await again.process.said(/was removed from the cluster: stop it, and remove its data directory/);
+  await again.process.said(/was removed from the cluster: stop it, and move its data directory/);
   expect(await seats(first(rest))).toBe(rest.map(({ name }) => name).join(" "));
   await again.kill();
 
@@ -303,6 +303,28 @@ test("M12: who founded alone and lost all founds another cluster, and can come b
   await founder.process.said(/all is there again/);
   expect(await get(founder, "k")).toBe("v");
   expect(await seats(founder)).toBe("n1 n2 n3");
+});
+
+test("the founder's first directory, put back, leads no second cluster", async () => {
+  const cluster = await start({ size: 1 });
+  const founder = first(cluster.members);
+  const copy = `${founder.dataDir}.first`;
+  await founder.stop();
+  cpSync(founder.dataDir, copy, { recursive: true, filter: (path) => !path.endsWith(".sock") });
+  founder.start();
+  const [n2, n3] = [await cluster.newcomer("n2"), await cluster.newcomer("n3")];
+  for (const member of [n2, n3]) member.start();
+  await cluster.ready();
+  await seated(n3, "n1 n2 n3");
+  await founder.stop();
+  founder.wipe();
+  cpSync(copy, founder.dataDir, { recursive: true });
+  founder.start();
+  await founder.process.said(/put back to an older copy.*move its data directory aside/, 30_000);
+  const refused = await call(keyUrl(founder, "k"), { method: "PUT", body: { value: "lost" } });
+  expect(refused.body).toMatchObject({ code: "CORRUPT", outcome: "not_applied" });
+  await put(n2, "k", "v");
+  expect(await get(n3, "k")).toBe("v");
 });
 
 test("--join on a data directory of another cluster is told to be of no use", async () => {

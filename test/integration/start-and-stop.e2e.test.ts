@@ -138,7 +138,7 @@ test("a node of another cluster is refused, and disturbs nobody (E15)", async ()
     "peer-listen": `127.0.0.1:${peerPort}`,
     "initial-cluster": urls,
   });
-  await process.said(/^refused: n2 .* belongs to another cluster.* set up anew has to join/);
+  await process.said(/^refused: n2 .* belongs to another cluster.* set up again without the other/);
   await process.kill();
   expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
   expect(stranger?.isRunning).toBe(true);

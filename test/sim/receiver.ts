@@ -29,6 +29,7 @@ export function receiverOf(hearing: Hearing): Receiver {
     isProven,
     meet: () => {},
     note: () => {},
+    isOwnStateWrong: () => false,
     isInUse: () => false,
   });
   const hear = (sender: Sender, receive: () => void) =>

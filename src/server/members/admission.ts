@@ -17,12 +17,17 @@ export interface AdmissionDeps {
   note(sender: Sender): void;
   /** Whether another process of the same name has spoken lately. */
   isInUse(sender: Sender): boolean;
+  /** Whether this node's own state is known to be wrong, or the sender shows that it is. */
+  isOwnStateWrong(sender: Sender): boolean;
 }
 
 export function admission(deps: AdmissionDeps): Admission {
   return {
     admit(sender) {
+      const isWrong = deps.isOwnStateWrong(sender);
       const answer = judge(deps, sender);
+      // A healthy member would believe that it was removed, and stop serving.
+      if (isWrong && answer === "removed") return "later";
       if (answer !== "yes") return answer;
       // Nothing from an unproven sender may be recorded, not even its address.
       if (!deps.isProven(sender)) return "later";

@@ -9,11 +9,14 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../node/identity.ts";
+import { printable } from "../../lib/text.ts";
 import { canRecover, recoverIdentity } from "../../node/repair.ts";
-import { foundingConfiguration } from "../../raft/membership.ts";
+import { foundingConfiguration, MEMBERS_MAX } from "../../raft/membership.ts";
 import type { Member, NodeId } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
 import { StorageError } from "../../storage/storage-error.ts";
+import { StartError } from "../lifetime.ts";
+import { foreignDataIn } from "./foreign-data.ts";
 import { type Asker, JOIN_FILE, joinCluster, tellUnusedJoin } from "./join.ts";
 import type { Log } from "../log.ts";
 import { newIncarnation } from "./local-identity.ts";
@@ -22,6 +25,8 @@ import { newIncarnation } from "./local-identity.ts";
 const PAUSE_MS = 200;
 
 const CLUSTER_ID_LENGTH = 16;
+/** Limits the name of a foreign file in a message. */
+const PATH_CHARS_MAX = 200;
 
 /**
  * All founders compute the same id from their names and addresses. A single founder gets a random
@@ -73,6 +78,11 @@ export function founder(
   founders: ReadonlyMap<NodeId, string>,
   beginning?: string,
 ): NodeIdentity {
+  if (founders.size > MEMBERS_MAX) {
+    throw new StartError(
+      `--initial-cluster lists ${founders.size} members: at most ${MEMBERS_MAX}`,
+    );
+  }
   const bootstrap = foundingConfiguration(founders);
   const incarnation = newIncarnation();
   const cluster = clusterIdOf(founders, beginning);
@@ -201,17 +211,21 @@ function inUse(id: NodeId): StorageError {
 function beyondHelp(id: NodeId): StorageError {
   return new StorageError(
     `the cluster knows ${id} with another data directory. If that one is lost, so are its ` +
-      "promises, and in a cluster this small the others cannot make them good: restore the " +
-      "directory from a copy, or make another node's a cluster of one with quorate recover",
+      "promises, and in a cluster this small the others cannot make them good: start with " +
+      "that directory, or make another node's a cluster of one with quorate recover",
   );
 }
 
-/** A directory with unknown files is not used. */
+/** A directory with unknown files is not used, nor one with data in its subdirectories. */
 function checkIsEmpty(disk: Disk, dataDir: string): void {
-  const foreign = disk.list().find((name) => !name.endsWith(".tmp") && name !== JOIN_FILE);
-  if (foreign === undefined) return;
+  const file = disk.list().find((name) => !name.endsWith(".tmp") && name !== JOIN_FILE);
+  const foreign = file ?? foreignDataIn(dataDir);
+  if (foreign === null) return;
+  const isOfEtcd = /(^|\/)member(\/|$)/.test(foreign);
+  const shown = printable(foreign, PATH_CHARS_MAX);
+  const hint = isOfEtcd ? '. For data of etcd, see "Move from etcd" in docs/ETCD.md' : "";
   throw new StorageError(
-    `${dataDir} holds ${foreign}, but nothing that says it is Quorate's: ` +
-      "choose an empty --data-dir",
+    `${dataDir} holds ${shown}, but nothing that says it is Quorate's: ` +
+      `choose an empty --data-dir${hint}`,
   );
 }

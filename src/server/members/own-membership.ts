@@ -74,8 +74,8 @@ export function depart(
 ): void {
   if (gate.removed !== null) return;
   const line =
-    "this node was removed from the cluster: stop it, and remove its data directory before it " +
-    "joins again";
+    "this node was removed from the cluster: stop it, and move its data directory aside before " +
+    "it joins again";
   gate.removed = line;
   log.error(`${line} (${why})`);
   parts?.service.watches.close();

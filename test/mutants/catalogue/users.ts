@@ -152,7 +152,7 @@ export const userRights: readonly Mutation[] = [
     id: "X12-unknown-users-share-a-check",
     breaks: "One guess tells a stranger which of thousands of names are users.",
     edits: [
-      { file: "src/service/auth/passwords.ts", from: "[client, user, hash", to: "[client, hash" },
+      { file: "src/service/auth/passwords.ts", from: "client, user, hash", to: "client, hash" },
     ],
     tests: ["test/service/passwords.test.ts"],
   },

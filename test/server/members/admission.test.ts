@@ -32,6 +32,7 @@ function node(about: {
   readonly at: number;
   readonly inForce?: Known;
   readonly since?: Record<string, number>;
+  readonly isWrong?: boolean;
 }) {
   const { committed, at, inForce = committed, since = {} } = about;
   const met = new Map<string, string>();
@@ -51,6 +52,7 @@ function node(about: {
     meet: ({ from, peerUrl }) => met.set(from, peerUrl),
     note: ({ from }) => heard.push(from),
     isInUse: ({ epoch }) => epoch === LATELY_HEARD,
+    isOwnStateWrong: () => about.isWrong ?? false,
   });
   const says = (from: string, more: { incarnation: string; since: number | null; epoch: number }) =>
     asked.admit({ from: from as NodeId, ...more, start: 0, peerUrl: NEW_URL });
@@ -141,4 +143,10 @@ test("an older copy waits until the node that has the newer data is certainly go
   // It knows by then that it is one, and is in doubt.
   expect(doubts("n2", LATELY_HEARD)).toBe("in use");
   expect(heard).toEqual([]);
+});
+
+test("a node whose own state is wrong tells nobody that it was removed", () => {
+  expect(node({ committed: { voters: ["n1"] }, at: 9, isWrong: true }).speaks("n2", 5)).toBe(
+    "later",
+  );
 });

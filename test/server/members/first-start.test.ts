@@ -1,7 +1,7 @@
 /** Which data directory may be used by whom, and when a new one may be used at all (E15, M13). */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import {
   clusterIdOf,
@@ -97,6 +97,43 @@ test("a directory with other files is refused", async () => {
   await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(
     `${path} holds thesis.pdf`,
   );
+});
+
+function create(file: string): void {
+  mkdirSync(dirname(join(path, file)), { recursive: true });
+  writeFileSync(join(path, file), "");
+}
+
+test.each([
+  "member/snap/db",
+  "default.etcd/member/wal/0000000000000000-0000000000000000.wal",
+  "raft/raft.db",
+  "version-2/log.1",
+  "n1/identity.json",
+])("a node does not start empty beside %s", async (file) => {
+  create(file);
+  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(`${path} holds ${file}`);
+  expect(disk.list()).toEqual([]);
+});
+
+test("system directories, empty ones, certificates, logs and backups are no obstacle", async () => {
+  const files = ["lost+found/#12", ".snapshot/daily/db", "auto-tls/node.key", "tls/ca.pem"];
+  for (const file of [...files, "logs/audit.jsonl.1.gz", "backups/monday.backup"]) create(file);
+  mkdirSync(join(path, "empty"));
+  expect(await identityFor(disk, configOf("n1"), start)).toMatchObject({ id: "n1" });
+});
+
+test("a node that has its own data starts beside any other", async () => {
+  const made = await identityFor(disk, configOf("n1"), start);
+  create("member/snap/db");
+  expect(await identityFor(disk, configOf("n1"), start)).toEqual(made);
+});
+
+test("too many founders are refused before anything is written", async () => {
+  const urls = Array.from({ length: 256 }, (_, at) => [`n${at}`, `http://h${at}:5001`] as const);
+  const config = configOf("n1", Object.fromEntries(urls));
+  await expect(identityFor(disk, config, start)).rejects.toThrow("256 members: at most 255");
+  expect(disk.list()).toEqual([]);
 });
 
 interface Answer {

@@ -1,0 +1,42 @@
+/** Everything that lists the members can be read back for the largest cluster that is accepted. */
+import { expect, test } from "vitest";
+import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
+import { foundingConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
+import { snapshotBytes, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
+import { encodeMemberQuestion } from "../../src/transport/member-codec.ts";
+import { MEMBERS_BODY_BYTES_MAX, REPLY_BODY_BYTES_MAX } from "../../src/transport/protocol.ts";
+import { encodeReport } from "../../src/transport/report-codec.ts";
+import { REPORT } from "./report-example.ts";
+
+const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({
+  id: String(at).padStart(128, "0") as NodeId,
+  peerUrl: `http://h${at}`.padEnd(PEER_URL_CHARS_MAX, "x"),
+  incarnation: "i".repeat(64),
+  epoch: asIndex(2 ** 50),
+  isJoining: false,
+}));
+
+test("a snapshot", () => {
+  const urls = new Map(members.map(({ id, peerUrl }) => [id, peerUrl]));
+  const configuration = { ...foundingConfiguration(urls), members };
+  const meta = { index: asIndex(1), term: asTerm(1), time: 0 as ClusterTime, configuration };
+  const scanner = new SnapshotScanner();
+  for (const bytes of snapshotBytes(meta, [].values())) scanner.push(bytes);
+  expect(scanner.finish()).toEqual(meta);
+});
+
+test("the report of the leader", () => {
+  const report = {
+    ...REPORT,
+    members: members.map(({ id: name, peerUrl }) => ({ name, peerUrl })),
+    followers: members.map(({ id: name }) => ({ name, lag: 2 ** 50, heardMs: Math.PI })),
+  };
+  expect(encodeReport(report).length).toBeLessThan(REPLY_BODY_BYTES_MAX);
+});
+
+test("a move of all members", () => {
+  const changes = members.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
+  const { length } = encodeMemberQuestion({ type: "change", changes });
+  expect(length).toBeLessThan(MEMBERS_BODY_BYTES_MAX);
+});
