@@ -6,6 +6,7 @@
  */
 import type { Caller } from "./caller.ts";
 import { isTransient, QuorateError } from "./error.ts";
+import type { HttpStream } from "./http-client.ts";
 import { listAll, listPage } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
 import { keyOf, queryOf, textOf, wholeNumber } from "./values.ts";
@@ -42,6 +43,8 @@ interface Position {
   revision: number;
   /** The revision of the last `progress` or `synced` event. */
   bookmark: number;
+  /** The cluster that the revisions belong to; null: not known yet. */
+  cluster: string | null;
 }
 
 /** How a watch starts, or restarts after a reset. */
@@ -93,7 +96,7 @@ async function* eventsOf(
   options: Observed,
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent, void, void> {
-  const position = { revision: options.since ?? 0, bookmark: -1 };
+  const position: Position = { revision: options.since ?? 0, bookmark: -1, cluster: null };
   if (options.initial === true) yield* currentKeys(caller, options, { signal, position });
   else if (options.since === undefined)
     position.revision = await currentRevision(caller, options, signal);
@@ -108,9 +111,12 @@ async function* eventsOf(
       // A node waits for a `since` in the near future, but refuses an event id that it never sent.
       const isGiven = position.revision === options.since;
       const headers = isGiven ? {} : { "last-event-id": String(position.revision) };
-      const { chunks } = await caller.open({ method: "GET", path, headers }, { signal });
+      const stream = await caller.open({ method: "GET", path, headers }, { signal });
       hasStarted = true;
-      for await (const batch of batchesIn(chunks)) {
+      isLost = isOfAnotherCluster(stream, position);
+      for await (const batch of batchesIn(stream.chunks)) {
+        // Leaving the loop closes the stream.
+        if (isLost) break;
         failures = 0;
         yield* unsent(batch, position);
         position.revision = Math.max(position.revision, batch.revision);
@@ -129,6 +135,14 @@ async function* eventsOf(
     failures += 1;
     await pause(backoffMs(failures), signal);
   }
+}
+
+/** Notes the cluster that sends the stream. Older versions do not name it. */
+function isOfAnotherCluster({ headers }: HttpStream, position: Position): boolean {
+  const cluster = headers["quorate-cluster-id"];
+  if (typeof cluster !== "string") return false;
+  position.cluster ??= cluster;
+  return position.cluster !== cluster;
 }
 
 /** The events without repeated bookmarks: a node starts with one when a watch is resumed. */
@@ -159,6 +173,7 @@ async function* currentKeys(
   }
   position.revision = revision;
   position.bookmark = revision;
+  position.cluster = null;
   yield { type: "synced", revision };
 }
 

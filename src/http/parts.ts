@@ -119,7 +119,11 @@ export const KEY_READ_ERRORS = {
   PRECONDITION_FAILED: KEY_ANSWER,
 } as const satisfies Partial<Record<Code, readonly ResponseHeader[]>>;
 
-const STREAM: readonly ResponseHeader[] = ["Quorate-Store-Revision", "X-Accel-Buffering"];
+const STREAM: readonly ResponseHeader[] = [
+  "Quorate-Cluster-Id",
+  "Quorate-Store-Revision",
+  "X-Accel-Buffering",
+];
 
 /** The schema of a JSON object that the OpenAPI document describes once, by its name. */
 export function component<const Shape extends z.core.$ZodLooseShape>(

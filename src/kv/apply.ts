@@ -87,6 +87,7 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
     }
     case "format":
       state.format = Math.max(state.format, command.format);
+      state.clusterIds ??= command.clusterIds ?? null;
       return done(state, {});
     case "auth": {
       const refused = changeUsers(state.users, command.change, time);

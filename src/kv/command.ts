@@ -16,7 +16,7 @@
  *              renew, expire, bump, quota, format, auth, as and once
  *  11 bump     revision (varint)
  *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept; 4: inherited)
- *  13 format   format (varint)
+ *  13 format   format (varint), and from format 3 on, optionally, two cluster ids (sized)
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a
  *              command as of `once`, once or auth
  *  15 auth     change of users: see auth/codec.ts
@@ -34,7 +34,14 @@ import type { AuthChange } from "./auth/change.ts";
 import { changeCodec } from "./auth/codec.ts";
 import { type Author, USER_BYTES_MAX } from "./auth/users.ts";
 import { type Condition, decodeConditions, encodeConditions } from "./compare.ts";
-import { CommandWriter, FORMAT, formatOf } from "./format.ts";
+import {
+  type ClusterIds,
+  CommandWriter,
+  decodeClusterIds,
+  encodeClusterIds,
+  FORMAT,
+  formatOf,
+} from "./format.ts";
 import type { Key } from "./key.ts";
 import {
   decodeLease,
@@ -106,7 +113,7 @@ export type PlainCommand =
   /** How much the state may hold from now on. */
   | (Quota & { readonly type: "quota" })
   /** All members can read commands of this format: see format.ts. It never goes back. */
-  | { readonly type: "format"; readonly format: number }
+  | { readonly type: "format"; readonly format: number; readonly clusterIds?: ClusterIds }
   /** Changes users, roles or tokens. */
   | { readonly type: "auth"; readonly change: AuthChange };
 
@@ -216,7 +223,8 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "format":
       // A node that lacks the rules of this format must stop here, and not go on with its own.
       out.isNew(Math.max(2, command.format));
-      return out.varint(command.format);
+      out.varint(command.format);
+      return encodeClusterIds(out, command.clusterIds ?? null);
     case "auth":
       out.isNew();
       return changeCodec.encode(out, command.change);
@@ -324,7 +332,7 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
     case "quota":
       return { type, ...decodeQuota(source) };
     case "format":
-      return { type, format: decodeFormat(source) };
+      return decodeFormat(source);
     case "auth":
       return { type, change: changeCodec.decode(source) };
     default:
@@ -332,10 +340,11 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
   }
 }
 
-function decodeFormat(source: ByteReader): number {
+function decodeFormat(source: ByteReader): PlainCommand {
   const format = source.varint();
   if (format > FORMAT) throw new NewerError(`a command of format ${format}`);
-  return format;
+  const clusterIds = decodeClusterIds(source, format);
+  return { type: "format", format, ...(clusterIds !== null && { clusterIds }) };
 }
 
 export function encodeQuota(out: ByteWriter, quota: Quota): void {

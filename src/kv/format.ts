@@ -4,7 +4,7 @@
  * otherwise when all members can read a later one. No node writes commands of a later format before
  * that. The number also selects the rules by which commands are applied: see rules.ts.
  */
-import { ByteWriter } from "../lib/bytes.ts";
+import { type ByteReader, ByteWriter } from "../lib/bytes.ts";
 import type { LeaseId } from "./version.ts";
 
 /**
@@ -31,4 +31,28 @@ export class CommandWriter extends ByteWriter {
 /** The format of an encoded command. */
 export function formatOf(command: Uint8Array): number {
   return command[0] ?? 0;
+}
+
+/** The first format in which a cluster can have `ClusterIds`. */
+export const FORMAT_WITH_IDS = 3;
+
+/** The first command of a new cluster sets these: src/server/members/cluster-id.ts. */
+export interface ClusterIds {
+  /** The id that nodes use among themselves. */
+  readonly founding: string;
+  /** The random id that clients see. */
+  readonly drawn: string;
+}
+
+/** They end a command or the header of a snapshot, and take no bytes if there are none. */
+export function encodeClusterIds(out: ByteWriter, ids: ClusterIds | null): void {
+  if (ids === null) return;
+  out.sizedString(ids.founding);
+  out.sizedString(ids.drawn);
+}
+
+/** `format`: that of commands, which comes before the ids. */
+export function decodeClusterIds(source: ByteReader, format: number): ClusterIds | null {
+  if (format < FORMAT_WITH_IDS || source.remaining === 0) return null;
+  return { founding: source.sizedString(), drawn: source.sizedString() };
 }

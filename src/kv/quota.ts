@@ -9,6 +9,7 @@
 import type { Users } from "./auth/users.ts";
 import type { Keys } from "./changes.ts";
 import type { Command, Put, Quota } from "./command.ts";
+import type { ClusterIds } from "./format.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { NO_LEASE, type Operation } from "./operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
@@ -22,6 +23,7 @@ export interface State extends Keys {
   quota: Quota;
   /** That all members understand. */
   format: number;
+  clusterIds: ClusterIds | null;
 }
 
 /** Before a leader has set another one. */

@@ -5,7 +5,7 @@ import { Users } from "./auth/users.ts";
 import { decodeQuota, isIdempotencyKey, type Quota } from "./command.ts";
 import { DeletionRun } from "./deletion-run.ts";
 import { decodeDigest } from "./digest.ts";
-import { FORMAT as COMMAND_FORMAT } from "./format.ts";
+import { type ClusterIds, FORMAT as COMMAND_FORMAT, decodeClusterIds } from "./format.ts";
 import { type Key, VALUE_BYTES_MAX } from "./key.ts";
 import { Keyspace } from "./keyspace.ts";
 import { LeasedKeys, Leases } from "./leases.ts";
@@ -60,6 +60,7 @@ export class SnapshotReader {
   private lastLease: LeaseId = 0;
   private quota: Quota = NO_QUOTA;
   private commandFormat = 1;
+  private clusterIds: ClusterIds | null = null;
   private readonly responses = new IdempotencyTable();
   private readonly users = new Users();
   private userRecords = 0;
@@ -95,13 +96,13 @@ export class SnapshotReader {
 
   /** Hands over the state. Throws MalformedError if the snapshot is not complete. */
   commit(): void {
-    const { header, keyspace, leases, responses, users, quota } = this;
+    const { header, keyspace, leases, responses, users, quota, clusterIds } = this;
     if (header === null || this.stage !== END) throw new MalformedError("the snapshot is cut off");
     if (header.compactRevision > 0) keyspace.compact(header.compactRevision);
     keyspace.compactedBefore = header.compactRevision;
     if (this.waiting > 0) throw new MalformedError("a key whose lease is not there");
     const format = this.commandFormat;
-    this.done({ keyspace, leases, responses, users, quota, format }, header);
+    this.done({ keyspace, leases, responses, users, quota, format, clusterIds }, header);
   }
 
   private readRecord(kind: number, source: ByteReader): void {
@@ -137,6 +138,7 @@ export class SnapshotReader {
       throw new NewerError(`a state with commands of format ${this.commandFormat}`);
     }
     if (this.commandFormat < 1) throw new MalformedError("a state with commands of no format");
+    this.clusterIds = decodeClusterIds(source, this.commandFormat);
     if (bumpRevision > compactRevision) throw new MalformedError("a bump that compacted nothing");
     if (revision < 1 || compactRevision > revision) {
       throw new MalformedError(`revision ${revision}, compacted at ${compactRevision}`);

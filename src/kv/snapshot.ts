@@ -10,7 +10,8 @@
  *            chunk that they belong to
  * header   = 1 (u8), format (u8), revision, compactRevision, time, nextLease, commands (varints),
  *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
- *            quota: as command.ts says, and in format 6 the format of commands (varint)
+ *            quota: as command.ts says, and in format 6 the format of commands (varint), and the
+ *            cluster ids if there are any
  * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
  *            5 where there is a quota; or 6 where all members understand commands of format 2+:
  *            then users come after the responses, and the end has their count, too
@@ -35,7 +36,7 @@ import { recordCodec, type UsersRecord } from "./auth/codec.ts";
 import type { HashState } from "./state-hash.ts";
 import { encodeQuota, type Quota } from "./command.ts";
 import { encodeDigest } from "./digest.ts";
-import { CommandWriter } from "./format.ts";
+import { type ClusterIds, CommandWriter, encodeClusterIds } from "./format.ts";
 import type { Step, View } from "./keyspace.ts";
 import type { LeaseTree } from "./leases.ts";
 import { NO_QUOTA } from "./quota.ts";
@@ -58,6 +59,7 @@ export interface FrozenFields extends StateFields {
   readonly quota: Quota;
   /** Of commands: see format.ts. */
   readonly format: number;
+  readonly clusterIds: ClusterIds | null;
 }
 
 export const FORMAT = 3;
@@ -114,6 +116,7 @@ export function* encodeSnapshot(view: View, fields: FrozenFields): Generator<Uin
   if (isBumped || hasQuota) header.varint(view.bumpRevision);
   if (hasQuota) encodeQuota(header, quota);
   if (isRaised) header.varint(format);
+  encodeClusterIds(header, fields.clusterIds);
   yield header.finish();
 
   const bases = yield* encodeAll(BASES, view.baseVersions(), encodeBase);

@@ -68,6 +68,7 @@ export class KvStore {
       users: new Users(),
       quota: NO_QUOTA,
       format: 1,
+      clusterIds: null,
     };
   }
 
@@ -155,6 +156,10 @@ export class KvStore {
 
   get quota(): Quota {
     return this.state.quota;
+  }
+
+  get clusterIds(): State["clusterIds"] {
+    return this.state.clusterIds;
   }
 
   /** The format that all members understand: see format.ts. */
@@ -337,7 +342,7 @@ export class KvStore {
 
   /** The state as it is now, to be encoded bit by bit while this one goes on. */
   freeze(): { chunks(): Iterator<Uint8Array>; release(): void } {
-    const { keyspace, leases, responses, users, quota, format } = this.state;
+    const { keyspace, leases, responses, users, quota, format, clusterIds } = this.state;
     leases.settle();
     const view = keyspace.freeze();
     const fields = {
@@ -349,6 +354,7 @@ export class KvStore {
       users: recordsOf(users),
       quota,
       format,
+      clusterIds,
     };
     return {
       chunks: () => encodeSnapshot(view, fields),

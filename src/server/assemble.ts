@@ -28,7 +28,7 @@ import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
 import type { RefusalCode } from "../transport/identity.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { beginRecovery, endRecovery, isNewsOfLoss, openPeerBook, logFound } from "./damage.ts";
-import { identityFor } from "./members/first-start.ts";
+import { identityFor, newClusterIds } from "./members/first-start.ts";
 import { hasToJoin } from "./members/join.ts";
 import { LocalIdentity, newIncarnation } from "./members/local-identity.ts";
 import { Peers } from "./members/peers.ts";
@@ -99,8 +99,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   const { eventLog } = options.monitoring;
   const { disk, config } = await openDisk(options);
   if (hasToJoin(disk, config)) options.onJoining();
-  const { dispatcher } = options.security;
-  const asker = { log, signal, dispatcher, token: config.joinToken };
+  const asker = { log, signal, dispatcher: options.security.dispatcher, token: config.joinToken };
   const self = new LocalIdentity(await identityFor(disk, config, asker), config.peerUrl);
   const book = await openPeerBook(disk, log);
   const random = new Prng(randomBytes(16).toString("hex"));
@@ -150,6 +149,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { log, peers, transport, headroom: opened.headroom }),
     signedTokens: options.signedTokens,
+    clusterIds: newClusterIds(self),
   });
   follow(peers, node);
   return { disk, self, book, transport, peers, opened, store, leaders, service };

@@ -23,6 +23,7 @@ import { assemble, hello, type Parts, vouch } from "./assemble.ts";
 import { ClientListener } from "./client-listener.ts";
 import { RECOVERING_LINE } from "./damage.ts";
 import { affordable, fewFilesLine, filesMax } from "./descriptors.ts";
+import { publicClusterId } from "./members/cluster-id.ts";
 import { permissionToStart } from "./members/first-start.ts";
 import { otherClusterLine } from "./members/other-cluster.ts";
 import { Proofs } from "./members/proofs.ts";
@@ -92,7 +93,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
     monitoring,
     secure: security.clientPort,
     connectionsMax: affordable(wantedConnections, options.files).clients,
-    cluster: () => parts?.self.cluster ?? null,
+    cluster: () => (parts === null ? null : publicClusterId(parts)),
   });
   // It answers clients at once, also while it waits for a cluster to join.
   await clients.listen();

@@ -2,6 +2,7 @@
 import type { Clock, Millis } from "../lib/clock.ts";
 import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import type { PlainCommand, Quota } from "../kv/command.ts";
+import type { ClusterIds } from "../kv/format.ts";
 import type { Lease } from "../kv/leases.ts";
 import type { Done } from "../kv/result.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
@@ -60,6 +61,8 @@ export interface KvServiceDeps extends Addresses {
   readonly signedTokens: SignedTokens | null;
   /** As in QuotaKeeperDeps. */
   readonly formatOf: (id: NodeId) => number | null;
+  /** As in QuotaKeeperDeps. */
+  readonly clusterIds?: ClusterIds;
 }
 
 /** The scrub reads all files again and again, to find damage on disk. */
@@ -272,6 +275,11 @@ export class KvService {
     const hash = author === "node" ? undefined : author?.token;
     const token = hash === undefined ? null : store.users.tokens.any(hash);
     return token?.endsAt ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** The id of the cluster that nodes use among themselves; null: it is not known here. */
+  get foundingId(): string | null {
+    return this.#deps.clusterIds?.founding ?? null;
   }
 
   /** The revision of this node's store. */

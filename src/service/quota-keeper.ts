@@ -4,7 +4,7 @@
  * that all nodes refuse the same writes.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../kv/command.ts";
-import { FORMAT } from "../kv/format.ts";
+import { type ClusterIds, FORMAT, FORMAT_WITH_IDS } from "../kv/format.ts";
 import { mayHaveFirstRelease, NO_QUOTA } from "../kv/quota.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -22,6 +22,8 @@ export interface QuotaKeeperDeps {
   readonly isQuotaSet: boolean;
   /** The newest format that a member can read, by its last answer; null: it has never answered. */
   readonly formatOf: (id: NodeId) => number | null;
+  /** What the first command sets if this node leads a new cluster. Left out: nothing. */
+  readonly clusterIds?: ClusterIds;
 }
 
 export interface MemberCapacity {
@@ -50,7 +52,7 @@ export class QuotaKeeper {
    * it: a member that is not known to be older has started with the same version.
    */
   begin(): void {
-    this.#raiseFormat((id) => this.#deps.formatOf(id) ?? FORMAT);
+    this.#raiseFormat((id) => this.#deps.formatOf(id) ?? FORMAT, this.#deps.clusterIds);
   }
 
   /** Called by the leader of this term, with the answers of all members. */
@@ -109,12 +111,14 @@ export class QuotaKeeper {
     return fits ? capacity : { ...capacity, bytes, isInherited: true };
   }
 
-  #raiseFormat(formatOf: (id: NodeId) => number): void {
+  #raiseFormat(formatOf: (id: NodeId) => number, clusterIds?: ClusterIds): void {
     const { node, store } = this.#deps;
     if (store.format >= FORMAT) return;
     const formats = membersOf(node.currentMembers().configuration).map(formatOf);
     const format = Math.min(FORMAT, ...formats);
-    if (format > store.format) this.#submit({ type: "format", format });
+    const hasIds = clusterIds !== undefined && format >= FORMAT_WITH_IDS;
+    if (format > store.format)
+      this.#submit({ type: "format", format, ...(hasIds && { clusterIds }) });
   }
 
   /** If this entry is lost, the next round writes another one. */

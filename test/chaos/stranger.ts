@@ -66,7 +66,8 @@ async function clusterOf(url: string): Promise<string | null> {
     await reply?.body.dump();
     return null;
   }
-  const { cluster_id: cluster } = (await reply.body.json()) as { cluster_id: unknown };
+  const body = (await reply.body.json()) as Record<string, unknown>;
+  const cluster = body["founding_id"] ?? body["cluster_id"];
   if (typeof cluster !== "string") throw new Error("the cluster does not say its name");
   return cluster;
 }

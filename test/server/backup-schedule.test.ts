@@ -39,7 +39,9 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
   const list = async () => stored;
   const target = { text: "there", list, write: async () => {}, remove } as unknown as BackupTarget;
   const parts = {
-    self: { id: "n1", cluster: "abcd" },
+    // Backups are named by the drawn id, so those of an earlier cluster at these addresses stay.
+    self: { id: "n1", cluster: "f0f0" },
+    store: { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } },
     leaders: { leader: "n1" },
     opened: { node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) } },
     service: { backups: { begin: async () => ({ release() {} }) } },

@@ -98,6 +98,23 @@ test("a new cluster has the newest format at once, unless a member is known to b
   expect([same.store.format, mixed.store.format]).toEqual([FORMAT, 1]);
 });
 
+test("only a new cluster whose members can read them gets ids, and snapshots keep them", () => {
+  const clusterIds = { founding: "f0", drawn: "d0" };
+  const [created, mixed, upgraded] = [new World(1), new World(1), new World(2)];
+  for (const world of [created, mixed, upgraded]) {
+    world.formats = [FORMAT, FORMAT, world === mixed ? 2 : FORMAT];
+    world.keeper = new QuotaKeeper({ ...world.deps, clusterIds });
+    if (world !== upgraded) world.keeper.begin();
+    world.formats = [FORMAT, FORMAT, FORMAT];
+    world.hear([NO_QUOTA, NO_QUOTA, NO_QUOTA]);
+    expect(world.store.format).toBe(FORMAT);
+  }
+  const copies = [created, mixed, upgraded].map(({ store }) =>
+    restore(new KvStore(), chunksOf(store)),
+  );
+  expect(copies.map((copy) => copy.clusterIds)).toEqual([clusterIds, null, null]);
+});
+
 test("the format is raised once all members have answered, and know it", () => {
   const here = capacity(9);
   const world = new World(1);

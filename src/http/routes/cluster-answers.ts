@@ -42,6 +42,7 @@ export const members = component("Members", "The members, in the order of their 
 
 export const cluster = component("Cluster", "The cluster, as the node that answers knows it.", {
   cluster_id: z.string(),
+  founding_id: z.string().optional().describe("the id that nodes use, if it differs"),
   leader: z.string().nullable(),
   term: count,
   configuration_index: count.describe("which entry brought these members"),

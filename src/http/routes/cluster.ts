@@ -217,7 +217,10 @@ export const clusterRoutes = [
 ];
 
 function whole(context: RouteContext): Answer {
-  return jsonAnswer({ cluster_id: context.clusterId(), ...describe(context) });
+  const id = context.clusterId();
+  const { foundingId } = context.service;
+  const founding = foundingId !== null && foundingId !== id && { founding_id: foundingId };
+  return jsonAnswer({ cluster_id: id, ...founding, ...describe(context) });
 }
 
 async function change(context: RouteContext, changes: MemberChanges): Promise<Answer> {

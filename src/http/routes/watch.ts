@@ -93,6 +93,7 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
       // Or nginx would keep events until it has a buffer full of them.
       "x-accel-buffering": "no",
       connection: "close",
+      "quorate-cluster-id": context.clusterId() ?? "",
       "quorate-store-revision": String(service.revision),
     },
   });

@@ -15,6 +15,7 @@ import type { Parts } from "../assemble.ts";
 import type { Config } from "../config.ts";
 import { durationMs } from "../config-values.ts";
 import { clientMemoryBytes } from "../limits.ts";
+import { publicClusterId } from "../members/cluster-id.ts";
 import type { Log } from "../log.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
@@ -133,12 +134,13 @@ class BackupSchedule {
 
   /** The backups of this cluster, the oldest first. */
   async #stored(): Promise<readonly StoredBackup[]> {
-    const { self, service } = this.#parts;
+    const { service } = this.#parts;
+    const cluster = publicClusterId(this.#parts);
     const all = await this.#target.list();
     // One from the future, by a clock that was wrong, would keep the cluster from making more.
     const latest = Date.now() + this.#everyMs;
     const isOwn = ({ name, at }: StoredBackup) => {
-      return at < latest && name === backupName(self.cluster, at);
+      return at < latest && name === backupName(cluster, at);
     };
     const stored = all.filter(isOwn).toSorted((one, other) => one.at - other.at);
     const last = newest(stored);
@@ -156,8 +158,8 @@ class BackupSchedule {
 
   /** Makes a backup. Resolves when it is complete, and rejects if it has failed. */
   async #make(rank: number): Promise<void> {
-    const { service, self } = this.#parts;
-    const name = backupName(self.cluster, Date.now());
+    const { service } = this.#parts;
+    const name = backupName(publicClusterId(this.#parts), Date.now());
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
     const backup = await service.backups.begin({ ...ownCall(BEGIN_MS), ...read });
     const givenUp = new AbortController();

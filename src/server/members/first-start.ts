@@ -9,6 +9,7 @@ import {
   readIdentity,
   writeIdentity,
 } from "../../node/identity.ts";
+import type { ClusterIds } from "../../kv/format.ts";
 import { printable } from "../../lib/text.ts";
 import { canRecover, recoverIdentity } from "../../node/repair.ts";
 import { foundingConfiguration, MEMBERS_MAX } from "../../raft/membership.ts";
@@ -42,6 +43,12 @@ export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, beginning = "
 
 export function newClusterId(): string {
   return randomBytes(CLUSTER_ID_LENGTH / 2).toString("hex");
+}
+
+/** The ids for a new cluster that this node may come to lead: see cluster-id.ts. */
+export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds {
+  // The founding id of a single founder is random already.
+  return { founding: cluster, drawn: bootstrap.members.length === 1 ? cluster : newClusterId() };
 }
 
 /**

@@ -29,6 +29,7 @@ const nodeId = z.string().refine(isNodeId);
 /** The cluster, as its members describe it. Later versions may have more fields. */
 const answerSchema = z.object({
   cluster_id: z.string().refine(isPlainName),
+  founding_id: z.string().refine(isPlainName).optional(),
   /** Another change of the members is running, and may still fail. */
   changing: z.boolean(),
   members: z.array(
@@ -48,6 +49,11 @@ const answerSchema = z.object({
 const errorSchema = z.object({ error: z.string(), code: z.string(), retryable: z.boolean() });
 
 export type ClusterAnswer = z.output<typeof answerSchema>;
+
+/** The id that the nodes of this cluster use among themselves. */
+export function foundingIdOf(answer: ClusterAnswer): string {
+  return answer.founding_id ?? answer.cluster_id;
+}
 
 /** What requests to other nodes need. */
 export interface Asker {
@@ -115,10 +121,10 @@ export async function tellUnusedJoin(
 ): Promise<void> {
   log.info(`a member of the cluster ${cluster} already: --join only helps to find the others`);
   const answers = await Promise.all(urls.map((url) => clusterAt(url, asker)));
-  const other = answers.find((answer) => answer !== null && answer.cluster_id !== cluster);
+  const other = answers.find((answer) => answer !== null && foundingIdOf(answer) !== cluster);
   if (!other) return;
   log.error(
-    `--join names nodes of another cluster (${other.cluster_id}), but this --data-dir is ` +
+    `--join names nodes of another cluster (${foundingIdOf(other)}), but this --data-dir is ` +
       `of ${cluster}, and stays so: to have this node join them, give it an empty --data-dir`,
   );
 }
@@ -261,7 +267,8 @@ function recoveringFrom(answer: ClusterAnswer, { id, incarnation }: Joining): No
 }
 
 /** The part of the identity that all new members share. */
-function memberIn({ cluster_id: cluster, members }: ClusterAnswer) {
+function memberIn(answer: ClusterAnswer) {
+  const { members } = answer;
   const named = (isWanted: (member: (typeof members)[number]) => boolean) =>
     members
       .filter(isWanted)
@@ -281,6 +288,7 @@ function memberIn({ cluster_id: cluster, members }: ClusterAnswer) {
       })),
     ),
   };
+  const cluster = foundingIdOf(answer);
   return { cluster, joined: false, voters: bootstrap.voters.length, bootstrap };
 }
 

@@ -9,7 +9,7 @@ import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../assemble.ts";
 import type { Log } from "../log.ts";
 import { isFoundedBy, ofAnotherCluster } from "./first-start.ts";
-import { clusterAt } from "./join.ts";
+import { clusterAt, foundingIdOf } from "./join.ts";
 
 /** How often a node asks for the addresses of the others, while it does not find them. */
 const ASK_MS = 1_000;
@@ -69,7 +69,7 @@ export function findMembers(
       urls.map((url) => clusterAt(url, { signal, dispatcher, token })),
     );
     for (const answer of answers) {
-      if (answer?.cluster_id !== self.cluster) continue;
+      if (answer === null || foundingIdOf(answer) !== self.cluster) continue;
       for (const { name, peer_url: peerUrl } of answer.members) peers.suggest(name, peerUrl);
     }
     isAsking = false;

@@ -1,0 +1,44 @@
+/** A cluster is wiped and created again at the same addresses. */
+import { expect, onTestFinished, test } from "vitest";
+import { QuorateClient } from "../../src/client/index.ts";
+import { call, get, put } from "./client.ts";
+import { Cluster } from "./cluster.ts";
+
+test("it has another id on all members, a late watch resets, and a node can join", async () => {
+  const cluster = await Cluster.start({ size: 2 });
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
+  const n1 = cluster.member("n1");
+  const idAt = async ({ url }: { url: string }) =>
+    (await call(`${url}/v1/cluster`)).body["cluster_id"];
+  const client = new QuorateClient({ endpoints: [n1.url] });
+  onTestFinished(() => client.close());
+  const before = await idAt(n1);
+  const events = client.watch({ prefix: "" });
+  await events.next();
+  await put(n1, "old", "v");
+  const nextChange = async () => {
+    for (;;) {
+      const { value } = await events.next();
+      if (value.type !== "progress") return value;
+    }
+  };
+  expect(await nextChange()).toMatchObject({ type: "put", key: "old" });
+
+  // The watch does not reconnect until it is asked for its next event.
+  await Promise.all(cluster.members.map((member) => member.kill()));
+  for (const member of cluster.members) member.wipe();
+  for (const member of cluster.members) member.start();
+  await cluster.ready();
+  for (const key of ["a", "b", "c"]) await put(n1, key, "v");
+  expect(await nextChange()).toMatchObject({ type: "reset" });
+  expect(await nextChange()).toMatchObject({ type: "put", key: "a" });
+  await events.return?.();
+
+  const n3 = await cluster.newcomer("n3");
+  n3.start();
+  await cluster.ready();
+  expect(await get(n3, "c")).toBe("v");
+  const ids = new Set(await Promise.all(cluster.members.map(idAt)));
+  expect(ids.size).toBe(1);
+  expect(ids).not.toContain(before);
+});
