@@ -14,15 +14,18 @@ export class LargeJson {
   /** About how many bytes the keys and values have. They stay in memory until the end. */
   readonly bytes: number;
   readonly #make: () => unknown;
+  #made: unknown;
 
   constructor(bytes: number, make: () => unknown) {
     this.bytes = bytes;
     this.#make = make;
   }
 
+  /** Every call yields the same pieces. */
   *pieces(): Generator<string, void, undefined> {
+    this.#made ??= this.#make();
     let text = "";
-    for (const part of partsOf(this.#make())) {
+    for (const part of partsOf(this.#made)) {
       text += part;
       if (text.length < PIECE_CHARS) continue;
       yield text;

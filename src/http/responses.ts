@@ -137,18 +137,9 @@ export class Responder {
     const { raw: response } = reply;
     const hasRoom = this.memory.hasRoomFor(Client.of(socket));
     if (!hasRoom) return this.fail(request, reply, noRoomFor(request));
-    const typed = { "content-type": JSON_TYPE, ...headers };
-    if (request.method === "HEAD") {
-      let length = withLineEnd(request, "")?.length ?? 0;
-      for (const text of body.pieces()) {
-        length += Buffer.byteLength(text);
-        yield text.length;
-        if (socket.destroyed) return;
-      }
-      const sized = { ...typed, "content-length": String(length) };
-      return void this.begin(request, reply, { status, headers: sized }).end();
-    }
+    // The first pass measures the body. It keeps no piece, so memory stays bounded.
     let writes: CountedWrites | null = null;
+    let length = withLineEnd(request, "")?.length ?? 0;
     for (const text of body.pieces()) {
       if (writes === null) {
         const isAll = text.length < PIECE_CHARS;
@@ -157,10 +148,17 @@ export class Responder {
           yield text.length;
           return;
         }
-        this.begin(request, reply, { status, headers: typed });
         writes = new CountedWrites(this.memory, response);
         writes.keep(body.bytes);
       }
+      length += Buffer.byteLength(text);
+      yield text.length;
+      if (socket.destroyed) return;
+    }
+    const sized = { "content-type": JSON_TYPE, "content-length": String(length), ...headers };
+    this.begin(request, reply, { status, headers: sized });
+    if (request.method === "HEAD" || writes === null) return void response.end();
+    for (const text of body.pieces()) {
       const isTaken = writes.write(text);
       yield text.length;
       // `drain` never comes if the connection closes: then this work is dropped.

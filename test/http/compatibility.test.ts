@@ -227,11 +227,14 @@ describe("a revision in the near future", () => {
   });
 });
 
-test("HEAD of a large value has the length of the GET response", async () => {
+test("HEAD and GET of a large value have its Content-Length", async () => {
   await put("large", "ä\n".repeat(200_000));
   for (const url of ["/v1/kv/large", "/keys/large/"]) {
     const { headers } = await site.askOverTcp(url, { method: "HEAD" });
-    expect(Number(headers["content-length"])).toBe((await site.askOverTcp(url)).bytes.length);
+    const whole = await site.askOverTcp(url);
+    expect(JSON.parse(whole.text)).toHaveProperty("value.length", 400_000);
+    expect(Number(headers["content-length"])).toBe(whole.bytes.length);
+    expect(whole.headers["content-length"]).toBe(headers["content-length"]);
   }
 });
 
