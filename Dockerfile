@@ -10,14 +10,18 @@ COPY src src
 RUN node dev/build.ts && chmod +x dist/quorate.js
 
 FROM node:26-bookworm-slim
-# Only the operator knows how clients reach a container: QUORATE_CLIENT_URL has no default here.
+# Without QUORATE_CLIENT_URL, a node advertises its client port on DEFAULT_CLIENT_HOST.
 ENV NODE_ENV=production \
     QUORATE_DATA_DIR=/data \
-    QUORATE_CLIENT_LISTEN=0.0.0.0:4001
+    QUORATE_CLIENT_LISTEN=0.0.0.0:4001 \
+    DEFAULT_CLIENT_HOST=127.0.0.1
 COPY --from=build /app/dist /opt/quorate
 COPY deploy/docker/healthy.sh /opt/quorate/
 # Platforms that choose the user id at random run it in the group root.
 RUN ln -s /opt/quorate/quorate.js /usr/local/bin/quorate && install -d -o node -g root -m 0770 /data
+# Commands written for 0.1.0 run `node dist/src/main.js` here.
+WORKDIR /app
+RUN ln -s /opt/quorate dist
 USER node
 VOLUME /data
 EXPOSE 4001 5001

@@ -9,14 +9,9 @@ import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts
 import { urlIn, withScheme } from "../lib/node-url.ts";
 import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
-import {
-  type Address,
-  addressText,
-  asAddress,
-  isLoopback,
-  type SocketFile,
-} from "./config-values.ts";
-import { portsWithTls, schemesOf, tlsSettingsProblem } from "./tls/tls-settings.ts";
+import { type Address, addressText, asAddress, type SocketFile } from "./config-values.ts";
+import { mayBeFromFirstRelease, openPortProblem } from "./open-ports.ts";
+import { schemesOf, tlsSettingsProblem } from "./tls/tls-settings.ts";
 import { flagOf, type Key, keys, settings, settingsByFlag, variableOf } from "./settings.ts";
 
 type Settings = typeof settings;
@@ -124,6 +119,9 @@ function urlOf(address: Address | SocketFile, scheme: string, flag: string): str
   const host = "path" in address ? "a socket" : address.host;
   const isReachable = "host" in address && host !== "0.0.0.0" && host !== "::";
   if (isReachable) return `${scheme}://${addressText(address)}`;
+  // The image sets this. Unlike QUORATE_CLIENT_URL, it follows the port and overrides no setting.
+  const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
+  if (byDefault && "port" in address) return `${scheme}://${byDefault}:${address.port}`;
   throw new ConfigError(
     `${flag} is needed where a node listens on ${host}: say how others reach it`,
   );
@@ -150,7 +148,8 @@ function textOf(value: Config[Key]): string {
 
 /** Checks what depends on more than one setting. */
 function checkRelations(config: Config): void {
-  const problem = tlsSettingsProblem(config) ?? openPortProblem(config);
+  const openPort = mayBeFromFirstRelease(config.dataDir) ? null : openPortProblem(config);
+  const problem = tlsSettingsProblem(config) ?? openPort;
   if (problem !== null) throw new ConfigError(problem);
   const { heartbeatMs, electionMs, initialCluster } = config;
   if (electionMs < HEARTBEATS_PER_ELECTION * heartbeatMs) {
@@ -170,22 +169,6 @@ function checkRelations(config: Config): void {
       `--client-listen and --peer-listen both use port ${config.peerListen.port}: choose two`,
     );
   }
-}
-
-/** Without TLS, passwords and data can be read on their way, and nodes can be impersonated. */
-function openPortProblem(config: Config): string | null {
-  const { peerListen, insecure } = config;
-  const clientListen = asAddress(config.clientListen);
-  const hasTls = portsWithTls(config);
-  const open = [
-    !hasTls.clients && !isLoopback(clientListen.host) && `--client-listen ${clientListen.host}`,
-    !hasTls.peers && !isLoopback(peerListen.host) && `--peer-listen ${peerListen.host}`,
-  ].find((each) => each !== false);
-  if (insecure || open === undefined) return null;
-  return (
-    `${open} has no TLS: whoever reaches it could read and change everything. Make certificates ` +
-    "with quorate certs, or add --insecure if only machines that you trust reach it"
-  );
 }
 
 function checkFounders(

@@ -47,6 +47,7 @@ import {
 import { statusLine, throttled } from "./report.ts";
 import { openSignedTokens } from "./signed-tokens.ts";
 import { openSecurity, type Security } from "./tls/security.ts";
+import { checkOpenPorts } from "./upgraded-ports.ts";
 import { watchSpace } from "./space-watch.ts";
 import { openGate } from "./open-gate.ts";
 
@@ -101,10 +102,10 @@ export async function serve(given: ServeOptions): Promise<Running> {
   const onJoining = () => void (gate.waitsFor = "a member to let this node join");
   const onRemoved = (why: string) => depart({ parts, gate }, why, log);
   parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining });
+  await checkOpenPorts(parts, config, log);
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
-  // It is set when the node begins to run.
-  let quarantine: ((why: string) => void) | null = null;
+  let quarantine: ((why: string) => void) | null = null; // Set when the node begins to run.
   const { self, opened, transport, service } = parts;
   const peerListener = peerServer(parts, options, {
     turns,

@@ -18,11 +18,11 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await endureChaos(cluster);
   });
 
-  test("the image says that it must be told how clients reach it", async () => {
+  test("the image has a default client URL, and requires TLS or --insecure", async () => {
     const container = await cluster.alone({});
     expect(await container.wait()).toEqual(expect.objectContaining({ StatusCode: 2 }));
     const logs = await container.logs({ stderr: true });
-    expect(logs.toString()).toMatch(/--client-url is needed where a node listens on 0\.0\.0\.0/);
+    expect(logs.toString()).toMatch(/--client-listen 0\.0\.0\.0 has no TLS/);
   });
 
   test("the image runs as any user, on another port and a read-only file system", async () => {
