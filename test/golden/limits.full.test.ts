@@ -1,0 +1,11 @@
+/** Long logs at the limits of the state machine lead to the state that each release had. */
+import { describe, expect, test } from "vitest";
+import { KvStore } from "../../src/kv/store.ts";
+import { logsOf, outcomeOf } from "./limit-commands.ts";
+import { recordedBy, RELEASES } from "./releases.ts";
+
+describe.each(RELEASES)("as in $commit", ({ commit, format }) => {
+  test.each(Object.entries(logsOf(format)))("%s", (name, log) => {
+    expect(outcomeOf(new KvStore(), log, format)).toEqual(recordedBy(commit).generated[name]);
+  });
+});

@@ -1,0 +1,32 @@
+/** The releases, and what each has recorded at its limits in test/golden/limits. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Outcome } from "./limit-commands.ts";
+
+const MIB = 1024 * 1024;
+
+export const RELEASES = [
+  { commit: "9d620b3", format: 1, readBytesMax: 8 * MIB },
+  { commit: "1bccba5", format: 2, readBytesMax: 2 * MIB },
+] as const;
+
+export interface Recorded {
+  /** The state of the node that wrote the data directory, as it reported it. */
+  readonly directory: {
+    readonly commands: number;
+    readonly digest: string;
+    readonly revision: number;
+    readonly compactRevision: number;
+    /** Of all keys and values. */
+    readonly hash: string;
+  };
+  readonly generated: Readonly<Record<string, Outcome>>;
+}
+
+export function fileOf(commit: string, extension: "json" | "tar.gz"): string {
+  return join(import.meta.dirname, "limits", `${commit}.${extension}`);
+}
+
+export function recordedBy(commit: string): Recorded {
+  return JSON.parse(readFileSync(fileOf(commit, "json"), "utf8")) as Recorded;
+}
