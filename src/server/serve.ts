@@ -85,8 +85,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
   const { config, log, signal, security } = options;
   const gate = new Gate();
   let parts: Parts | null = null;
-  const turns = new Turns(() => performance.now(), processorMs);
-  const monitoring = new Monitoring(options, turns);
+  const { turns, monitoring } = startMeasuring(options);
   const clients = new ClientListener(gate, {
     config,
     log,
@@ -105,7 +104,8 @@ export async function serve(given: ServeOptions): Promise<Running> {
   await checkOpenPorts(parts, config, log);
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
-  let quarantine: ((why: string) => void) | null = null; // Set when the node begins to run.
+  // It is set when the node begins to run.
+  let quarantine: ((why: string) => void) | null = null;
   const { self, opened, transport, service } = parts;
   const peerListener = peerServer(parts, options, {
     turns,
@@ -141,6 +141,11 @@ export async function serve(given: ServeOptions): Promise<Running> {
       await new Promise<void>((resolve) => opened.wal.write(null, resolve));
     },
   };
+}
+
+function startMeasuring(options: Options): Pick<PeerServerParts, "turns" | "monitoring"> {
+  const turns = new Turns(() => performance.now(), processorMs);
+  return { turns, monitoring: new Monitoring(options, turns) };
 }
 
 /** Reads the files with keys, and warns of settings. Rejects with StartError if one is no use. */
