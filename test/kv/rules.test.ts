@@ -69,7 +69,7 @@ const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
     "command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
-    "format.ts: FORMAT",
+    "format.ts: FORMAT FORMAT_WITH_IDS",
     "operation.ts: RETURN_PREVIOUS VALUE_STAYS",
     "query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
   ],
