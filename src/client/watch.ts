@@ -98,8 +98,10 @@ async function* eventsOf(
 ): AsyncGenerator<WatchEvent, void, void> {
   const position: Position = { revision: options.since ?? 0, bookmark: -1, cluster: null };
   if (options.initial === true) yield* currentKeys(caller, options, { signal, position });
-  else if (options.since === undefined)
+  else if (options.since === undefined) {
+    position.cluster = await currentCluster(caller, signal);
     position.revision = await currentRevision(caller, options, signal);
+  }
   const startBy = performance.now() + caller.timeoutMs;
   let hasStarted = false;
   let isLost = false;
@@ -164,6 +166,7 @@ async function* currentKeys(
 ): AsyncGenerator<WatchEvent, void, void> {
   const { events } = options;
   const range = rangeOf(options);
+  const cluster = await currentCluster(caller, signal);
   const revision = await currentRevision(caller, options, signal);
   if (isReset) yield { type: "reset", revision };
   if (events === undefined || events.includes("put")) {
@@ -173,8 +176,25 @@ async function* currentKeys(
   }
   position.revision = revision;
   position.bookmark = revision;
-  position.cluster = null;
+  position.cluster = cluster;
   yield { type: "synced", revision };
+}
+
+/**
+ * The id of the cluster, which may be replaced before the stream opens. Null: the request is
+ * refused, as a proxy may do.
+ */
+async function currentCluster(caller: Caller, signal: AbortSignal): Promise<string | null> {
+  const call = { kind: "read", method: "GET", path: "/v1/cluster" } as const;
+  try {
+    const { cluster_id: id } = await caller.call<{ readonly cluster_id?: string }>(call, {
+      signal,
+    });
+    return id ?? null;
+  } catch (error) {
+    if (error instanceof QuorateError && !isTransient(error)) return null;
+    throw error;
+  }
 }
 
 /** Asks for the watched keys only, as the user may have no right to others. */

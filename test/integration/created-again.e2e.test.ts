@@ -24,7 +24,11 @@ test("it has another id on all members, a late watch resets, and a node can join
   };
   expect(await nextChange()).toMatchObject({ type: "put", key: "old" });
 
-  // The watch does not reconnect until it is asked for its next event.
+  const listed = client.watch({ prefix: "", initial: true });
+  expect((await listed.next()).value).toMatchObject({ type: "put", key: "old" });
+  expect((await listed.next()).value).toMatchObject({ type: "synced" });
+
+  // A watch does not connect, for the first time or again, until it is asked for its next event.
   await Promise.all(cluster.members.map((member) => member.kill()));
   for (const member of cluster.members) member.wipe();
   for (const member of cluster.members) member.start();
@@ -32,7 +36,8 @@ test("it has another id on all members, a late watch resets, and a node can join
   for (const key of ["a", "b", "c"]) await put(n1, key, "v");
   expect(await nextChange()).toMatchObject({ type: "reset" });
   expect(await nextChange()).toMatchObject({ type: "put", key: "a" });
-  await events.return?.();
+  expect((await listed.next()).value).toMatchObject({ type: "reset" });
+  await Promise.all([events.return?.(), listed.return?.()]);
 
   const n3 = await cluster.newcomer("n3");
   n3.start();
