@@ -43,7 +43,7 @@ const watches = {
   ...reads,
   since: wholeNumber,
   prev: flag,
-  events: ["", ",", "put,", "PUT", "put;delete", "put,%20delete", "puts", "all"],
+  events: ["", ",", "PUT", "put;delete", "puts", "all"],
 };
 
 interface Route {

@@ -136,7 +136,7 @@ describe("a watch from now on", () => {
   });
 
   test("only the kinds that are asked for", async () => {
-    const stream = await watch(`/v1/watch?key=${key}&events=delete,expire`);
+    const stream = await watch(`/v1/watch?key=${key}&events=delete,%20expire,`);
     await put(key, "1");
     await del(key);
     expect(await stream.events(1)).toMatchObject([{ event: "delete" }]);

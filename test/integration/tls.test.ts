@@ -226,7 +226,7 @@ test("new files are used for new connections, and old connections go on", async 
   await until("new connections get the new certificate", async () => (await serial()) !== before);
 
   writeFileSync(join(mounted, "..data", "tls.key"), "no key");
-  await node.said(/tls\.key is no private key: .*; the old files stay in use/);
+  await node.said(/tls\.key is not PEM.*; the old files stay in use/);
   mountNode("3", "n2");
   await node.said(/tls\.key does not belong to the certificate .*; the old files stay in use/);
   expect(await serial()).not.toBe(before);

@@ -20,7 +20,7 @@ test.each<[Flags, string]>([
   [{ ...CLIENTS, "client-cert-auth": "true" }, "--client-cert-auth needs --trusted-ca-file"],
   [{ ...CLIENTS, "client-crl-file": "l" }, "--client-crl-file needs --trusted-ca-file"],
   [{ "peer-crl-file": "l" }, "--peer-crl-file needs --peer-cert-file"],
-  [{ "auto-tls": "yes" }, '--auto-tls cannot be "yes": use true or false'],
+  [{ "auto-tls": "maybe" }, '--auto-tls cannot be "maybe": use true or false'],
   [{ "peer-url": "https://a:5001" }, "add --peer-cert-file, or write http://"],
   [{ ...PEERS, "peer-url": "http://a:5001" }, "write https://, or add --allow-plain"],
 ])("%j is refused", (flags, expected) => {

@@ -3,6 +3,7 @@ import { z } from "zod";
 import { FIRST_KEY, type Key, keyAfter } from "../../kv/key.ts";
 import { type KeyRange, prefixRange } from "../../kv/query.ts";
 import type { Item, ListRange } from "../../kv/range.ts";
+import { parseList } from "../../lib/parse.ts";
 import { callWithin, type ReadCall } from "../../service/call.ts";
 import { ServiceError } from "../../service/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
@@ -19,7 +20,7 @@ import { SseSink } from "./sse-sink.ts";
 
 const eventKinds = z
   .string()
-  .transform((text) => text.split(","))
+  .transform((text) => parseList(text, (kind) => kind) ?? [text])
   .pipe(z.array(z.enum(EVENT_KINDS, "use put, delete and expire, with commas between")))
   .transform((kinds): ReadonlySet<EventKind> => new Set(kinds))
   .optional();
