@@ -111,7 +111,7 @@ async function* eventsOf(
       isLost = false;
       const path = pathOf(options, position.revision);
       // A node waits for a `since` in the near future, but refuses an event id that it never sent.
-      const isGiven = position.revision === options.since;
+      const isGiven = position.revision === options.since && position.bookmark < 0;
       const headers = isGiven ? {} : { "last-event-id": String(position.revision) };
       const stream = await caller.open({ method: "GET", path, headers }, { signal });
       hasStarted = true;

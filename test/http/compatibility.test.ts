@@ -210,9 +210,8 @@ describe("a revision in the near future", () => {
   test("resets a client's watch that got it from another cluster", async () => {
     const other = await Site.alone();
     const client = new QuorateClient({ endpoints: [`http://127.0.0.1:${await site.listen()}`] });
-    const events = client.watch({ key: "moved" });
+    const events = client.watch({ key: "moved", since: await put("other") });
     try {
-      await put("other");
       expect((await events.next()).value).toMatchObject({ type: "progress" });
       site.gate.serve(other.node.service);
       site.app.server.closeAllConnections();
