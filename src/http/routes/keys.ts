@@ -83,7 +83,7 @@ export const keyRoutes = [
     successes: {
       200: {
         description: "the value, or a watch of it",
-        headers: [...KEY_ANSWER, "X-Accel-Buffering"],
+        headers: [...KEY_ANSWER, "X-Accel-Buffering", "Quorate-Cluster-Id"],
         content: {
           "application/json": simpleValue,
           "text/event-stream": z.string().describe("as GET /v1/watch"),

@@ -68,6 +68,7 @@ export const kvRoutes = [
         headers: [
           ...KEY_ANSWER,
           "X-Accel-Buffering",
+          "Quorate-Cluster-Id",
           "X-Content-Type-Options",
           "Content-Security-Policy",
         ],
