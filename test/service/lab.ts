@@ -263,7 +263,9 @@ export class Lab {
       const call: PeerCall = { ...about, from };
       const { to } = call;
       this.calls.push(call);
-      if (this.#isCut(from, to)) throw new PeerCallError(to, "no way there", { sent: false });
+      // A member may have been added, and never started.
+      const isAway = this.#isCut(from, to) || !this.#nodes.has(to);
+      if (isAway) throw new PeerCallError(to, "no way there", { sent: false });
       await new Promise((resolve) => {
         setImmediate(resolve);
       });
