@@ -1,15 +1,22 @@
 /** Test tiers, chosen by file name: `*.test.ts`, `*.e2e.test.ts` and `*.full.test.ts`. */
+import { globSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
+import type { ProjectConfig } from "vitest/node";
+import { reachOf } from "./test/reach.ts";
 
+const ROOT = import.meta.dirname;
+const ALL = "test/**/*.test.ts";
 const E2E = "test/**/*.e2e.test.ts";
 const FULL = "test/**/*.full.test.ts";
 const report = process.env["TEST_REPORT"];
 
 const common = {
+  // Many tests wait for elections and timeouts, so there are more workers than cores.
+  maxWorkers: 4,
   env: {
     // Tests start hundreds of processes, and compiling is most of the cost of each.
-    NODE_COMPILE_CACHE: join(import.meta.dirname, "node_modules/.cache/node"),
+    NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
     // Tests remove their own containers, so they do not need the image of this cleanup service.
     TESTCONTAINERS_RYUK_DISABLED: "true",
   },
@@ -22,40 +29,25 @@ const common = {
   hookTimeout: 600_000,
 };
 
+/** These measure the memory or the executed code of their whole process. */
+const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter((file) =>
+  ["test/memory-in-use.ts", "test/work-done.ts"].some((tool) => reachOf(ROOT, file).has(tool)),
+);
+
+function project(name: string, groupOrder: number, own: ProjectConfig): { test: ProjectConfig } {
+  return { test: { ...common, name, sequence: { groupOrder }, ...own } };
+}
+
 export default defineConfig({
   test: {
     globalSetup: "test/built-program.ts",
     reporters: report ? ["default", ["json", { outputFile: report }]] : ["default"],
     projects: [
-      {
-        test: {
-          ...common,
-          name: "fast",
-          include: ["test/**/*.test.ts"],
-          exclude: [E2E, FULL],
-          maxWorkers: 3,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      // These tests mostly wait for elections and timeouts, so there are more workers than cores.
-      {
-        test: {
-          ...common,
-          name: "e2e",
-          include: [E2E],
-          maxWorkers: 4,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          ...common,
-          name: "full",
-          include: [FULL],
-          maxWorkers: 1,
-          sequence: { groupOrder: 2 },
-        },
-      },
+      // Most files share a process: starting one and importing the source costs more than a file.
+      project("fast", 0, { include: [ALL], exclude: [E2E, FULL, ...isolated], isolate: false }),
+      project("fast-isolated", 1, { include: isolated }),
+      project("e2e", 2, { include: [E2E] }),
+      project("full", 3, { include: [FULL], maxWorkers: 1 }),
     ],
   },
 });

@@ -46,7 +46,7 @@ async function main(): Promise<void> {
   const changed = names.filter((name) => existsSync(join(ROOT, name)));
   const sources = changed.filter((name) => name.endsWith(".ts"));
   const incremental = ["--incremental", "--tsBuildInfoFile", TYPES];
-  const tests = ["run", "--project", "fast", "--changed", since, ...placesOfTests(changed)];
+  const tests = ["run", "--project", "fast*", "--changed", since, ...placesOfTests(changed)];
   const all = await Promise.all([
     passes("tsc", ["-p", "tsconfig.source.json", ...incremental]),
     sources.length === 0 || passes("oxlint", ["--type-aware", ...sources]),

@@ -13,17 +13,12 @@ let writers: Writers;
 beforeEach(async () => {
   cluster = await Cluster.start();
   writers = new Writers(cluster.members, 16);
-  await moreWrites(200);
+  await writers.more(200);
 });
 afterEach(async () => {
   await writers.stop();
   await cluster[Symbol.asyncDispose]();
 });
-
-async function moreWrites(count: number): Promise<void> {
-  const target = writers.count + count;
-  await until(`${count} more writes`, () => writers.count >= target);
-}
 
 async function termOf(member: Member): Promise<number> {
   const status = await until(`${member.name} answers`, () => member.status());
@@ -37,7 +32,7 @@ test("kill -9 of the leader, ten times: a new one serves each time", async () =>
     await leader.kill();
     const isAfter = ({ at }: { at: number }) => at > killedAt + 1;
     await until("writes are acknowledged again", () => writers.acknowledged.some(isAfter));
-    await moreWrites(100);
+    await writers.more(100);
     leader.start();
     await until("the killed node is ready", () => leader.isReady());
   }
@@ -57,7 +52,7 @@ test("followers that stand still for a second hold no election", async () => {
       const isFollowing = async () => (await follower.status())?.leader === leader.name;
       await until(`${follower.name} follows`, isFollowing);
     }
-    await moreWrites(50);
+    await writers.more(50);
   }
   expect((await cluster.leader()).name).toBe(leader.name);
   expect(await termOf(leader)).toBe(term);

@@ -106,7 +106,7 @@ export class Member {
   /** Null: it does not answer. */
   async status(): Promise<Status | null> {
     try {
-      const response = await fetch(`${this.url}/v1/status`, { signal: AbortSignal.timeout(1_000) });
+      const response = await fetch(`${this.url}/v1/status`, { signal: AbortSignal.timeout(5_000) });
       return (await response.json()) as Status;
     } catch {
       return null;
@@ -115,7 +115,7 @@ export class Member {
 
   async isReady(): Promise<boolean> {
     try {
-      const response = await fetch(`${this.url}/readyz`, { signal: AbortSignal.timeout(1_000) });
+      const response = await fetch(`${this.url}/readyz`, { signal: AbortSignal.timeout(5_000) });
       await response.text();
       return response.ok;
     } catch {

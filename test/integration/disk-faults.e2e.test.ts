@@ -14,17 +14,12 @@ describe.skipIf(!canInject())("with strace", () => {
   beforeEach(async () => {
     cluster = await Cluster.start();
     writers = new Writers(cluster.members, 16);
-    await moreWrites(300);
+    await writers.more(300);
   });
   afterEach(async () => {
     await writers.stop();
     await cluster[Symbol.asyncDispose]();
   });
-
-  async function moreWrites(count: number): Promise<void> {
-    const target = writers.count + count;
-    await until(`${count} more writes`, () => writers.count >= target);
-  }
 
   async function nothingIsMissing(): Promise<void> {
     await writers.stop();
@@ -38,10 +33,10 @@ describe.skipIf(!canInject())("with strace", () => {
     expect(exit).toMatchObject({ code: 1 });
     const line = /^cannot append to wal-\d+\.log: the disk has failed; /;
     expect(member.process.messages("fatal").filter((said) => line.test(said))).toHaveLength(1);
-    await moreWrites(300);
+    await writers.more(300);
     member.start();
     await until(`${member.name} is ready`, () => member.isReady());
-    await moreWrites(100);
+    await writers.more(100);
     await nothingIsMissing();
   }
 
@@ -66,7 +61,7 @@ describe.skipIf(!canInject())("with strace", () => {
       await until("another leads", async () => (await roles()).includes("leader"));
       expect((await leader.status())?.role).toBe("follower");
       await until("it is not ready", async () => !(await leader.isReady()));
-      await moreWrites(300);
+      await writers.more(300);
       // However long it hangs, it neither leads again nor keeps the others from it.
       const { term } = await now(others);
       await until("time passes", () => performance.now() - hungAt > 8 * ELECTION_MS);
@@ -76,7 +71,7 @@ describe.skipIf(!canInject())("with strace", () => {
       await injector.detach();
     }
     await until("the disk works again, and so does the node", () => leader.isReady());
-    await moreWrites(100);
+    await writers.more(100);
     await nothingIsMissing();
   });
 

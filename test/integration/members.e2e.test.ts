@@ -42,12 +42,6 @@ async function seated(node: { url: string }, expected: string): Promise<void> {
   await until(`the members are ${expected}`, async () => (await seats(node)) === expected);
 }
 
-/** Waits until so many more writes are acknowledged. */
-async function moreWrites(writers: Writers, count: number): Promise<void> {
-  const target = writers.count + count;
-  await until(`${count} more writes`, () => writers.count >= target);
-}
-
 /** It has been told, and says so to its clients. */
 async function isGone(node: { url: string }): Promise<boolean> {
   return (await call(keyUrl(node, "k"))).status === 410;
@@ -70,13 +64,13 @@ function first(members: readonly Member[]): Member {
 test("a fourth node joins under writers, and becomes a voter by itself", async () => {
   const cluster = await start();
   const writers = new Writers([...cluster.members], 8);
-  await moreWrites(writers, 200);
+  await writers.more(200);
   const n4 = await cluster.newcomer("n4");
   n4.start();
   await until("n4 is ready", () => n4.isReady());
   await seated(first(cluster.members), "n1 n2 n3 n4");
   await seated(n4, "n1 n2 n3 n4");
-  await moreWrites(writers, 100);
+  await writers.more(100);
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
   expect(await writers.missing(n4)).toEqual([]);
@@ -138,7 +132,7 @@ test("a member is replaced in one step, under writers", async () => {
   const names = [leader.name, other.name, "n4"].sort().join(" ");
   await seated(n4, names);
   await until("it is told that it was removed", () => isGone(old));
-  await moreWrites(writers, 200);
+  await writers.more(200);
   await writers.stop();
   expect([...writers.failures]).toEqual([]);
   expect(await writers.missing(n4)).toEqual([]);
@@ -152,12 +146,12 @@ test("removal of the leader: no request fails elsewhere, and it stays quiet", as
   const leader = await cluster.leader();
   const others = await cluster.followers();
   const writers = new Writers(others, 8);
-  await moreWrites(writers, 200);
+  await writers.more(200);
   const removed = await call(`${first(others).url}/v1/cluster/members/${leader.name}`, {
     method: "DELETE",
   });
   expect(removed.status).toBe(200);
-  await moreWrites(writers, 200);
+  await writers.more(200);
   await until("it is told that it was removed", () => isGone(leader));
   const reply = await call(keyUrl(leader, "k"));
   expect(reply.status).toBe(410);
@@ -227,9 +221,9 @@ test("SIGTERM of the leader: it hands over, and no request fails elsewhere", asy
   const leader = await cluster.leader();
   const others = await cluster.followers();
   const writers = new Writers(others, 8);
-  await moreWrites(writers, 200);
+  await writers.more(200);
   expect((await leader.stop()).code).toBe(0);
-  await moreWrites(writers, 200);
+  await writers.more(200);
   await writers.stop();
   const said = leader.process.messages("info").join("\n");
   expect([...writers.failures], said).toEqual([]);

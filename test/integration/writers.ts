@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { call, get, keyUrl } from "./client.ts";
+import { until } from "./until.ts";
 
 interface Node {
   readonly url: string;
@@ -10,6 +11,7 @@ interface Node {
 /** A moment at which a write was acknowledged. */
 interface Acknowledged {
   readonly at: number;
+  readonly sentAt: number;
   readonly node: Node;
 }
 
@@ -43,6 +45,12 @@ export class Writers {
     return this.acknowledged.length;
   }
 
+  /** Waits until this many more writes are acknowledged. */
+  async more(count: number): Promise<void> {
+    const target = this.count + count;
+    await until(`${count} more writes`, () => this.count >= target);
+  }
+
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#running);
@@ -68,9 +76,10 @@ export class Writers {
       if (node === undefined) throw new Error("no nodes");
       const value = (this.#tried[writer] ?? 0) + 1;
       this.#tried[writer] = value;
+      const sentAt = performance.now();
       if (await this.#write(node, writer, value)) {
         this.#last[writer] = value;
-        this.acknowledged.push({ at: performance.now(), node });
+        this.acknowledged.push({ at: performance.now(), sentAt, node });
       } else {
         at += 1;
         await sleep(PAUSE_MS);

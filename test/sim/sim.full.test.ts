@@ -1,8 +1,9 @@
 /** The simulator with more seeds. `make sim` tries new ones. */
 import { expect, test } from "vitest";
-import { expectRepeatable, testSeeds } from "./seeds.ts";
+import { expectRepeatable, testRegressions, testSeeds } from "./seeds.ts";
 
 testSeeds([3, ...Array.from({ length: 16 }, (_, at) => 5 + at)]);
+testRegressions("regressions/long");
 
 test("each seed has its own history, which is the same every time", async () => {
   const hashes = new Set();

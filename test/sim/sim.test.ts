@@ -1,11 +1,8 @@
 /** The simulator with a few fixed seeds, and with the scenarios that failed once. */
-import { readdirSync, readFileSync } from "node:fs";
-import { join } from "node:path";
 import { expect, test } from "vitest";
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { minimize } from "./minimize.ts";
-import { runScenario } from "./run.ts";
-import { expectRepeatable, testSeeds } from "./seeds.ts";
+import { expectRepeatable, testRegressions, testSeeds } from "./seeds.ts";
 
 testSeeds([2, 4]);
 
@@ -13,14 +10,7 @@ test("one seed is one history", async () => {
   await expectRepeatable("1");
 });
 
-const folder = join(import.meta.dirname, "regressions");
-
-/** Scenarios that failed once, made simple: each is named for what was wrong. */
-test.each(readdirSync(folder))("%s does not fail any more", async (name) => {
-  const scenario = JSON.parse(readFileSync(join(folder, name), "utf8")) as Scenario;
-  const run = await runScenario(scenario, { trace: false });
-  expect(run.kind === "failure" ? run.error : "").toBe("");
-});
+testRegressions("regressions");
 
 test("a failing scenario becomes simple", async () => {
   const start = scenarioOf("1");

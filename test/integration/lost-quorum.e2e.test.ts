@@ -1,0 +1,45 @@
+/** A majority is killed while clients write, and nothing is lost when it restarts. */
+import { afterEach, beforeEach, expect, test } from "vitest";
+import { Cluster, ELECTION_MAX_MS } from "./cluster.ts";
+import { until } from "./until.ts";
+import { Writers } from "./writers.ts";
+
+let cluster: Cluster;
+beforeEach(async () => {
+  cluster = await Cluster.start();
+});
+afterEach(() => cluster[Symbol.asyncDispose]());
+
+test("kill -9 of two: the third acknowledges nothing; back again, nothing is lost", async () => {
+  const leader = await cluster.leader();
+  const [follower, survivor] = await cluster.followers();
+  if (follower === undefined || survivor === undefined) throw new Error("no followers");
+  const writers = new Writers(cluster.members, 16);
+  await writers.more(300);
+
+  await Promise.all([leader.kill(), follower.kill()]);
+  const killedAt = performance.now();
+  await until("time passes", () => performance.now() - killedAt > 2 * ELECTION_MAX_MS);
+  expect(writers.acknowledged.filter(({ sentAt }) => sentAt > killedAt)).toEqual([]);
+  expect(await survivor.isReady()).toBe(false);
+
+  leader.start();
+  await writers.more(100);
+  follower.start();
+  await cluster.ready();
+  await writers.stop();
+  for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
+});
+
+test("kill -9 of all at once: nothing is lost", async () => {
+  const writers = new Writers(cluster.members, 16);
+  for (let round = 0; round < 2; round++) {
+    await writers.more(300);
+    await Promise.all(cluster.members.map((member) => member.kill()));
+    for (const member of cluster.members) member.start();
+    await cluster.ready();
+  }
+  await writers.more(100);
+  await writers.stop();
+  for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
+});
