@@ -1,7 +1,7 @@
 /** Configuration from every source, whatever it says: it is used, or refused in one clear line. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { ConfigError } from "../../src/server/config.ts";
+import { InputError } from "../../src/lib/node-text.ts";
 import { settingsByFlag, variableOf } from "../../src/server/settings.ts";
 import { configWith } from "../server/configuration.ts";
 
@@ -44,7 +44,7 @@ test("any configuration is used or refused", () => {
         expect(config.initialCluster?.get(config.name) ?? config.peerUrl).toBe(config.peerUrl);
         expect(config.name).toMatch(/^[\w.-]{1,128}$/);
       } catch (error) {
-        if (!(error instanceof ConfigError)) throw error;
+        if (!(error instanceof InputError)) throw error;
         refused += 1;
         expect(error.message.length).toBeGreaterThan(10);
       }

@@ -181,7 +181,7 @@ describe("parameters that take the meaning from each other", () => {
     ["GET", "/v1/kv?count_only&keys_only"],
     ["GET", "/v1/watch"],
     ["GET", "/v1/watch?key=k&prefix=k"],
-    ["GET", "/v1/watch?key=k&initial"],
+    ["GET", "/v1/watch?key=k&initial&since=1"],
     ["DELETE", "/v1/kv"],
     ["DELETE", "/v1/kv?prefix=k&all"],
     ["DELETE", "/keys/k/?ttl=30"],

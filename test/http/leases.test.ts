@@ -95,7 +95,7 @@ describe("a time to live", () => {
 });
 
 describe("the lease of a key with a ttl", () => {
-  test("takes no id that a client may choose, and can be looked up and renewed", async () => {
+  test("takes no id that a client has chosen, and can be looked up and renewed", async () => {
     const other = await Site.alone();
     const ask = async (url: string, question: Question = {}) => {
       const { status, text } = await other.site.ask(url, question);
@@ -110,8 +110,10 @@ describe("the lease of a key with a ttl", () => {
     expect(await ask("/v1/leases/1?keys")).toMatchObject({ status: 200, body: { keys: [] } });
     expect(await ask(`${url}?keys`)).toMatchObject({ status: 200, body: { keys: ["k"] } });
     expect(await ask(url, { method: "PUT" })).toMatchObject({ status: 200 });
-    const taken = { method: "POST", body: { id: Number(key["lease"]) + 1, ttl: 60 } } as const;
-    expect(await ask("/v1/leases", taken)).toMatchObject({ status: 400 });
+    const next = Number(key["lease"]) + 1;
+    const taken = { method: "POST", body: { id: next, ttl: 60 } } as const;
+    expect(await ask("/v1/leases", taken)).toMatchObject({ status: 201 });
+    expect((await ask("/v1/kv/later", put)).body["lease"]).toBeGreaterThan(next);
     const second = { method: "PUT", body: { value: "v", lease: key["lease"] } } as const;
     expect(await ask("/v1/kv/second", second)).toMatchObject({ status: 404 });
     expect(await ask(url, { method: "DELETE" })).toMatchObject({ body: { deleted: 1 } });

@@ -115,7 +115,7 @@ describe("transactions", () => {
   });
 
   test("one that would read too much is refused, and nothing is written", async () => {
-    const text = "v".repeat(256 * 1024);
+    const text = "v".repeat(1024 * 1024);
     for (const name of ["a", "b", "c"]) await put(name, text);
     const before = await revision();
     const gets = Array.from({ length: 3 }, () => ({ get: { prefix } }));

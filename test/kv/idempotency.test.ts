@@ -68,6 +68,7 @@ function stateOf() {
     users: new Users(),
     quota: NO_QUOTA,
     format: FORMAT,
+    clusterIds: null,
   };
   const ask = (command: Command, time: number) => applyCommand(state, command, time);
   return { ...state, ask };

@@ -21,7 +21,8 @@ test("after a failure the next try comes, also if the clock is put back meanwhil
     () => 0,
     () => 0,
   );
-  onTestFinished(startBackups({} as Parts, target, { config, log, turns }));
+  const parts = { self: { cluster: "f0f0" }, store: { commands: 1 } } as unknown as Parts;
+  onTestFinished(startBackups(parts, target, { config, log, turns }));
   await vi.advanceTimersByTimeAsync(61_000);
   expect(list).toHaveBeenCalledTimes(1);
   expect(log.warn).toHaveBeenCalledWith("no backup to there: it is full; the next try is in 300 s");
