@@ -55,7 +55,7 @@ export const RESPONSE_HEADERS = {
   ETag: "the revision that wrote the key, in quotes; absent where there is no such key",
   "Quorate-Version": "the version of the key; 0 where there is no such key",
   "Quorate-Revision": "the revision that wrote the key; of a delete or a backup, that of the store",
-  "Quorate-Cluster-Id": "the id of the cluster: revisions of another cluster mean nothing here",
+  "Quorate-Cluster-Id": "the id of the cluster; revisions are valid only within one cluster",
   "Quorate-Store-Revision": "the revision of the store when it was answered",
   "Quorate-Consistency": "how the answer was read: linearizable, lease or stale",
   "Quorate-Last-Contact-Ms": "stale reads: how long ago the leader was heard",

@@ -10,7 +10,7 @@ export interface Password {
   readonly password: string;
 }
 
-/** Wrong passwords for one user from one address: so many at once, and then one each second. */
+/** Wrong passwords for one user from one address: a burst, and then one each second. */
 const WRONG = { perSecond: 1, burst: 10 } as const;
 /** The same for all users together. It is higher, so that guesses at one user leave room. */
 const WRONG_OF_ADDRESS = { perSecond: 2, burst: 20 } as const;
@@ -23,7 +23,7 @@ const KNOWN_MAX = 10_000;
 
 /** What one attempt counts against. */
 interface Attempt {
-  /** Tells this attempt from those with another address, user, password or stored hash. */
+  /** Distinguishes this attempt from those with another address, user, password or stored hash. */
   readonly id: string;
   /** The address and the user. */
   readonly account: string;
