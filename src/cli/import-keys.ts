@@ -17,12 +17,14 @@ const LINES_MAX = 20;
 /** The cluster refuses what is in the transaction. */
 const REFUSALS = [400, 413, 414];
 
+type ImportSession = Pick<Session, "access" | "output" | "warn">;
+
 /**
  * Resolves to the exit code. Rejects with CommandError or QuorateError if the rest of the file
  * cannot be imported.
  */
 export async function importKeys(
-  session: Session,
+  session: ImportSession,
   found: AsyncIterable<Found>,
   signal: AbortSignal,
 ): Promise<number> {
@@ -47,7 +49,7 @@ export async function importKeys(
 class Import {
   imported = 0;
   leftOut = 0;
-  readonly #session: Session;
+  readonly #session: ImportSession;
   readonly #caller: Caller;
   readonly #signal: AbortSignal;
   readonly #progress: Progress;
@@ -56,7 +58,7 @@ class Import {
   #bytes = 0;
   #warnings = 0;
 
-  constructor(session: Session, caller: Caller, signal: AbortSignal) {
+  constructor(session: ImportSession, caller: Caller, signal: AbortSignal) {
     this.#session = session;
     this.#caller = caller;
     this.#signal = signal;
@@ -67,8 +69,10 @@ class Import {
     if ("leftOut" in found) return this.#leaveOut(found.leftOut);
     if (found.warning !== undefined) this.#warn(found.warning, ++this.#warnings);
     const size = found.key.length + found.value.length;
-    if (this.#bytes + size > BYTES_PER_TXN || this.#batch.size === KEYS_PER_TXN) await this.send();
-    this.#batch.set(base64(found.key), found);
+    const name = base64(found.key);
+    const isFull = this.#bytes + size > BYTES_PER_TXN || this.#batch.size === KEYS_PER_TXN;
+    if (isFull || this.#batch.has(name)) await this.send();
+    this.#batch.set(name, found);
     this.#bytes += size;
   }
 

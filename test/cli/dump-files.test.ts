@@ -50,6 +50,11 @@ test.each([
   [line(',"version":1,"lease":7'), 'a=1 line 1: the key is imported without its "lease"'],
   ['{"key":"port","value":8080}', 'left out: line 1: "value" must be a text'],
   [`\n[${line("")},{"key":"b","value":"2"}]`, "b=2"],
+  ['\n[{"key":"[,\\"","value":"\\\\"},\n\n {"key":"b",\n"value":2}]', "entry 2 (line 4): "],
+  ['{"key":"a","value":"\\ud800"}', '"value" has an unpaired surrogate'],
+  ['{"key":"a","value":"1","encoding":"hex"}', '"encoding" must be utf8 or base64'],
+  ['{"key":"a","value":"*","encoding":"base64"}', '"value" is not valid base64'],
+  ['{\n  "key": "a",\n  "value": "1"\n}', "write each object on one line"],
   [`${line("")}\ufeff{"key":"b","value":"2"}`, "b=2"],
 ])("the last entry of JSON lines %# is reported or read exactly", async (file, expected) => {
   expect((await found(keysOfLines, file)).at(-1)).toContain(expected);
@@ -59,6 +64,7 @@ test.each([
   ['[{"key":"a","flags":42,"value":"MQ=="}]', 'a=1 entry 1: a is imported without its "flags"'],
   ['[{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","CreateIndex":5,"ModifyIndex":5}]', "a=1"],
   ['[{"Key":"folder/","Value":null}]', "folder/="],
+  ['[\n{"key":"a"}]', "left out: entry 1 (line 2) has no key, or no value in base64"],
 ])("Consul's %s gives %s", async (file, expected) => {
   expect(await found(keysOfConsul, file)).toEqual([expected]);
 });

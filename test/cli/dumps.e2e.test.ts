@@ -88,10 +88,10 @@ test("a line for each mistake, and the rest is there", async () => {
   ];
   const { code, stdout, stderr } = await importOf("json", lines.join("\n"));
   expect(stderr.trimEnd().split("\n")).toEqual([
-    "quorate: left out: line 2: this is no JSON object",
+    "quorate: left out: line 2: this is not valid JSON: write each object on one line",
     'quorate: left out: line 4: "key" must be a text, or base64 with key_encoding',
     'quorate: left out: line 5: "value" must be a text, or base64 with encoding',
-    'quorate: left out: line 6: "value" must be a text, or base64 with encoding',
+    'quorate: left out: line 6: "value" is not valid base64',
     'quorate: left out: line 7: "ttl_ms" must be a number of milliseconds',
     expect.stringMatching(/^quorate: left out: bad\/longlong.* a key has at most 4096 bytes/),
     expect.stringMatching(/^quorate: left out: bad\/large: .*1572864/),

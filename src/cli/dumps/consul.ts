@@ -2,7 +2,7 @@
 import { buffer } from "node:stream/consumers";
 import { decodeText, InputError, parseJson } from "../../lib/node-text.ts";
 import type { Found } from "./found.ts";
-import { bytesIn } from "./json-lines.ts";
+import { bytesIn, linesOfEntries } from "./json-lines.ts";
 
 /** Consul's HTTP API adds these counters to an entry. They have no meaning in another store. */
 const COUNTERS = /^(Lock|Create|Modify)Index$/;
@@ -12,8 +12,10 @@ export async function* keysOfConsul(
   bytes: AsyncIterable<Uint8Array>,
   source: string,
 ): AsyncGenerator<Found> {
-  const entries = parseJson(decodeText(await buffer(bytes), source), source);
+  const text = decodeText(await buffer(bytes), source);
+  const entries = parseJson(text, source);
   if (!Array.isArray(entries)) throw new InputError("this is not what consul kv export writes");
+  const lines = linesOfEntries(text);
   for (const [at, entry] of (entries as readonly unknown[]).entries()) {
     // The HTTP API capitalizes the names, and has null for an empty value.
     const { Key, Value, ...fields } = (entry ?? {}) as Readonly<Record<string, unknown>>;
@@ -21,7 +23,7 @@ export async function* keysOfConsul(
     const key = bytesIn(name);
     const value = bytesIn(encoded === null ? "" : encoded, "base64");
     if (key === null || key.length === 0 || value === null) {
-      yield { leftOut: `entry ${at + 1} has no key, or no value in base64` };
+      yield { leftOut: `entry ${at + 1} (line ${lines[at]}) has no key, or no value in base64` };
       continue;
     }
     const dropped = Object.entries(others)

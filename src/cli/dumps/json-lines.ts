@@ -28,13 +28,32 @@ export async function* keysOfLines(
       if (line === null) throw new InputError(`${source} is not UTF-8 (line ${number})`);
       array += `${line}\n`;
     } else if (!isBlank) {
-      yield located(`line ${number}`, line === null ? "this is not UTF-8" : keyOf(jsonIn(line)));
+      yield located(`line ${number}`, line === null ? "this is not UTF-8" : keyOfLine(line));
     }
   }
   if (isArray !== true) return;
-  for (const [at, entry] of (parseJson(array, source) as readonly unknown[]).entries()) {
-    yield located(`entry ${at + 1}`, keyOf(entry));
+  const entries = parseJson(array, source) as readonly unknown[];
+  const lines = linesOfEntries(array);
+  for (const [at, entry] of entries.entries()) {
+    yield located(`entry ${at + 1} (line ${lines[at]})`, keyOf(entry));
   }
+}
+
+/** The line on which each entry of a valid JSON array begins. */
+export function linesOfEntries(array: string): number[] {
+  const lines: number[] = [];
+  let [line, depth, isEntryNext] = [1, 0, false];
+  for (let at = 0; at < array.length; at++) {
+    const char = array.charAt(at);
+    if (char === "\n") line++;
+    if (char <= " ") continue;
+    if (isEntryNext) lines.push(line);
+    if (char === "[" || char === "{") depth++;
+    else if (char === "]" || char === "}") depth--;
+    else if (char === '"') while (array[++at] !== '"') if (array[at] === "\\") at++;
+    isEntryNext = depth === 1 && (char === "[" || char === ",");
+  }
+  return lines;
 }
 
 function located(place: string, found: FoundKey | string): Found {
@@ -52,8 +71,8 @@ function keyOf(entry: unknown): FoundKey | string {
   if (unknown !== undefined) return `the field "${unknown}" is unknown`;
   const key = bytesIn(json["key"], json["key_encoding"]);
   const value = bytesIn(json["value"], json["encoding"]);
-  if (key === null || key.length === 0) return '"key" must be a text, or base64 with key_encoding';
-  if (value === null) return '"value" must be a text, or base64 with encoding';
+  if (key === null || key.length === 0) return flawOf(json, "key", "key_encoding");
+  if (value === null) return flawOf(json, "value", "encoding");
   const ttlMs = ttlOf(json);
   if (typeof ttlMs === "string") return ttlMs;
   if (ttlMs !== null) return { key, value, ttlMs };
@@ -73,12 +92,25 @@ function timeIn(time: unknown, unit: TimeUnit): number | null {
   return typeof time === "number" && time > 0 ? time * UNIT_MS[unit] : null;
 }
 
-function jsonIn(line: string): unknown {
+function keyOfLine(line: string): FoundKey | string {
+  let entry: unknown;
   try {
-    return JSON.parse(line);
+    entry = JSON.parse(line);
   } catch {
-    return null;
+    return "this is not valid JSON: write each object on one line";
   }
+  return keyOf(entry);
+}
+
+/** Why `bytesIn` refuses a field. */
+function flawOf(json: Fields, field: string, encodingField: string): string {
+  const { [field]: text, [encodingField]: encoding = "utf8" } = json;
+  if (typeof text !== "string" || text === "") {
+    return `"${field}" must be a text, or base64 with ${encodingField}`;
+  }
+  if (encoding === "utf8") return `"${field}" has an unpaired surrogate, which UTF-8 cannot store`;
+  if (encoding === "base64") return `"${field}" is not valid base64`;
+  return `"${encodingField}" must be utf8 or base64`;
 }
 
 /** Null: the text is none, or not in this encoding. */

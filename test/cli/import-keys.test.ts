@@ -1,0 +1,32 @@
+/** An import accounts for every entry of its file. */
+import { Buffer } from "node:buffer";
+import { Readable } from "node:stream";
+import { expect, onTestFinished, test } from "vitest";
+import { keysOfLines } from "../../src/cli/dumps/json-lines.ts";
+import { importKeys } from "../../src/cli/import-keys.ts";
+import { Output } from "../../src/cli/output.ts";
+import { clusterAndClient, urlsOf } from "../client/faces.ts";
+
+test("a repeated key gets its last valid value, and each entry is counted", async () => {
+  const { cluster, client, end } = await clusterAndClient({ size: 1 });
+  onTestFinished(end);
+  const lines = [
+    '{"key":"a","value":"first"}',
+    '{"key":"a","value":"last"}',
+    '{"key":"b","value":"valid"}',
+    '{"key":"b","value":"refused","ttl":1e15}',
+  ];
+  let printed = "";
+  const session = {
+    access: { endpoints: urlsOf(cluster), timeoutMs: 60_000 },
+    output: new Output({ write: (text) => (printed += String(text)) }),
+    warn: () => {},
+  };
+  const found = keysOfLines(Readable.from([Buffer.from(lines.join("\n"))]), "FILE");
+  expect(await importKeys(session, found, new AbortController().signal)).toBe(6);
+  expect(JSON.parse(printed)).toEqual({ imported: 3, left_out: 1 });
+  expect([(await client.get("a"))?.value, (await client.get("b"))?.value]).toEqual([
+    "last",
+    "valid",
+  ]);
+});
