@@ -42,6 +42,10 @@ const known: MutantRecord = readRecord(root);
 const chosen = catalogue
   .filter(({ id }) => prefixes.some((prefix) => id.startsWith(prefix)))
   .filter((mutation) => layers.some((layer) => filesFor(layer, mutation) !== null));
+if (chosen.length === 0) {
+  say(`no planted bug matches "${values.only}" in the layers ${layers.join(", ")}`);
+  process.exit(2);
+}
 
 /** What was found out about one bug. */
 interface Result {
