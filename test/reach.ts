@@ -4,23 +4,27 @@ import { join } from "node:path";
 
 const IMPORT = /^(?:import|export)\s(?!type\b)[^;"]*?from "(\.[^"]+)";/gms;
 
-const reached = new Map<string, ReadonlySet<string>>();
+const imports = new Map<string, readonly string[]>();
 
 /** Everything that the test file, or the tests in the folder, may run; paths below `root`. */
 export function reachOf(root: string, test: string): ReadonlySet<string> {
-  const known = reached.get(test);
-  if (known !== undefined) return known;
   const found = new Set<string>();
   const waiting = [...testsIn(root, test)];
   for (let file = waiting.pop(); file !== undefined; file = waiting.pop()) {
     if (found.has(file)) continue;
     found.add(file);
-    for (const [, path] of readFileSync(join(root, file), "utf8").matchAll(IMPORT)) {
-      waiting.push(join(file, "..", path ?? ""));
-    }
+    waiting.push(...importsOf(root, file));
   }
-  reached.set(test, found);
   return found;
+}
+
+function importsOf(root: string, file: string): readonly string[] {
+  const known = imports.get(file);
+  if (known !== undefined) return known;
+  const found = readFileSync(join(root, file), "utf8").matchAll(IMPORT);
+  const paths = [...found].map(([, path = ""]) => join(file, "..", path));
+  imports.set(file, paths);
+  return paths;
 }
 
 function testsIn(root: string, test: string): readonly string[] {

@@ -1,4 +1,5 @@
 /** `quorate serve`: reads the configuration, and runs a node. */
+import { flushCompileCache } from "node:module";
 import { isatty } from "node:tty";
 import { type Command, Option } from "commander";
 import about from "../../package.json" with { type: "json" };
@@ -45,6 +46,8 @@ async function start(config: Config, warnings: readonly string[]): Promise<never
     import("./lifetime.ts"),
     import("./serve.ts"),
   ]);
+  // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
+  flushCompileCache();
   setGcFlags();
   const { name, logLevel: level, logFormat } = config;
   // Opening this stream makes Node set a pipe or socket to non-blocking, which the log relies on.

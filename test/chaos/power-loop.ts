@@ -2,7 +2,6 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { PowerArena } from "./power-arena.ts";
 import { type PowerMode, type RoundResult, runRound } from "./power-round.ts";
 import { volumesMissing } from "./volume.ts";
 
@@ -88,16 +87,6 @@ export async function cutPowerOften(options: PowerOptions): Promise<PowerReport>
 /** Half of a start is otherwise spent on stripping the types from the same sources again. */
 const COMPILE_CACHE = "NODE_COMPILE_CACHE";
 
-/** A process writes it at an orderly end only, and none of the others comes to that soon. */
-async function fillCompileCache(): Promise<void> {
-  const arena = await PowerArena.open(1);
-  try {
-    await Promise.all(arena.nodes.map((node) => node.stop()));
-  } finally {
-    await arena.close();
-  }
-}
-
 class PowerLoop {
   readonly #options: PowerOptions;
   readonly #rounds: Round[];
@@ -115,7 +104,6 @@ class PowerLoop {
   }
 
   async run(): Promise<PowerReport> {
-    await fillCompileCache().catch((error: unknown) => this.#fail("the first start", [error]));
     await Promise.all(Array.from({ length: SIDE_BY_SIDE }, () => this.#work()));
     const names = [...this.#times.keys()].sort();
     const modes = Object.fromEntries(names.map((name) => [name, this.#modeTally(name)]));

@@ -161,7 +161,7 @@ describe("lock", () => {
   });
 
   test("the token guards a transaction, as --help shows", async () => {
-    const guarded = `quorate() { ${process.execPath} src/main.ts "$@"; }; quorate txn << END
+    const guarded = `quorate() { ${process.execPath} ${PROGRAM} "$@"; }; quorate txn << END
       {"compare": [{"key": "$QUORATE_LOCK_KEY", "create_revision": $QUORATE_LOCK_TOKEN}],
        "success": [{"put": {"key": "deployed", "value": "v2"}}]}\nEND`;
     const result = await site.run(["lock", "l9", "--", "sh", "-c", guarded]);

@@ -3,7 +3,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { PROGRAM } from "../integration/node-process.ts";
+import { cleanEnv, PROGRAM } from "../integration/node-process.ts";
 import { until } from "../integration/until.ts";
 
 export { PROGRAM };
@@ -34,10 +34,9 @@ export class Running {
 
   constructor(args: readonly string[], given: Given = {}) {
     const { input = "", env = {}, terminal = false, detached = false } = given;
-    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("QUORATE_"));
     const flags = terminal ? ["--import", AS_TERMINAL] : [];
     const child = spawn(process.execPath, [...flags, PROGRAM, ...args], {
-      env: { ...Object.fromEntries(inherited), ...env },
+      env: { ...cleanEnv(), ...env },
       detached,
     });
     this.#child = child;

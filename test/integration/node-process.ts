@@ -14,6 +14,12 @@ export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 /** A performance warning. A busy machine can cause one at any time. */
 const LONG_TURN = /^the event loop was held for/;
 
+/** The environment without settings, and without extra authorities, which slow down each start. */
+export function cleanEnv(): NodeJS.ProcessEnv {
+  const isKept = (name: string) => !/^(QUORATE_|NODE_EXTRA_CA_CERTS$)/.test(name);
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => isKept(name)));
+}
+
 /** A line of the log. */
 export interface LogLine {
   readonly level: string;
@@ -44,6 +50,7 @@ export class NodeProcess {
     const file = imports.length > 0 ? SOURCE : program;
     const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
     const child = spawn(process.execPath, [...flags, file, ...args], {
+      env: cleanEnv(),
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
     this.#child = child;

@@ -6,10 +6,10 @@ import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { call, keyUrl, put } from "./client.ts";
 import { Cluster, type Member, temporaryDirectory } from "./cluster.ts";
+import { PROGRAM } from "./node-process.ts";
 import { freePorts } from "./ports.ts";
 import { until } from "./until.ts";
 
-const ROOT = join(import.meta.dirname, "../..");
 const folder = temporaryDirectory();
 const started: ChildProcess[] = [];
 afterAll(() => {
@@ -37,7 +37,7 @@ async function lonelyNode(output: keyof typeof OUTPUTS, name: string) {
     "status-seconds": "1",
   };
   const args = Object.entries(flags).flatMap(([flag, value]) => [`--${flag}`, value]);
-  const program = [process.execPath, join(ROOT, "src/main.ts"), "serve", ...args];
+  const program = [process.execPath, PROGRAM, "serve", ...args];
   const child = spawn("sh", ["-c", OUTPUTS[output], "sh", ...program], {
     cwd: folder,
     stdio: "ignore",
