@@ -127,9 +127,7 @@ describe("txn", () => {
     const input = Buffer.from(text);
     input[text.indexOf("?")] = 0xff;
     const { code, stdout, stderr } = await site.run(["txn"], { input });
-    expect(stderr).toContain(
-      "standard input has no valid transaction: INVALID_JSON: the body is not UTF-8",
-    );
+    expect(stderr).toContain("standard input is not UTF-8 (line 1)");
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   });
 

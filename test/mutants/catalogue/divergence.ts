@@ -11,7 +11,7 @@ const store = "src/kv/store.ts";
 
 const kv = ["test/kv/digest.test.ts"];
 const service = ["test/service/divergence.test.ts"];
-const integration = ["test/integration/divergence.e2e.test.ts"];
+const integration = ["test/integration/divergence.full.test.ts"];
 
 export const divergence: readonly Mutation[] = [
   {

@@ -296,7 +296,7 @@ export const recoveringNodes: readonly Mutation[] = [
         to: "const member = { id, peerUrl, incarnation, epoch: asIndex(0), isJoining: false };",
       },
     ],
-    tests: ["test/server/offline/recover.test.ts", "test/integration/backup.e2e.test.ts"],
+    tests: ["test/server/offline/recover.test.ts", "test/integration/backup.full.test.ts"],
   },
   {
     id: "M12-alone-by-the-same-name",

@@ -240,7 +240,7 @@ export const snapshots: readonly Mutation[] = [
         to: "if ([...answers.values()].every(({ knowsAnother }) => knowsAnother)) return",
       },
     ],
-    tests: [...identityTests, "test/integration/data.e2e.test.ts"],
+    tests: [...identityTests, "test/integration/data.full.test.ts"],
   },
   {
     id: "M13-too-few-are-asked",
