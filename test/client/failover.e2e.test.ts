@@ -112,16 +112,20 @@ test("X3: a right that is taken before the second attempt says nothing of the fi
 
 test("X1: a write of which nobody knows is repeated only while it is remembered", async () => {
   const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
-  let attempts = 0;
-  server.on("connection", (socket) => socket.once("data", () => attempts++));
+  const timeoutsMs: number[] = [];
+  server.on("connection", (socket) => {
+    socket.once("data", (head) => {
+      timeoutsMs.push(Number(/quorate-timeout-ms: (\d+)/.exec(String(head))?.[1]));
+    });
+  });
   const client = clientOf({ endpoints: [await listen(server)], timeoutMs: 300_000 });
   expect(await failureOf(client.put("a", "b"))).toMatchObject({
     code: "NO_ANSWER",
     outcome: "unknown",
   });
-  // Each attempt waits for half of REPEAT_MAX_MS. Until the timeout there would be twenty.
-  expect(attempts).toBeLessThanOrEqual(3);
-  expect(attempts).toBeGreaterThan(1);
+  // Each attempt waits for the whole time that it announces.
+  expect(timeoutsMs.reduce((sum, ms) => sum + ms)).toBeLessThanOrEqual(REPEAT_MAX_MS);
+  expect(timeoutsMs.length).toBeGreaterThan(1);
   // What is sent by then may arrive as much later.
   expect(2 * REPEAT_MAX_MS).toBeLessThanOrEqual(RESPONSE_MIN_MS);
   server.close();
