@@ -47,7 +47,7 @@ export default defineConfig({
       project("fast", 0, { include: [ALL], exclude: [E2E, FULL, ...isolated], isolate: false }),
       project("fast-isolated", 1, { include: isolated }),
       project("e2e", 2, { include: [E2E] }),
-      project("full", 3, { include: [FULL], maxWorkers: 1 }),
+      project("full", 3, { include: [FULL], maxWorkers: 2 }),
     ],
   },
 });

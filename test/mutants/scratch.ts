@@ -11,6 +11,8 @@ const COPIED = [
   "bench",
   "dev",
   "docs",
+  "deploy",
+  "examples",
   "package.json",
   "tsconfig.json",
   "vitest.config.ts",

@@ -2,11 +2,11 @@
 import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll } from "vitest";
+import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
@@ -110,18 +110,10 @@ export class MakeRun {
 /** The first of three ports in a row that are free. */
 async function threeFreePorts(): Promise<number> {
   for (;;) {
-    const first = 20_000 + 4 * Math.floor(Math.random() * 3_000);
-    const free = await Promise.all([first, first + 1, first + 2].map(isFree));
-    if (free.every(Boolean)) return first;
+    // Two more, for nodes that join.
+    const [first = 0, ...rest] = await freePorts(5);
+    if (rest.at(-1) === first + rest.length) return first;
   }
-}
-
-function isFree(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once("error", () => resolve(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-  });
 }
 
 /** The last line that `make` printed, whether it failed or not. */
