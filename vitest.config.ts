@@ -2,7 +2,7 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
-import type { ProjectConfig } from "vitest/node";
+import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
 import { reachOf } from "./test/reach.ts";
 
 const ROOT = import.meta.dirname;
@@ -38,9 +38,20 @@ function project(name: string, groupOrder: number, own: ProjectConfig): { test: 
   return { test: { ...common, name, sequence: { groupOrder }, ...own } };
 }
 
+/** Small files that take long. Started last, one of them would run alone at the end. */
+const LONG = /docker\/|chaos\/.*full|(failover|guide|passwords|crash|sim|limits|model|quorum)\./;
+
+class LongFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const isLong = ({ moduleId }: TestSpecification) => Number(LONG.test(moduleId));
+    return (await super.sort(files)).toSorted((a, b) => isLong(b) - isLong(a));
+  }
+}
+
 export default defineConfig({
   test: {
     globalSetup: "test/built-program.ts",
+    sequence: { sequencer: LongFirst },
     reporters: report ? ["default", ["json", { outputFile: report }]] : ["default"],
     projects: [
       // Most files share a process: starting one and importing the source costs more than a file.
