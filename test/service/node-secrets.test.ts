@@ -1,8 +1,11 @@
-/** Passwords that are too long cost no work. */
+/** Hashes of passwords and tokens. */
 import { expect, onTestFinished, test, vi } from "vitest";
+import { tokenId } from "../../src/service/auth/names.ts";
 import {
   hashPassword,
+  hashToken,
   isPassword,
+  newToken,
   PASSWORD_CHARS_MAX,
 } from "../../src/service/auth/node-secrets.ts";
 
@@ -12,4 +15,9 @@ test("a password that is too long is not normalized, which can take seconds", as
   onTestFinished(() => normalize.mockRestore());
   expect(await isPassword("a".repeat(PASSWORD_CHARS_MAX + 1), hash)).toBe(false);
   expect(normalize.mock.contexts.map(String)).toEqual([""]);
+});
+
+test("no token has an id that the command line would read as an option", () => {
+  const ids = Array.from({ length: 2_000 }, () => tokenId(hashToken(newToken())));
+  expect(ids.filter((id) => id.startsWith("-"))).toEqual([]);
 });

@@ -51,7 +51,9 @@ export async function isPassword(password: string, known: string | null): Promis
 }
 
 export function newToken(): string {
-  return `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString("base64url")}`;
+  const token = `${TOKEN_PREFIX}${randomBytes(TOKEN_BYTES).toString("base64url")}`;
+  // The id is the start of the hash, and a command line reads a leading dash as an option.
+  return hashToken(token).startsWith("-") ? newToken() : token;
 }
 
 /** Fast, as nobody can guess a token. */
