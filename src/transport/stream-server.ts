@@ -33,10 +33,13 @@ export interface StreamServerOptions {
 }
 
 const NOTHING = new Uint8Array(0);
+/** When the server closes, peers have this long to get their responses and close their streams. */
+const DRAIN_MS = 1_000;
 
 /** Adds the route. A request is admitted like any other, and then its connection is upgraded. */
 export function addStreams(app: FastifyInstance, options: StreamServerOptions): void {
   const open = new Set<Socket>();
+  const served = new Set<ServedStream>();
   // From here on, the HTTP server does not know the connection any more.
   app.server.on("upgrade", (request, stream, head) => {
     const { socket } = request;
@@ -72,12 +75,16 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
       "HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\n" +
         `upgrade: ${STREAM_PROTOCOL}\r\n${FORMAT_HEADER}: ${options.format}\r\n\r\n`,
     );
-    new ServedStream(socket, sender, options);
+    const stream = new ServedStream(socket, sender, options);
+    served.add(stream);
+    socket.once("close", () => served.delete(stream));
     return reply;
   });
-  app.addHook("preClose", (done) => {
+  app.addHook("preClose", async () => {
+    // Stops listening first: a refused connection has a certain outcome, and a 503 does not.
+    app.server.close();
+    await Promise.all([...served].map((stream) => stream.drain()));
     for (const socket of open) socket.destroy();
-    done();
   });
 }
 
@@ -86,6 +93,7 @@ class ServedStream {
   readonly #sender: Sender;
   readonly #options: StreamServerOptions;
   readonly #frames = new FrameReader();
+  #isDraining = false;
 
   constructor(socket: Duplex, sender: Sender, options: StreamServerOptions) {
     this.#socket = socket;
@@ -95,6 +103,22 @@ class ServedStream {
     socket.on("data", (chunk: Buffer) => this.#onData(chunk));
   }
 
+  /**
+   * Refuses further requests, and resolves when the stream is closed. Closing it at once would
+   * leave the sender unsure whether a write that it has just forwarded was applied.
+   */
+  drain(): Promise<void> {
+    this.#isDraining = true;
+    writeFrame(this.#socket, { kind: REFUSED, id: 0, body: NOTHING });
+    const timer = setTimeout(() => this.#socket.destroy(), DRAIN_MS);
+    return new Promise((resolve) => {
+      this.#socket.once("close", () => {
+        clearTimeout(timer);
+        resolve();
+      });
+    });
+  }
+
   #onData(chunk: Buffer): void {
     const { admission } = this.#options;
     this.#options.onReceived(this.#sender.from, chunk.length);
@@ -102,7 +126,8 @@ class ServedStream {
     const isAdmitted = checkMember(this.#sender, admission) === null;
     try {
       for (const frame of this.#frames.read(chunk)) {
-        if (isAdmitted) void this.#answer(frame);
+        // A sender whose ping is refused closes the stream without waiting for its calls.
+        if (isAdmitted && (!this.#isDraining || frame.kind === PING)) void this.#answer(frame);
         // The sender closes the stream when it has all answers, connects again, and is told why.
         else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: NOTHING });
       }

@@ -100,6 +100,24 @@ describe("a stream ends", () => {
     expect(onUnreachable).toHaveBeenCalledTimes(1);
   });
 
+  test("when the peer stops, without leaving the outcome of a call unknown", async () => {
+    const forwarded = Promise.withResolvers<ForwardReply>();
+    const onForward = vi.fn(() => forwarded.promise);
+    const server = await lab.server({ handlers: { onForward } });
+    const { transport } = await streaming(server);
+    const earlier = transport.calls.forward(n2, put, 10_000);
+    await until(() => onForward.mock.calls.length === 1, "asked");
+    const closed = server.app.close();
+    // The peer has begun to close when it refuses a call.
+    const refusal = (): Promise<unknown> => transport.calls.readIndex(n2, 10_000).then(refusal);
+    expect(await failure(refusal())).toMatchObject({ sent: false });
+    expect(await failure(transport.calls.forward(n2, put, 10_000))).toMatchObject({ sent: false });
+    const reply: ForwardReply = { type: "refused", reason: "busy", leader: n2, term: 1 as Term };
+    forwarded.resolve(reply);
+    expect(await earlier).toEqual(reply);
+    await closed;
+  });
+
   test("when the sender is no longer a member, which is told to it at once", async () => {
     const admit = vi.fn<() => "yes" | "removed">(() => "yes");
     const server = await lab.server({ admission: { admit } });
