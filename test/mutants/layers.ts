@@ -27,7 +27,7 @@ export interface LayerRun {
   readonly cwd: string;
   /** Test files or folders; for the simulator, nothing. */
   readonly files: readonly string[];
-  /** Runs only the tests with these full names. */
+  /** Runs only the tests with these full names, or the simulator with the seed of the first. */
   readonly titles?: readonly string[];
   /** How long the simulator looks for a seed. */
   readonly simulatorSeconds: number;
@@ -69,8 +69,10 @@ export function runLayer(layer: Layer, options: LayerRun): Promise<Verdict> {
   return layer === "simulator" ? runSimulator(options) : runVitest(options);
 }
 
-async function runSimulator({ cwd, simulatorSeconds }: LayerRun): Promise<Verdict> {
-  const args = [SIMULATOR, "--seconds", String(simulatorSeconds)];
+async function runSimulator({ cwd, titles, simulatorSeconds }: LayerRun): Promise<Verdict> {
+  const recorded = /^seed (\d+):/.exec(titles?.[0] ?? "")?.[1];
+  const search = recorded === undefined ? `--seconds=${simulatorSeconds}` : `--seed=${recorded}`;
+  const args = [SIMULATOR, search];
   const timeoutMs = simulatorSeconds * 1_000 + TIMEOUT_MS;
   const result = await run(nodeIn(cwd), args, { cwd, timeoutMs });
   const { code, output, seconds } = result;

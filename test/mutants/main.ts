@@ -74,7 +74,7 @@ async function examine(mutation: Mutation, cwd: string): Promise<Result> {
 /** Null: the layer does not run the code of this bug. */
 async function ask(layer: Layer, mutation: Mutation, cwd: string): Promise<Verdict | null> {
   const { by, file = "" } = known[mutation.id]?.[layer] ?? {};
-  if (typeof by === "string" && by !== NEVER_ENDS && layer !== "simulator") {
+  if (typeof by === "string" && by !== NEVER_ENDS) {
     const verdict = await runLayer(layer, { cwd, files: [file], titles: [by], simulatorSeconds });
     if (verdict.kind === "killed") return verdict;
   }
@@ -91,7 +91,7 @@ async function checkSound({ path: cwd }: Scratch): Promise<void> {
     if (kills.length === 0) continue;
     const files = [...new Set(kills.flatMap(({ file }) => file.split(",")))];
     const titles = kills.map(({ by }) => by);
-    const only = titles.includes(NEVER_ENDS) ? {} : { titles };
+    const only = titles.includes(NEVER_ENDS) || layer === "simulator" ? {} : { titles };
     const verdict = await runLayer(layer, { cwd, files, ...only, simulatorSeconds: 5 });
     if (verdict.kind !== "survived") {
       const why = verdict.kind === "killed" ? verdict.by : verdict.why;

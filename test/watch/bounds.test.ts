@@ -91,6 +91,17 @@ describe("changes", () => {
     }
   });
 
+  test("the size of a part includes what small events have beside their keys", () => {
+    const sliceBytes = 8 * 1024;
+    const world = new World({ sliceBytes });
+    for (let at = 0; at < 1_000; at++) world.put(`${at}`, "v");
+    const client = new Scale();
+    world.openFor(client, { since: 1 });
+    for (let turns = 0; turns < 1_000; turns++) world.clock.pass(watchLimits.roundMs);
+    expect(client.count).toBe(1_000);
+    expect(Math.max(...client.sizes)).toBeLessThan(2 * sliceBytes);
+  });
+
   test("who wants larger messages gets more events at once", () => {
     const world = new World();
     for (let at = 0; at < 8; at++) world.put("large", "v".repeat(VALUE_BYTES / 5));
