@@ -9,6 +9,7 @@ const ROOT = import.meta.dirname;
 const ALL = "test/**/*.test.ts";
 const E2E = "test/**/*.e2e.test.ts";
 const FULL = "test/**/*.full.test.ts";
+const CHAOS = "test/chaos/*.full.test.ts";
 const report = process.env["TEST_REPORT"];
 
 const common = {
@@ -39,7 +40,7 @@ function project(name: string, groupOrder: number, own: ProjectConfig): { test: 
 }
 
 /** Small files that take long. Started last, one of them would run alone at the end. */
-const LONG = /docker\/|chaos\/.*full|(failover|guide|passwords|crash|sim|limits|model|quorum)\./;
+const LONG = /docker\/|(failover|guide|passwords|crash|sim|limits|model|quorum)\./;
 
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
@@ -58,7 +59,9 @@ export default defineConfig({
       project("fast", 0, { include: [ALL], exclude: [E2E, FULL, ...isolated], isolate: false }),
       project("fast-isolated", 1, { include: isolated }),
       project("e2e", 2, { include: [E2E] }),
-      project("full", 3, { include: [FULL], maxWorkers: 2 }),
+      project("full", 3, { include: [FULL], exclude: [CHAOS], maxWorkers: 2 }),
+      // These run alone: a container that starts meanwhile can keep their disks mounted.
+      project("full-chaos", 4, { include: [CHAOS], maxWorkers: 1 }),
     ],
   },
 });

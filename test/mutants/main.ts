@@ -95,9 +95,9 @@ async function checkSound({ path: cwd }: Scratch): Promise<void> {
     const verdict = await runLayer(layer, { cwd, files, ...only, simulatorSeconds: 5 });
     if (verdict.kind !== "survived") {
       const why = verdict.kind === "killed" ? verdict.by : verdict.why;
-      throw new Error(`the ${layer} layer fails without any bug: ${why}`);
-    }
-    say(`sound: ${layer}, ${verdict.seconds.toFixed(1)} s`);
+      say(`the ${layer} layer fails without any bug: ${why}`);
+      process.exitCode = 1;
+    } else say(`sound: ${layer}, ${verdict.seconds.toFixed(1)} s`);
   }
 }
 

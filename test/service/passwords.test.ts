@@ -8,6 +8,12 @@ import { Lab, within } from "./lab.ts";
 
 const ofAnn = (password: string) => ({ user: "ann", password });
 
+/** Until the test ends, no limit refills, and no check waits after a wrong password. */
+function stopClock(): void {
+  const now = vi.spyOn(nodeClock, "now").mockReturnValue(nodeClock.now());
+  onTestFinished(() => now.mockRestore());
+}
+
 test("who guesses does not hold up those who sign in from elsewhere", async () => {
   const passwords = new Passwords({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
   const hash = await hashPassword("right");
@@ -50,6 +56,7 @@ test("guesses for unknown users count one by one, or they would tell who is a us
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { authenticator } = (await lab.leader()).service;
+  stopClock();
   const guesses = Array.from({ length: 200 }, (_, at) => {
     return authenticator.verify({ user: `user ${at}`, password: "same" }, "guesser");
   });
@@ -66,6 +73,7 @@ test("a password that is in use elsewhere cannot be guessed faster", async () =>
   const signIn = (password: string, client: string) =>
     authenticator.identify({ credentials: { password: { user: "root", password } }, client });
   await signIn("right", "owner");
+  stopClock();
   const guesses = [...Array.from({ length: 200 }, (_, at) => `wrong ${at}`), "right"];
   const ends = await Promise.allSettled(guesses.map((guess) => signIn(guess, "guesser")));
   expect(ends.at(-1)).toMatchObject({ reason: { code: "TOO_MANY_REQUESTS" } });
@@ -109,8 +117,7 @@ test("a password that was used before signs in during a flood, until it is chang
   const call = () => ({ ...within(60_000), client: "proxy" });
   const login = (password: string) => users.login({ user: "root", password }, call());
   await login("right");
-  const now = vi.spyOn(nodeClock, "now").mockReturnValue(nodeClock.now());
-  onTestFinished(() => now.mockRestore());
+  stopClock();
   const ends = await Promise.allSettled(Array.from({ length: 11 }, (_, at) => login(`${at}`)));
   expect(ends.at(-1)).toMatchObject({ reason: LIMITED });
   expect(await login("right")).toEqual(expect.any(String));
