@@ -10,7 +10,7 @@ import { peerTargets } from "../test/fuzz/peer-targets.ts";
 import { fuzzAll } from "../test/fuzz/runner.ts";
 import { storageTargets } from "../test/fuzz/storage-targets.ts";
 import { call, put } from "../test/integration/client.ts";
-import { Cluster } from "../test/integration/cluster.ts";
+import { Cluster, type ClusterOptions } from "../test/integration/cluster.ts";
 import { apply } from "../test/kv/fixtures.ts";
 import * as large from "../test/kv/large-stores.ts";
 import { collect } from "../test/memory-in-use.ts";
@@ -76,11 +76,15 @@ function otherWork(): void {
   report(`checking a history of ${history.length} operations`, checkMs, 8_000);
 }
 
-async function distantWrites(): Promise<void> {
-  await using cluster = await Cluster.start({
-    partitionable: true,
-    settings: { "election-ms": 2_000 },
-  });
+async function withCluster(
+  options: ClusterOptions,
+  measure: (cluster: Cluster) => Promise<void>,
+): Promise<void> {
+  const cluster = await Cluster.start(options);
+  await measure(cluster).finally(() => cluster[Symbol.asyncDispose]());
+}
+
+async function distantWrites(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
   const delay = { minMs: ONE_WAY_MS, maxMs: ONE_WAY_MS };
   for (const { proxy } of cluster.members) proxy?.slowDown(delay);
@@ -91,8 +95,7 @@ async function distantWrites(): Promise<void> {
 }
 
 /** Requests that would take seconds if the node did not refuse them early. */
-async function costlyRequests(): Promise<void> {
-  await using cluster = await Cluster.start({ size: 1 });
+async function costlyRequests(cluster: Cluster): Promise<void> {
   const { url } = await cluster.leader();
   await call(`${url}/v1/auth`, { method: "PUT", body: { enabled: true, password: "root" } });
   const password = `a${"\u0301".repeat(20_000)}${"\u0327".repeat(20_000)}`;
@@ -108,8 +111,8 @@ async function costlyRequests(): Promise<void> {
 }
 
 export async function reportTargets(): Promise<void> {
-  await distantWrites();
-  await costlyRequests();
+  await withCluster({ partitionable: true, settings: { "election-ms": 2_000 } }, distantWrites);
+  await withCluster({ size: 1 }, costlyRequests);
   storeSteps();
   otherWork();
 }

@@ -24,7 +24,8 @@ export class Requests {
 
   async expect(code: string, ...request: Parameters<Requests["send"]>): Promise<void> {
     const found = await this.send(...request);
-    if (found !== code) throw new Error(`${request[0].slice(0, 60)}: ${found}, not ${code}`);
+    if (found === code) return;
+    throw new Error(`${request[0].slice(0, 60)}: ${String(found)}, not ${code}`);
   }
 
   put(key: string, bytes: number, code = "ok"): Promise<void> {
