@@ -136,7 +136,8 @@ function bump(state: State, { revision }: Of<"bump">): KvResult {
 }
 
 function txn(state: State, command: Txn, time: number): KvResult {
-  const result = runTxn(state, command, { revision: state.keyspace.revision + 1, time });
+  const revision = state.keyspace.revision + 1;
+  const result = runTxn(state, command, { revision, time, rules: rulesOf(state) });
   if (typeof result === "string") return refusal(state, result, null);
   return done(state, { txn: result });
 }

@@ -11,9 +11,9 @@ import { holds } from "./compare.ts";
 import type { Key } from "./key.ts";
 import { DEPTH_MAX, type Operation, type Txn, TXN_LENGTH_MAX } from "./operation.ts";
 import { isIn, type KeyRange } from "./query.ts";
-import { rulesOf, type State } from "./quota.ts";
 import { type Leaf, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
+import type { Rules } from "./rules.ts";
 import { keyValueOf, metadataOf, valueOf } from "./version.ts";
 
 /** Why nothing of a transaction was done, though it was well-formed. */
@@ -46,8 +46,12 @@ interface Manner extends Moment {
 }
 
 /** Carries a transaction out, or says why it cannot be. */
-export function runTxn(keys: State, txn: Txn, moment: Moment): TxnResult | TxnProblem {
-  const budget = new ReadBudget(keys.keyspace, rulesOf(keys));
+export function runTxn(
+  keys: Keys,
+  txn: Txn,
+  { rules, ...moment }: Moment & { readonly rules: Rules },
+): TxnResult | TxnProblem {
+  const budget = new ReadBudget(keys.keyspace, rules);
   const plan = judge(txn, budget);
   const leaves = leavesOf(plan);
   budget.take(leaves);

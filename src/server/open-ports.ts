@@ -5,15 +5,20 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { RESERVE } from "../storage/disk.ts";
-import type { Config } from "./config.ts";
-import { asAddress, isLoopback } from "./config-values.ts";
-import { portsWithTls } from "./tls/tls-settings.ts";
+import { type Address, asAddress, isLoopback, type SocketFile } from "./config-values.ts";
+import { portsWithTls, type TlsSettings } from "./tls/tls-settings.ts";
 
 /** Keeps the exception across restarts, when the directory no longer looks like one of 0.1.0. */
 export const INSECURE_FILE = "allow-insecure";
 
+interface PortSettings extends TlsSettings {
+  readonly clientListen: Address | SocketFile;
+  readonly peerListen: Address;
+  readonly insecure: boolean;
+}
+
 /** Without TLS, passwords and data can be read on their way, and nodes can be impersonated. */
-export function openPortProblem(config: Config): string | null {
+export function openPortProblem(config: PortSettings): string | null {
   const { peerListen, insecure } = config;
   const clientListen = asAddress(config.clientListen);
   const hasTls = portsWithTls(config);

@@ -1,7 +1,7 @@
 /** What the settings say about TLS, and which of them do not go together. */
 
 /** The settings about TLS, as in Config. */
-interface TlsSettings {
+export interface TlsSettings {
   readonly certFile: string | null;
   readonly keyFile: string | null;
   readonly trustedCaFile: string | null;
