@@ -1,5 +1,5 @@
 /** Test tiers, chosen by file name: `*.test.ts`, `*.e2e.test.ts` and `*.full.test.ts`. */
-import { globSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
@@ -30,17 +30,23 @@ const common = {
   hookTimeout: 600_000,
 };
 
-/** These measure the memory or the executed code of their whole process. */
-const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter((file) =>
-  ["test/memory-in-use.ts", "test/work-done.ts"].some((tool) => reachOf(ROOT, file).has(tool)),
-);
+const CHANGES_PROCESS = /syncBuiltinESMExports|stubGlobal|process\.on\(/;
+
+/** A file needs its own process if it measures or changes the whole process. */
+function needsOwnProcess(file: string): boolean {
+  const reach = reachOf(ROOT, file);
+  const isMeasuring = reach.has("test/memory-in-use.ts") || reach.has("test/work-done.ts");
+  return isMeasuring || CHANGES_PROCESS.test(readFileSync(join(ROOT, file), "utf8"));
+}
+
+const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter(needsOwnProcess);
 
 function project(name: string, groupOrder: number, own: ProjectConfig): { test: ProjectConfig } {
   return { test: { ...common, name, sequence: { groupOrder }, ...own } };
 }
 
 /** Small files that take long. Started last, one of them would run alone at the end. */
-const LONG = /docker\/|(failover|guide|passwords|crash|sim|limits|model|quorum)\./;
+const LONG = /docker\/|(failover|guide|passwords|crash|damage|scale|sim|limits|model|quorum)\./;
 
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

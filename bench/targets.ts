@@ -81,7 +81,11 @@ async function withCluster(
   measure: (cluster: Cluster) => Promise<void>,
 ): Promise<void> {
   const cluster = await Cluster.start(options);
-  await measure(cluster).finally(() => cluster[Symbol.asyncDispose]());
+  try {
+    await measure(cluster);
+  } finally {
+    await cluster[Symbol.asyncDispose]();
+  }
 }
 
 async function distantWrites(cluster: Cluster): Promise<void> {
