@@ -121,7 +121,8 @@ function keep({ id, verdicts }: Result): void {
   known[id] = found;
 }
 
-function isFoundByMakeTest({ verdicts }: Result): boolean {
+function isFoundByMakeTest({ isFound, verdicts }: Result): boolean {
+  if (!isFound) return false;
   return verdicts.some(({ verdict }) => verdict.kind === "killed" && FAST_TIER.test(verdict.file));
 }
 
