@@ -10,9 +10,13 @@ const allowed = {
   transport: ["lib", "raft"],
   node: ["lib", "raft", "storage", "kv"],
   watch: ["lib", "kv"],
-  service: ["lib", "kv", "raft", "node", "transport", "watch"],
-  http: ["lib", "kv", "service", "watch"],
-  grpc: ["lib", "kv", "service", "watch"],
+  request: ["lib", "kv"],
+  net: ["lib"],
+  cluster: ["lib", "kv", "raft", "node", "transport", "request", "service"],
+  service: ["lib", "kv", "raft", "node", "transport", "watch", "request", "cluster"],
+  http: ["lib", "kv", "watch", "request", "net", "cluster", "service"],
+  grpc: ["lib", "request", "service", "etcd"],
+  etcd: ["lib", "kv", "watch", "request", "cluster", "service", "grpc"],
   certs: ["lib"],
   // A backup is a snapshot file, which the command checks.
   cli: ["lib", "client", "storage", "certs"],
@@ -30,7 +34,7 @@ const arrows = Object.entries(allowed).map(([from, to]) => ({
 }));
 
 /** The only files that may import Node's own modules or packages. */
-const shells = `${top}|^src/(certs|cli|client|http|grpc|transport)/|/node-[^/]+\\.ts$`;
+const shells = `${top}|^src/(certs|cli|client|etcd|grpc|http|net|transport)/|/node-[^/]+\\.ts$`;
 /** Pure packages, each let into one place of the core. */
 const purePackages = [
   { home: "^src/kv/", name: "sorted-btree" },

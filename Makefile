@@ -119,9 +119,9 @@ bench-protected: $(stamp) ## Measure what TLS and users cost, here and in etcd
 screenshots: $(stamp) ## Make the pictures in docs/images anew, with Chromium
 	@node_modules/.bin/node dev/screenshots.ts
 
-proto: $(stamp) ## Make the code of src/grpc/proto/*.proto anew
+proto: $(stamp) ## Make the code of src/etcd/proto/*.proto anew
 	npx --yes --package=@bufbuild/buf@1.76.0 --package=@bufbuild/protoc-gen-es@2.17.0 \
-		buf generate --template src/grpc/proto/buf.gen.yaml
+		buf generate --template src/etcd/proto/buf.gen.yaml
 
 # Its packages are many, and nothing else needs them: they are not among those of package.json.
 docs/site/node_modules/.package-lock.json: docs/site/package-lock.json | npm

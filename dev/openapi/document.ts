@@ -8,8 +8,8 @@ import {
   type ZodOpenApiPathItemObject,
 } from "zod-openapi";
 import type { Method } from "../../src/http/route.ts";
-import { watchEvent } from "../../src/http/routes/answers.ts";
-import { errorBody } from "../../src/http/routes/status-answers.ts";
+import { watchEvent } from "../../src/http/openapi/responses.ts";
+import { errorBody } from "../../src/http/openapi/status-responses.ts";
 import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { bodyOf, curlOf, headerParameters, type Operation, parametersOf } from "./requests.ts";

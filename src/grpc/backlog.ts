@@ -1,6 +1,6 @@
 /** Counts what a client sends while its call is paused. HTTP/2 lets it send a whole window. */
 import type { Readable } from "node:stream";
-import { Holding } from "../service/client-memory.ts";
+import { Holding } from "../request/memory.ts";
 import { PIECE_BYTES, type UnreadOptions } from "./unread.ts";
 
 /** Counts until the stream has delivered all of it, or is closed. */

@@ -7,7 +7,7 @@ import type {
   MessageShape,
 } from "@bufbuild/protobuf";
 import { RequestStats } from "../lib/request-stats.ts";
-import type { Call } from "../service/call.ts";
+import type { Call } from "../request/call.ts";
 import type { RpcError } from "./status.ts";
 import type { Unread } from "./unread.ts";
 

@@ -2,7 +2,7 @@
  * How calls end. Clients of etcd tell errors apart by their texts, so these are etcd's own, with
  * its codes (`api/v3rpc/rpctypes/error.go` of etcd 3.7).
  */
-import { type ErrorCode, ServiceError } from "../service/errors.ts";
+import { type ErrorCode, ServiceError } from "../request/errors.ts";
 
 /** The status codes of gRPC. */
 export const Code = {

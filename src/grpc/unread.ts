@@ -1,6 +1,6 @@
 /** Counts what a call has sent, until its client has read it. */
 import type { Writable } from "node:stream";
-import { type ClientMemory, Holding } from "../service/client-memory.ts";
+import { type ClientMemory, Holding } from "../request/memory.ts";
 import { failure } from "./status.ts";
 
 /** What a piece of data takes in the queue of a stream, beside its bytes. */

@@ -1,8 +1,8 @@
 /** Receives request bodies completely or not at all, and within limits. */
 import type { IncomingMessage } from "node:http";
-import { type ClientMemory, Holding, UNCOUNTED_BYTES } from "../service/client-memory.ts";
-import { ServiceError } from "../service/errors.ts";
-import { Client } from "./client.ts";
+import { type ClientMemory, Holding, UNCOUNTED_BYTES } from "../request/memory.ts";
+import { ServiceError } from "../request/errors.ts";
+import { Client } from "../net/client.ts";
 import { type Failure, HttpError, withHeaders } from "./errors.ts";
 import { type LargeWork, SMALL_BYTES } from "./large-work.ts";
 

@@ -5,7 +5,7 @@ import type { z } from "zod";
 import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/key.ts";
 import { excessOf } from "../lib/json-outline.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
-import { type ErrorCode, ServiceError } from "../service/errors.ts";
+import { type ErrorCode, ServiceError } from "../request/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";
 import { invalid } from "./request.ts";
 

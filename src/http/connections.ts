@@ -2,9 +2,9 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { STATUS_CODES as REASONS } from "../lib/node-http.ts";
-import { ServiceError } from "../service/errors.ts";
+import { ServiceError } from "../request/errors.ts";
 import { Shares } from "../lib/shares.ts";
-import { Client } from "./client.ts";
+import { Client } from "../net/client.ts";
 import {
   asParserFailure,
   type Failure,

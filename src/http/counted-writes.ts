@@ -1,7 +1,7 @@
 /** Counts the bytes written to a response until the client has read them, or is gone. */
 import type { ServerResponse } from "node:http";
-import { type ClientMemory, Holding } from "../service/client-memory.ts";
-import { Client } from "./client.ts";
+import { type ClientMemory, Holding } from "../request/memory.ts";
+import { Client } from "../net/client.ts";
 
 export class CountedWrites {
   readonly #response: ServerResponse;

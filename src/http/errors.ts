@@ -1,8 +1,8 @@
 /**
  * Errors as HTTP responses: each code has a status, and some have their own headers. The codes of
- * the service are explained in `src/service/errors.ts`.
+ * the service are explained in `src/request/errors.ts`.
  */
-import { type ErrorCode, type FailureOutcome, ServiceError } from "../service/errors.ts";
+import { type ErrorCode, type FailureOutcome, ServiceError } from "../request/errors.ts";
 
 /** The statuses of errors that only HTTP has. A request with one of them changed nothing. */
 const HTTP_STATUS = {

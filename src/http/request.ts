@@ -8,11 +8,11 @@ import { IDEMPOTENCY_KEY_MAX, isIdempotencyKey } from "../kv/command.ts";
 import type { Author } from "../kv/auth/users.ts";
 import { type Key, keyOf } from "../kv/key.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
-import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../service/call.ts";
+import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../request/call.ts";
 import { credentialsIn } from "../service/auth/credentials.ts";
-import { ServiceError } from "../service/errors.ts";
+import { ServiceError } from "../request/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { Client } from "./client.ts";
+import { Client } from "../net/client.ts";
 import { noRoute } from "./errors.ts";
 import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
 

@@ -2,8 +2,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { z } from "zod";
 import { must } from "../lib/assert.ts";
-import type { Call } from "../service/call.ts";
-import { ServiceError } from "../service/errors.ts";
+import type { Call } from "../request/call.ts";
+import { ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { checked, hasBody, jsonFields, noBody, rawBytes } from "./body.ts";
@@ -15,7 +15,7 @@ import {
   NODE_REQUEST,
   REQUEST,
   type Success,
-} from "./parts.ts";
+} from "./openapi/parts.ts";
 import type { RequestHeader, ResponseHeader } from "./headers.ts";
 import { acceptsEvents, authorOf, callOf, invalid, pathOf, queryOf, urlOf } from "./request.ts";
 import type { Answer, Responder } from "./responses.ts";

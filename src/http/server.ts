@@ -6,8 +6,8 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import { type Secure, tlsConnectionOf } from "../lib/node-tls.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
 import type { Turns } from "../lib/turns.ts";
-import { ServiceError } from "../service/errors.ts";
-import type { ClientMemory } from "../service/client-memory.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules } from "./access.ts";
 import { BodyReceiver } from "./body-receiver.ts";
@@ -55,7 +55,7 @@ import { txnRoutes } from "./routes/txn.ts";
 import { uiRoutes } from "./routes/ui.ts";
 import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
-import { limitPipelines, limitReading } from "./turns.ts";
+import { limitPipelines, limitReading } from "../net/pipelining.ts";
 
 export interface ClientServerOptions {
   readonly about: About;

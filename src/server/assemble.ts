@@ -19,7 +19,7 @@ import type { NodeId } from "../raft/types.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { KvService, type KvServiceDeps } from "../service/kv-service.ts";
 import { serviceLimits } from "../service/limits.ts";
-import { LeaderWatch } from "../service/leader-watch.ts";
+import { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Headroom } from "../storage/headroom.ts";
 import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
@@ -31,7 +31,7 @@ import { beginRecovery, endRecovery, isNewsOfLoss, openPeerBook, logFound } from
 import { identityFor, newClusterIds } from "./members/first-start.ts";
 import { hasToJoin } from "./members/join.ts";
 import { LocalIdentity, newIncarnation } from "./members/local-identity.ts";
-import { Peers } from "./members/peers.ts";
+import { Peers } from "../cluster/peers.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import { failStop } from "./lifetime.ts";

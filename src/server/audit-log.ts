@@ -7,7 +7,7 @@ import type { KeyRange } from "../kv/query.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { Action, AuditLog, AuditRecord } from "../service/audit.ts";
 import { textOfName } from "../service/auth/names.ts";
-import { ServiceError } from "../service/errors.ts";
+import { ServiceError } from "../request/errors.ts";
 import { StartError } from "./lifetime.ts";
 import type { Log } from "./log.ts";
 import { LogSink } from "./log-sink.ts";

@@ -1,10 +1,10 @@
 /** The port for clients: Quorate's own HTTP API, and the API of etcd. */
 import type { FastifyInstance } from "fastify";
 import packageJson from "../../package.json" with { type: "json" };
-import { CallAccess } from "../grpc/access.ts";
-import { etcdApi } from "../grpc/api.ts";
-import { Backend, ETCD_VERSION } from "../grpc/backend.ts";
-import { addGateway } from "../grpc/gateway.ts";
+import { CallAccess } from "../etcd/access.ts";
+import { etcdApi } from "../etcd/api.ts";
+import { Backend, ETCD_VERSION } from "../etcd/backend.ts";
+import { addGateway } from "../etcd/gateway.ts";
 import { GrpcServer } from "../grpc/server.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
@@ -13,7 +13,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { type Secure, tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Turns } from "../lib/turns.ts";
-import { ClientMemory } from "../service/client-memory.ts";
+import { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
 import { addressText, asAddress, isLoopback } from "./config-values.ts";

@@ -1,8 +1,8 @@
 /** Handles the requests of other nodes, also before this node takes part in the cluster. */
 import type { RaftNode } from "../node/node.ts";
 import type { PeerBook } from "../node/identity.ts";
-import type { ConsistencyCheck } from "../service/consistency-check.ts";
-import { acceptForward, acceptMembers, acceptRead } from "../service/answers.ts";
+import type { ConsistencyCheck } from "../cluster/consistency-check.ts";
+import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
 import type { SelfReport } from "../service/self-report.ts";
 import type { CallRefused, Claim } from "../transport/call-codec.ts";
 import type { NodeId } from "../raft/types.ts";

@@ -6,7 +6,7 @@ import { byteString, bytesOf } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
-import { type Answered, DivergenceCheck } from "../service/divergence.ts";
+import { type Answered, DivergenceCheck } from "../cluster/divergence.ts";
 import { replaceFile } from "../storage/disk.ts";
 import type { Parts } from "./assemble.ts";
 import type { Log } from "./log.ts";

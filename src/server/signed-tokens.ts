@@ -5,7 +5,7 @@ import { readPemFile } from "../lib/node-pem.ts";
 import { parseDuration } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { byteName, textOfName } from "../service/auth/names.ts";
-import { ServiceError } from "../service/errors.ts";
+import { ServiceError } from "../request/errors.ts";
 import { StartError } from "./lifetime.ts";
 
 /** etcd has the same defaults. */

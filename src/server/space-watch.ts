@@ -1,7 +1,7 @@
 /** Warns the operator when memory or disk space runs out. */
 import { nodeClock } from "../lib/node-clock.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { shortage } from "../service/space.ts";
+import { shortage } from "../cluster/space.ts";
 import { HEADROOM_STEP_MS, type Headroom } from "../storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "./log.ts";

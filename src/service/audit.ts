@@ -9,7 +9,7 @@ import type { KvResult } from "../kv/store.ts";
 import type { LeaseId } from "../kv/version.ts";
 import { unreachable } from "../lib/assert.ts";
 import { tokenId } from "./auth/names.ts";
-import type { ErrorCode } from "./errors.ts";
+import type { ErrorCode } from "../request/errors.ts";
 
 /** One thing that a client did, or was refused. */
 export interface Action {

@@ -6,10 +6,10 @@ import type { RaftNode } from "../node/node.ts";
 import type { FrozenState } from "../node/ports.ts";
 import type { SavedSnapshot } from "../node/snapshots.ts";
 import type { Permissions } from "./auth/permissions.ts";
-import type { Call, ReadCall } from "./call.ts";
+import type { Call, ReadCall } from "../request/call.ts";
 import type { Clock } from "../lib/clock.ts";
-import { ServiceError } from "./errors.ts";
-import type { Freshness, HowRead } from "./freshness.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { Freshness, HowRead } from "../cluster/read-barrier.ts";
 
 /** A backup keeps old versions in memory until it ends. One client can have two of these. */
 export const BACKUPS_MAX = 3;

@@ -7,8 +7,8 @@ import type { Retention } from "../kv/retention.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
-import { ServiceError } from "./errors.ts";
-import type { LeaderWatch } from "./leader-watch.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
 
 export interface CompactionDeps {
   readonly node: Pick<RaftNode<unknown>, "submit">;

@@ -1,5 +1,5 @@
 /** Lets clients use the service only while this node can serve them, on every front end. */
-import { ServiceError } from "./errors.ts";
+import { ServiceError } from "../request/errors.ts";
 import type { Check, KvService } from "./kv-service.ts";
 
 /**

@@ -6,8 +6,8 @@ import type { KvStore } from "../kv/store.ts";
 import type { LeaseId } from "../kv/version.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
-import { ServiceError } from "./errors.ts";
-import type { LeaderWatch } from "./leader-watch.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Writer } from "./writes.ts";
 
 export interface RenewalsDeps {

@@ -5,7 +5,7 @@ import type { Operation } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
 import type { Retention } from "../kv/retention.ts";
 import type { WatchLimits } from "../watch/limits.ts";
-import { ServiceError } from "./errors.ts";
+import { ServiceError } from "../request/errors.ts";
 import type { WriteLimits } from "./writes.ts";
 
 export interface ServiceLimits {

@@ -11,7 +11,7 @@ import type { Done } from "../kv/result.ts";
 import { isLive, type KeyValue } from "../kv/version.ts";
 import type { RaftNode } from "../node/node.ts";
 import { asIndex } from "../raft/types.ts";
-import { ServiceError } from "./errors.ts";
+import { ServiceError } from "../request/errors.ts";
 
 const PREFIX = "locks/";
 const ALL = keyOf(Buffer.from(PREFIX));

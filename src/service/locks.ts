@@ -14,9 +14,9 @@ import type { KvStore } from "../kv/store.ts";
 import type { KeyValue } from "../kv/version.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
-import type { Call } from "./call.ts";
-import { ServiceError } from "./errors.ts";
-import type { Freshness } from "./freshness.ts";
+import type { Call } from "../request/call.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { Freshness } from "../cluster/read-barrier.ts";
 import {
   ALL_LOCKS,
   compareOf,

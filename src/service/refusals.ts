@@ -4,7 +4,7 @@ import type { KvStore } from "../kv/store.ts";
 import type { Metadata } from "../kv/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
 import { textOfName } from "./auth/names.ts";
-import { ServiceError } from "./errors.ts";
+import { ServiceError } from "../request/errors.ts";
 
 const TXN_TOO_LARGE =
   "the transaction would read too much: ask for fewer keys in one transaction, use a list";

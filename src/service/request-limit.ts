@@ -2,7 +2,7 @@
 import type { Clock } from "../lib/clock.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { Actor } from "./auth/permissions.ts";
-import { ServiceError } from "./errors.ts";
+import { ServiceError } from "../request/errors.ts";
 
 /** A large request counts once for each so many bytes. */
 const BYTES = 64 * 1024;

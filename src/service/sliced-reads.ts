@@ -1,7 +1,7 @@
 /** Runs reads of many keys in slices, so that other work of the event loop comes between them. */
 import type { IncrementalRead } from "../kv/range.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
-import { ServiceError } from "./errors.ts";
+import { ServiceError } from "../request/errors.ts";
 
 /** As many as there may be connections. More waiting reads would only use memory. */
 const READS_MAX = 4_096;

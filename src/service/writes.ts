@@ -14,14 +14,14 @@ import { memberOf } from "../raft/membership.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { NodeId } from "../raft/types.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
-import { ServiceError } from "./errors.ts";
-import type { Freshness } from "./freshness.ts";
-import type { Forwarded, LeaderCalls } from "./leader-calls.ts";
-import { LeaderRequest, type LeaderRequestSteps } from "./leader-request.ts";
-import type { LeaderWatch } from "./leader-watch.ts";
-import type { Load } from "./load.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { Freshness } from "../cluster/read-barrier.ts";
+import type { Forwarded, LeaderCalls } from "../cluster/leader-calls.ts";
+import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
+import type { LeaderWatch } from "../cluster/leader-watch.ts";
+import type { Load } from "../cluster/load.ts";
 import { noSpace } from "./refusals.ts";
-import type { SpaceAlarm } from "./space.ts";
+import type { SpaceAlarm } from "../cluster/space.ts";
 
 /** Limits for the writes in progress. More waiting writes would only use memory. */
 export interface WriteLimits {

@@ -1,7 +1,7 @@
 /** The checks of etcd's API have seen what is right, and each thing that can be wrong. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { describe, expect, test } from "vitest";
-import { Event_EventType as EventType, WatchResponseSchema } from "../../src/grpc/proto/etcd_pb.ts";
+import { Event_EventType as EventType, WatchResponseSchema } from "../../src/etcd/proto/etcd_pb.ts";
 import type { Change, Message, Told } from "../watch/validate.ts";
 import {
   type EtcdTold,

@@ -6,7 +6,7 @@ import {
   Event_EventType as EventType,
   type KeyValue,
   type WatchResponse,
-} from "../../src/grpc/proto/etcd_pb.ts";
+} from "../../src/etcd/proto/etcd_pb.ts";
 import type { Change, Message, Told } from "../watch/validate.ts";
 import { lies, type Reading, staleness, type Transfer } from "./bank-checks.ts";
 import { type Connection, connectionProblems } from "./watch-checks.ts";

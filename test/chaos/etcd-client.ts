@@ -1,7 +1,7 @@
 /** Calls of etcd's API over gRPC, and strictly what their ends say of the outcome. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { Code } from "../../src/grpc/status.ts";
-import { type methodOf, RpcClient, type Status } from "../grpc/rpc-client.ts";
+import { type methodOf, RpcClient, type Status } from "../etcd/rpc-client.ts";
 import type { Ground, Outcome } from "./ask.ts";
 import { UnexpectedAnswer } from "./exchange.ts";
 import type { Interval } from "./workload.ts";

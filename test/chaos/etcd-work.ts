@@ -9,8 +9,8 @@ import {
   type RangeResponse,
   Watch,
   type WatchResponse,
-} from "../../src/grpc/proto/etcd_pb.ts";
-import { RpcClient } from "../grpc/rpc-client.ts";
+} from "../../src/etcd/proto/etcd_pb.ts";
+import { RpcClient } from "../etcd/rpc-client.ts";
 import { until } from "../integration/until.ts";
 import type { Change, Message, Told } from "../watch/validate.ts";
 import type { Ground } from "./ask.ts";

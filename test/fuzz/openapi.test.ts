@@ -4,7 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
-import { startEtcdSite } from "../grpc/etcd-site.ts";
+import { startEtcdSite } from "../etcd/etcd-site.ts";
 import { Prng } from "../prng.ts";
 import { answerOrWait, ROUNDS, SEED } from "./strange.ts";
 

@@ -1,7 +1,7 @@
 /** What the tests share that send well-formed requests with strange values. */
 import type { Writable } from "node:stream";
 import { setImmediate } from "node:timers/promises";
-import type { EtcdSite } from "../grpc/etcd-site.ts";
+import type { EtcdSite } from "../etcd/etcd-site.ts";
 import { Prng } from "../prng.ts";
 import { within } from "../service/lab.ts";
 

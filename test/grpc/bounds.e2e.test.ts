@@ -4,13 +4,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { DescMessage } from "@bufbuild/protobuf";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { frameOf } from "../../src/grpc/frames.ts";
-import { KV, Maintenance, Watch } from "../../src/grpc/proto/etcd_pb.ts";
+import { KV, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { clientMemoryBytes } from "../../src/server/limits.ts";
 import { Cluster, type Member } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
 import { callHeaders, Flag, type Frame, headerBlock, RawConnection, Type } from "./raw-http2.ts";
-import { type methodOf, RpcClient } from "./rpc-client.ts";
+import { type methodOf, RpcClient } from "../etcd/rpc-client.ts";
 
 type AnyMethod = Parameters<typeof methodOf<DescMessage, DescMessage>>[0];
 

@@ -1,19 +1,19 @@
 /** The server of gRPC alone, with a service that answers when the test says so. */
 import { createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { CallAccess } from "../../src/grpc/access.ts";
+import { CallAccess } from "../../src/etcd/access.ts";
 import { type Handlers, type Served, served } from "../../src/grpc/exchange.ts";
 import { frameOf } from "../../src/grpc/frames.ts";
-import { KV, Watch } from "../../src/grpc/proto/etcd_pb.ts";
-import { Health } from "../../src/grpc/proto/health_pb.ts";
+import { KV, Watch } from "../../src/etcd/proto/etcd_pb.ts";
+import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { ClientMemory } from "../../src/service/client-memory.ts";
+import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
 import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
-import { RpcClient } from "./rpc-client.ts";
+import { RpcClient } from "../etcd/rpc-client.ts";
 
 async function listening(methods: Iterable<readonly [string, Served]>, gate = new Gate()) {
   const memory = new ClientMemory({ bytesMax: 1_000_000, patienceMs: 60_000 }, nodeClock);

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { PassThrough } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { BodyReceiver, type Received } from "../../src/http/body-receiver.ts";
-import { ClientMemory } from "../../src/service/client-memory.ts";
+import { ClientMemory } from "../../src/request/memory.ts";
 import { LargeWork } from "../../src/http/large-work.ts";
 import { Turns } from "../../src/lib/turns.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";

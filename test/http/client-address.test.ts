@@ -1,7 +1,7 @@
 /** Who a client is, as far as shares go. */
 import type { Socket } from "node:net";
 import { expect, test } from "vitest";
-import { Client } from "../../src/http/client.ts";
+import { Client } from "../../src/net/client.ts";
 
 test.each([
   ["192.0.2.7", "192.0.2.7"],

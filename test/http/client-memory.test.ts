@@ -2,12 +2,7 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeAll, afterAll, beforeEach, describe, expect, test, vi } from "vitest";
-import {
-  type Client,
-  ClientMemory,
-  Holding,
-  UNCOUNTED_BYTES,
-} from "../../src/service/client-memory.ts";
+import { type Client, ClientMemory, Holding, UNCOUNTED_BYTES } from "../../src/request/memory.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { Lab } from "../service/lab.ts";
 import { failureIn, type RawConnection, Site } from "./site.ts";

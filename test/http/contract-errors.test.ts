@@ -1,7 +1,7 @@
 /** The table of errors (section 7): every code, its status, and what it says of a write. */
 import { describe, expect, test } from "vitest";
 import { type Code, HttpError, STATUS_CODES } from "../../src/http/errors.ts";
-import { type ErrorCode, ServiceError } from "../../src/service/errors.ts";
+import { type ErrorCode, ServiceError } from "../../src/request/errors.ts";
 
 /** As the contract has them, and those that it leaves to what is usual. */
 const TABLE: Readonly<Record<number, readonly Code[]>> = {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
 import { RESPONSE_HEADERS } from "../../src/http/headers.ts";
-import { watchEvent } from "../../src/http/routes/answers.ts";
+import { watchEvent } from "../../src/http/openapi/responses.ts";
 import { Lab } from "../service/lab.ts";
 import { type Case, errors, JSON_A, locked, successes } from "./openapi-cases.ts";
 import { askAs, described, fits, operation } from "./openapi-check.ts";

@@ -15,7 +15,7 @@ import { LargeWork } from "../../src/http/large-work.ts";
 import { Responder } from "../../src/http/responses.ts";
 import { addRoutes } from "../../src/http/server.ts";
 import { Turns } from "../../src/lib/turns.ts";
-import { ClientMemory } from "../../src/service/client-memory.ts";
+import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { Lab } from "../service/lab.ts";

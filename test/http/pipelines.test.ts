@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import Fastify from "fastify";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { PIPELINED_MAX } from "../../src/http/limits.ts";
-import { limitPipelines } from "../../src/http/turns.ts";
+import { limitPipelines } from "../../src/net/pipelining.ts";
 import type { Backup } from "../../src/service/backups.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { connectionsOf, Site } from "./site.ts";

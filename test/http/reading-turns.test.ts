@@ -2,7 +2,7 @@
 import { createServer, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { expect, test } from "vitest";
-import { limitReading } from "../../src/http/turns.ts";
+import { limitReading } from "../../src/net/pipelining.ts";
 import { eventually } from "../eventually.ts";
 import { connectionsOf } from "./site.ts";
 

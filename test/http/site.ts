@@ -13,7 +13,7 @@ import { createClientServer } from "../../src/http/server.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
 import { Turns } from "../../src/lib/turns.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { ClientMemory } from "../../src/service/client-memory.ts";
+import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import type { Overviews } from "../../src/service/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";

@@ -2,8 +2,8 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
-import { Watch } from "../../src/grpc/proto/etcd_pb.ts";
-import { RpcClient } from "../grpc/rpc-client.ts";
+import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
+import { RpcClient } from "../etcd/rpc-client.ts";
 import { basic, call, put } from "./client.ts";
 import { Cluster, type Settings, temporaryDirectory } from "./cluster.ts";
 import { until } from "./until.ts";

@@ -2,8 +2,8 @@
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { Cluster as ClusterApi } from "../../src/grpc/proto/etcd_pb.ts";
-import { RpcClient } from "../grpc/rpc-client.ts";
+import { Cluster as ClusterApi } from "../../src/etcd/proto/etcd_pb.ts";
+import { RpcClient } from "../etcd/rpc-client.ts";
 import { call, get, keyUrl, put } from "./client.ts";
 import { Cluster, type ClusterOptions, ELECTION_MS, type Member } from "./cluster.ts";
 import { until } from "./until.ts";

@@ -2,9 +2,9 @@
 import { request as httpRequest } from "node:http";
 import { text as readAll } from "node:stream/consumers";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { AuthRoleListRequestSchema, Auth, KV } from "../../src/grpc/proto/etcd_pb.ts";
+import { AuthRoleListRequestSchema, Auth, KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { create } from "@bufbuild/protobuf";
-import { RpcClient } from "../grpc/rpc-client.ts";
+import { RpcClient } from "../etcd/rpc-client.ts";
 import { call } from "./client.ts";
 import { Cluster } from "./cluster.ts";
 

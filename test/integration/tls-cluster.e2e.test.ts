@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { quorate } from "../cli/run.ts";
-import { healthBy } from "../grpc/health.ts";
+import { healthBy } from "../etcd/health.ts";
 import { Certificates } from "./certificates.ts";
 import { serve, type Settings, temporaryDirectory } from "./cluster.ts";
 import type { NodeProcess } from "./node-process.ts";

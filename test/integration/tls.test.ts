@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
 import { closed } from "../eventually.ts";
-import { healthBy } from "../grpc/health.ts";
+import { healthBy } from "../etcd/health.ts";
 import { Certificates } from "./certificates.ts";
 import { call, type Reply } from "./client.ts";
 import { serve, temporaryDirectory } from "./cluster.ts";

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { encodeCommand } from "../../src/kv/command.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { acceptForward, acceptRead } from "../../src/service/answers.ts";
+import { acceptForward, acceptRead } from "../../src/cluster/leader-rpc.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
 

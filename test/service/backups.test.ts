@@ -1,7 +1,7 @@
 /** Copies of the whole state, of any node, and snapshots by hand (http-api.md, section 2). */
 import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
-import type { ServiceError } from "../../src/service/errors.ts";
+import type { ServiceError } from "../../src/request/errors.ts";
 import { chunksOf, sums } from "../kv/fixtures.ts";
 import { bytesOfBackup, contentOf, watchViews } from "./frozen.ts";
 import { failure, keyFor, Lab, linearizable, putOf, stale, within } from "./lab.ts";

@@ -6,10 +6,10 @@ import { configurationOf } from "../../src/raft/membership.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import type { Clock, Millis } from "../../src/lib/clock.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
-import { type Answered, DivergenceCheck } from "../../src/service/divergence.ts";
+import { type Answered, DivergenceCheck } from "../../src/cluster/divergence.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { ConsistencyCheck } from "../../src/service/consistency-check.ts";
-import { LeaderWatch } from "../../src/service/leader-watch.ts";
+import { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
+import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
 import {
   decodeDigestQuestion,
   decodeDigestReply,

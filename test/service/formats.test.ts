@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { decodeCommand, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
-import type { ServiceError } from "../../src/service/errors.ts";
+import type { ServiceError } from "../../src/request/errors.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
 

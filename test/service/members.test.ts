@@ -4,7 +4,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import type { MemberChange } from "../../src/raft/change.ts";
 import { memberOf } from "../../src/raft/membership.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { ServiceError } from "../../src/service/errors.ts";
+import { ServiceError } from "../../src/request/errors.ts";
 import { failure, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
 

@@ -7,7 +7,7 @@ import { KvStore } from "../../src/kv/store.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, type NodeId, type Term } from "../../src/raft/types.ts";
-import { QuotaKeeper, type QuotaKeeperDeps, SILENCE_MS } from "../../src/service/quota-keeper.ts";
+import { QuotaKeeper, type QuotaKeeperDeps, SILENCE_MS } from "../../src/cluster/quota-keeper.ts";
 import { chunksOf, del, put, restore } from "../kv/fixtures.ts";
 
 const term = 3 as Term;

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Quota } from "../../src/kv/command.ts";
 import type { Millis } from "../../src/lib/clock.ts";
-import { SpaceAlarm } from "../../src/service/space.ts";
+import { SpaceAlarm } from "../../src/cluster/space.ts";
 
 /** An alarm after a write was refused, and then everything was deleted. */
 function afterShortage(quota: Quota) {

@@ -4,7 +4,7 @@ import type { Author } from "../../src/kv/auth/users.ts";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
 import { prefixEnd } from "../../src/kv/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import type { Call, ReadCall } from "../../src/service/call.ts";
+import type { Call, ReadCall } from "../../src/request/call.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";

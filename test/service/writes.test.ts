@@ -3,7 +3,7 @@ import { ABSENT } from "../../src/kv/compare.ts";
 import { afterEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { PlainCommand } from "../../src/kv/command.ts";
-import type { ServiceError } from "../../src/service/errors.ts";
+import type { ServiceError } from "../../src/request/errors.ts";
 import {
   bytes,
   failure,

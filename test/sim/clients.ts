@@ -1,7 +1,7 @@
 /** Clients of all nodes, and the history of what they asked and were told. */
 import type { Prng } from "../prng.ts";
 import type { AnyOperation, ExpireOperation } from "../checker/history.ts";
-import { callWithin } from "../../src/service/call.ts";
+import { callWithin } from "../../src/request/call.ts";
 import { isKnownToEtcd, requestByEtcd } from "./etcd-requests.ts";
 import type { EventQueue } from "./events.ts";
 import type { SwarmOptions } from "./options.ts";

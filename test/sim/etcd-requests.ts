@@ -7,9 +7,9 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { Backend } from "../../src/grpc/backend.ts";
+import { Backend } from "../../src/etcd/backend.ts";
 import type { CallContext } from "../../src/grpc/exchange.ts";
-import { kvHandlers } from "../../src/grpc/kv.ts";
+import { kvHandlers } from "../../src/etcd/kv.ts";
 import {
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
@@ -25,13 +25,13 @@ import {
   type ResponseOp,
   TxnRequestSchema,
   TxnResponseSchema,
-} from "../../src/grpc/proto/etcd_pb.ts";
+} from "../../src/etcd/proto/etcd_pb.ts";
 import { asRpcError, Code } from "../../src/grpc/status.ts";
 import { keyOf, prefixEnd } from "../../src/kv/key.ts";
-import { bytesOfKey } from "../../src/grpc/messages.ts";
+import { bytesOfKey } from "../../src/etcd/messages.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
 import { must } from "../../src/lib/assert.ts";
-import type { Call } from "../../src/service/call.ts";
+import type { Call } from "../../src/request/call.ts";
 import { Gate } from "../../src/service/gate.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type {

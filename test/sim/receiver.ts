@@ -3,7 +3,7 @@ import type { RaftNode } from "../../src/node/node.ts";
 import type { PeerBook } from "../../src/node/identity.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { admission } from "../../src/server/members/admission.ts";
+import { admission } from "../../src/cluster/admission.ts";
 import type { Sender } from "../../src/transport/identity.ts";
 import type { Copies } from "./copies.ts";
 import type { Receiver, SimNetwork } from "./network.ts";

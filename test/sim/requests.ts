@@ -8,10 +8,10 @@ import { NO_LEASE, type Operation, type Txn } from "../../src/kv/operation.ts";
 import type { OperationResult } from "../../src/kv/result.ts";
 import { isReadOnly } from "../../src/kv/txn.ts";
 import type { KeyValue } from "../../src/kv/version.ts";
-import type { Call } from "../../src/service/call.ts";
-import { ServiceError } from "../../src/service/errors.ts";
+import type { Call } from "../../src/request/call.ts";
+import { ServiceError } from "../../src/request/errors.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
-import type { ReadCall } from "../../src/service/call.ts";
+import type { ReadCall } from "../../src/request/call.ts";
 import type {
   AnyOperation,
   Item,

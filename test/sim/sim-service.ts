@@ -15,11 +15,11 @@ import {
   acceptMembers,
   acceptRead,
   type AskedNode,
-} from "../../src/service/answers.ts";
-import { DivergenceCheck } from "../../src/service/divergence.ts";
-import type { ConsistencyCheck } from "../../src/service/consistency-check.ts";
+} from "../../src/cluster/leader-rpc.ts";
+import { DivergenceCheck } from "../../src/cluster/divergence.ts";
+import type { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../src/service/kv-service.ts";
-import { LeaderWatch } from "../../src/service/leader-watch.ts";
+import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
 import type { PeerCalls } from "../../src/transport/call.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import type { EventQueue } from "./events.ts";

@@ -6,8 +6,8 @@ import { pipeline } from "node:stream/promises";
 import { setImmediate as nextRound } from "node:timers/promises";
 import { z } from "zod";
 import type { Backup } from "../../service/backups.ts";
-import { type ClientMemory, Holding } from "../../service/client-memory.ts";
-import { Client } from "../client.ts";
+import { type ClientMemory, Holding } from "../../request/memory.ts";
+import { Client } from "../../net/client.ts";
 import { anyParams, readParams, wholeNumber } from "../params.ts";
 import {
   ANY_ERRORS,
@@ -17,10 +17,10 @@ import {
   READ_ANSWER,
   READ_ERRORS,
   WRITE_ERRORS,
-} from "../parts.ts";
+} from "../openapi/parts.ts";
 import { jsonAnswer, readHeaders, replayHeaders } from "../responses.ts";
 import { route, SENT } from "../route.ts";
-import { compacted, contentHash, savedSnapshot } from "./answers.ts";
+import { compacted, contentHash, savedSnapshot } from "../openapi/responses.ts";
 import { readCall } from "./long-poll.ts";
 
 /** How often the memory that a backup keeps is checked. */

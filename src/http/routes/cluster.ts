@@ -1,7 +1,7 @@
 /** Who is a member and who leads: shown by any node, and changed through any of them. */
 import { z } from "zod";
-import type { MemberView } from "../../service/cluster-view.ts";
-import { ServiceError } from "../../service/errors.ts";
+import type { MemberView } from "../../cluster/cluster-view.ts";
+import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import {
   addChange,
@@ -10,15 +10,22 @@ import {
   moveChange,
   namedChange,
   PATTERNS,
-} from "../../service/member-changes.ts";
-import type { MemberChanges } from "../../service/members.ts";
+} from "../../cluster/member-changes.ts";
+import type { MemberChanges } from "../../cluster/members.ts";
 import { type Code, noRoute } from "../errors.ts";
 import { anyParams } from "../params.ts";
-import { ANY_ERRORS, CHANGE_REQUEST, component, json, NODE_REQUEST, NOT_SERVED } from "../parts.ts";
+import {
+  ANY_ERRORS,
+  CHANGE_REQUEST,
+  component,
+  json,
+  NODE_REQUEST,
+  NOT_SERVED,
+} from "../openapi/parts.ts";
 import { invalid } from "../request.ts";
 import { type Answer, jsonAnswer } from "../responses.ts";
 import { type RouteContext, route } from "../route.ts";
-import { cluster, leader, member, members } from "./cluster-answers.ts";
+import { cluster, leader, member, members } from "../openapi/cluster-responses.ts";
 
 const MEMBERS = "/v1/cluster/members";
 const LEADER = "/v1/cluster/leader";

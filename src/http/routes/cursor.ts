@@ -12,7 +12,7 @@ import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { isKeySize, type Key, keyOf } from "../../kv/key.ts";
 import type { ListRange } from "../../kv/range.ts";
-import type { ServiceError } from "../../service/errors.ts";
+import type { ServiceError } from "../../request/errors.ts";
 import { invalid } from "../request.ts";
 
 /** A place in a list. */

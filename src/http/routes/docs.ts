@@ -3,7 +3,7 @@
  */
 import { z } from "zod";
 import { assetOf, documentOf, FILE_HEADERS, PAGE_HEADERS, page } from "../documents.ts";
-import { ANY_ERRORS, json, text } from "../parts.ts";
+import { ANY_ERRORS, json, text } from "../openapi/parts.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import { TEXT } from "./status.ts";
 

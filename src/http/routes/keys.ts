@@ -6,7 +6,7 @@ import type { PlainCommand } from "../../kv/command.ts";
 import type { Key } from "../../kv/key.ts";
 import { type LeaseChoice, NO_LEASE } from "../../kv/operation.ts";
 import type { LeaseId } from "../../kv/version.ts";
-import { ServiceError } from "../../service/errors.ts";
+import { ServiceError } from "../../request/errors.ts";
 import { textValue } from "../body.ts";
 import { HttpError, withHeaders } from "../errors.ts";
 import { jsonOf } from "../json-pieces.ts";
@@ -32,11 +32,11 @@ import {
   notModified,
   PUT_ANSWER,
   PUT_ERRORS,
-} from "../parts.ts";
+} from "../openapi/parts.ts";
 import { invalid, keyFromPath, writeConditions } from "../request.ts";
 import { type Answer, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
-import { simpleValue } from "./answers.ts";
+import { simpleValue } from "../openapi/responses.ts";
 import { type Found, readOrWait } from "./long-poll.ts";
 import { keyWatch } from "./watch.ts";
 

@@ -27,11 +27,11 @@ import {
   PUT_ANSWER,
   PUT_ERRORS,
   WRITE_ERRORS,
-} from "../parts.ts";
+} from "../openapi/parts.ts";
 import { acceptsOnlyBytes, keyFromPath } from "../request.ts";
 import { type Answer, expiryHeaders, keyHeaders, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
-import { counter, deleteResult, keyValue, putResult } from "./answers.ts";
+import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
 import { describe, describeExpiry, describeMetadata, textOf } from "./describe.ts";
 import { readOrWait } from "./long-poll.ts";
 import { deleteOf, noSuchKey, putFields, putOf, SINCE_TEXT, SLASHES } from "./keys.ts";

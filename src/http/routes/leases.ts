@@ -9,11 +9,11 @@ import { noSuchLease } from "../../service/refusals.ts";
 import { jsonOf } from "../json-pieces.ts";
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX, LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { anyParams, flag, leaseId, leaseIdText, pageParams, ttl, wholeNumber } from "../params.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../parts.ts";
+import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
 import { invalid } from "../request.ts";
 import { jsonAnswer, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
-import { deleteResult, lease, leaseList, leaseWithKeys } from "./answers.ts";
+import { deleteResult, lease, leaseList, leaseWithKeys } from "../openapi/responses.ts";
 import { cursorOf, damaged, keyOfCursor } from "./cursor.ts";
 import { describeKey, describeLeaseId } from "./describe.ts";
 

@@ -2,14 +2,14 @@
 import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
 import type { HeldLock, LockState } from "../../service/locks.ts";
-import { Client } from "../client.ts";
+import { Client } from "../../net/client.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { anyParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../parts.ts";
+import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
 import { jsonAnswer, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
-import { lock, lockList, lockState, released } from "./answers.ts";
+import { lock, lockList, lockState, released } from "../openapi/responses.ts";
 import { cursorOf, keyOfCursor } from "./cursor.ts";
 import { textOf } from "./describe.ts";
 

@@ -5,7 +5,7 @@ import { prefixRange } from "../../kv/query.ts";
 import type { ListRange } from "../../kv/range.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Reading } from "../../service/reads.ts";
-import type { ReadCall } from "../../service/call.ts";
+import type { ReadCall } from "../../request/call.ts";
 import { keyFrom } from "../body.ts";
 import { jsonOf } from "../json-pieces.ts";
 import {
@@ -15,11 +15,18 @@ import {
   LIST_ENTRIES_DEFAULT,
 } from "../limits.ts";
 import { flag, keyText, pageParams, readParams, waitParams, wholeNumber } from "../params.ts";
-import { component, json, notModified, READ_ANSWER, READ_ERRORS, REQUEST } from "../parts.ts";
+import {
+  component,
+  json,
+  notModified,
+  READ_ANSWER,
+  READ_ERRORS,
+  REQUEST,
+} from "../openapi/parts.ts";
 import { invalid, preferredWaitMs } from "../request.ts";
 import { type Answer, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type Values } from "../route.ts";
-import { batch, list } from "./answers.ts";
+import { batch, list } from "../openapi/responses.ts";
 import { cursorFor, placeOf } from "./cursor.ts";
 import { describe, describedBytes, describeExpiry, describeItem, describeKey } from "./describe.ts";
 import { changeOrQuiet, readCall } from "./long-poll.ts";

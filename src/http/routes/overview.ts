@@ -2,7 +2,7 @@
 import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
 import type { Overview, MemberOverview } from "../../service/overview.ts";
-import { ANY_ERRORS, AUTH_ERRORS, component, json } from "../parts.ts";
+import { ANY_ERRORS, AUTH_ERRORS, component, json } from "../openapi/parts.ts";
 import { jsonAnswer } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import type { About } from "./status.ts";

@@ -4,9 +4,9 @@ import type { Item } from "../../kv/range.ts";
 import type { Fragment } from "../../watch/batch.ts";
 import type { Watch } from "../../watch/hub.ts";
 import type { Sink, WatchFailure } from "../../watch/watcher.ts";
-import type { ClientMemory } from "../../service/client-memory.ts";
+import type { ClientMemory } from "../../request/memory.ts";
 import { CountedWrites } from "../counted-writes.ts";
-import { Client } from "../client.ts";
+import { Client } from "../../net/client.ts";
 import {
   COMMENT,
   encodeBookmark,

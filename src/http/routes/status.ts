@@ -6,10 +6,10 @@ import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Overview } from "../../service/overview.ts";
 import { flag } from "../params.ts";
-import { ANY_ERRORS, AUTH_ERRORS, json, text } from "../parts.ts";
+import { ANY_ERRORS, AUTH_ERRORS, json, text } from "../openapi/parts.ts";
 import { type Answer, jsonAnswer } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
-import { status, version } from "./status-answers.ts";
+import { status, version } from "../openapi/status-responses.ts";
 
 /** What the status routes need to know about the program. */
 export interface About {

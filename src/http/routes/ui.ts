@@ -1,6 +1,6 @@
 /** Serves the page that shows the cluster as it lives: docs/UI.md. Its files are in `src/ui`. */
 import { assetOf, FILE_HEADERS } from "../documents.ts";
-import { ANY_ERRORS, text } from "../parts.ts";
+import { ANY_ERRORS, text } from "../openapi/parts.ts";
 import { pathOf, urlOf } from "../request.ts";
 import { nodeRoute } from "../route.ts";
 

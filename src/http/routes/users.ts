@@ -7,8 +7,8 @@ import { type KeyRange, prefixRange } from "../../kv/query.ts";
 import { credentialsIn } from "../../service/auth/credentials.ts";
 import { byteName, textOfName } from "../../service/auth/names.ts";
 import type { TokenView } from "../../service/auth/users.ts";
-import { type Call, userOf } from "../../service/call.ts";
-import { ServiceError } from "../../service/errors.ts";
+import { type Call, userOf } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
 import { anyParams, ttl } from "../params.ts";
 import {
@@ -19,12 +19,12 @@ import {
   READ_ERRORS,
   REQUEST,
   WRITE_ERRORS,
-} from "../parts.ts";
+} from "../openapi/parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
 import { jsonAnswer } from "../responses.ts";
 import { route } from "../route.ts";
 import { describeKeys } from "./describe.ts";
-import * as shapes from "./user-answers.ts";
+import * as shapes from "../openapi/user-responses.ts";
 
 const USERS = "/v1/users";
 const ROLES = "/v1/roles";

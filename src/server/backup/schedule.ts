@@ -10,7 +10,7 @@ import { nodeClock } from "../../lib/node-clock.ts";
 import type { Turns } from "../../lib/turns.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Backup } from "../../service/backups.ts";
-import { ownCall } from "../../service/call.ts";
+import { ownCall } from "../../request/call.ts";
 import type { Parts } from "../assemble.ts";
 import type { Config } from "../config.ts";
 import { durationMs } from "../config-values.ts";

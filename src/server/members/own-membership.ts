@@ -1,8 +1,8 @@
 /** What a node does about its own membership: when its address changes, it stops, or is removed. */
 import { nodeClock } from "../../lib/node-clock.ts";
 import { memberOf } from "../../raft/membership.ts";
-import { ownCall } from "../../service/call.ts";
-import { ServiceError } from "../../service/errors.ts";
+import { ownCall } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { Parts } from "../assemble.ts";
 import type { Log } from "../log.ts";

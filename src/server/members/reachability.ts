@@ -3,7 +3,7 @@ import type { Config } from "../config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { hostIn } from "../../lib/node-tls.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { MemberView } from "../../service/cluster-view.ts";
+import type { MemberView } from "../../cluster/cluster-view.ts";
 import type { Parts } from "../assemble.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
 import { addressText, isLoopback } from "../config-values.ts";

@@ -1,6 +1,6 @@
 /** The metrics and events of a node, and the overview of the cluster that is made of them. */
 import packageJson from "../../../package.json" with { type: "json" };
-import { ETCD_VERSION } from "../../grpc/backend.ts";
+import { ETCD_VERSION } from "../../etcd/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import type { Turns } from "../../lib/turns.ts";

@@ -10,7 +10,7 @@ import { type NodeIdentity, readIdentity } from "../../node/identity.ts";
 import { type Entry, decodeRecoveryRequest } from "../../raft/entry.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
-import { roleOf } from "../../service/cluster-view.ts";
+import { roleOf } from "../../cluster/cluster-view.ts";
 import type { ReadableDisk } from "../../storage/disk.ts";
 import { NodeFolder } from "../../storage/node-disk.ts";
 import { recoverLog } from "../../storage/recovery.ts";

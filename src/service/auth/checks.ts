@@ -3,7 +3,7 @@ import type { AuthChange } from "../../kv/auth/change.ts";
 import { USER_BYTES_MAX } from "../../kv/auth/users.ts";
 import { isKeySize, KEY_BYTES_MAX } from "../../kv/key.ts";
 import type { KeyRange } from "../../kv/query.ts";
-import { ServiceError } from "../errors.ts";
+import { ServiceError } from "../../request/errors.ts";
 import { accessRefused } from "../refusals.ts";
 
 /** Throws a ServiceError if a name or a key is too long. */

@@ -2,7 +2,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
 import { Shares } from "../../lib/shares.ts";
-import { ServiceError } from "../errors.ts";
+import { ServiceError } from "../../request/errors.ts";
 import { hashToken, isPassword, newToken } from "./node-secrets.ts";
 
 export interface Password {

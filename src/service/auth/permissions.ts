@@ -7,8 +7,8 @@ import { type Command, encodeCommand, type Once, type PlainCommand } from "../..
 import type { KvResult, KvStore } from "../../kv/store.ts";
 import type { Millis } from "../../lib/clock.ts";
 import { type AuditLog, type Action, actionsOf } from "../audit.ts";
-import { type Call, userOf } from "../call.ts";
-import { type ErrorCode, ServiceError } from "../errors.ts";
+import { type Call, userOf } from "../../request/call.ts";
+import { type ErrorCode, ServiceError } from "../../request/errors.ts";
 import { accessRefused, isAboutUsers, refusalError } from "../refusals.ts";
 import { checkedReplay } from "../replays.ts";
 import type { Writer } from "../writes.ts";

@@ -8,8 +8,8 @@ import { membersOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { PeerCalls } from "../../transport/call.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
-import { asCallError } from "../leader-calls.ts";
-import type { LeaderWatch } from "../leader-watch.ts";
+import { asCallError } from "../../cluster/leader-calls.ts";
+import type { LeaderWatch } from "../../cluster/leader-watch.ts";
 
 export interface PropagationDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers">;

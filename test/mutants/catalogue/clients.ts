@@ -3,8 +3,8 @@ import type { Mutation } from "../mutation.ts";
 
 const chain = "src/kv/state-hash.ts";
 const compare = "src/kv/compare.ts";
-const errors = "src/service/errors.ts";
-const forward = "src/service/leader-calls.ts";
+const errors = "src/request/errors.ts";
+const forward = "src/cluster/leader-calls.ts";
 const keyspace = "src/kv/keyspace.ts";
 const kvSnapshot = "src/kv/snapshot.ts";
 const node = "src/node/node.ts";

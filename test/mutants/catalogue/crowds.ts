@@ -7,7 +7,7 @@ export const crowds: readonly Mutation[] = [
     breaks: "A connection is read on while its requests wait for each other.",
     edits: [
       {
-        file: "src/http/turns.ts",
+        file: "src/net/pipelining.ts",
         from: "this.#socket.pause();\n  };",
         to: "};",
       },
@@ -31,7 +31,7 @@ export const crowds: readonly Mutation[] = [
     breaks: "What a watcher holds is counted on after it was taken, where others hold it, too.",
     edits: [
       {
-        file: "src/service/client-memory.ts",
+        file: "src/request/memory.ts",
         from: "return this.#shares.take(next.by.client.address, what.length);",
         to: "return;",
       },
@@ -43,7 +43,7 @@ export const crowds: readonly Mutation[] = [
     breaks: "What another client has is given up for one who has too much.",
     edits: [
       {
-        file: "src/service/client-memory.ts",
+        file: "src/request/memory.ts",
         from: "if (by.client.address === address) return by;",
         to: "return by;",
       },
@@ -103,7 +103,7 @@ export const crowds: readonly Mutation[] = [
     breaks: "All connections that bring something at the same moment are read in one turn.",
     edits: [
       {
-        file: "src/http/turns.ts",
+        file: "src/net/pipelining.ts",
         from: "performance.now() - beganAt > turnMs",
         to: "beganAt < 0",
       },
@@ -115,7 +115,7 @@ export const crowds: readonly Mutation[] = [
     breaks: "All requests that come at the same moment begin in one turn of the event loop.",
     edits: [
       {
-        file: "src/http/turns.ts",
+        file: "src/net/pipelining.ts",
         from: "if (this.#left === 0 || this.#connections.size > 0) return false;",
         to: "",
       },

@@ -1,9 +1,9 @@
 /** Planted bugs: states that differ, and who finds that out. */
 import type { Mutation } from "../mutation.ts";
 
-const check = "src/service/divergence.ts";
+const check = "src/cluster/divergence.ts";
 const hash = "src/kv/state-hash.ts";
-const consistencyCheck = "src/service/consistency-check.ts";
+const consistencyCheck = "src/cluster/consistency-check.ts";
 const gate = "src/service/gate.ts";
 const page = "src/kv/digest.ts";
 const quarantine = "src/server/quarantine.ts";

@@ -1,7 +1,7 @@
 /** Planted bugs: the API of etcd. */
 import type { Mutation } from "../mutation.ts";
 
-const tests = ["test/grpc"];
+const tests = ["test/etcd", "test/grpc"];
 
 export const etcd: readonly Mutation[] = [
   {
@@ -45,7 +45,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "Clients of etcd that ask for the newest state get that of their node.",
     edits: [
       {
-        file: "src/grpc/kv.ts",
+        file: "src/etcd/kv.ts",
         from: 'const consistency = isSerializable ? "stale" : "linearizable";',
         to: 'const consistency = isSerializable ? "stale" : "stale";',
       },
@@ -69,7 +69,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "Progress for a stream of etcd is told when its first watch is there, not the slowest.",
     edits: [
       {
-        file: "src/grpc/watch.ts",
+        file: "src/etcd/watch.ts",
         from: "if (this.#progress === null || this.#progress.unconfirmed.size > 0) return;",
         to: "if (this.#progress === null) return;",
       },
@@ -81,7 +81,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "A transaction of etcd's clients compares one key, where they named a range.",
     edits: [
       {
-        file: "src/grpc/txn.ts",
+        file: "src/etcd/txn.ts",
         from: "return { ...range, relation, target, number: leaseIdOf(number) };",
         to: "return { key: range.key, relation, target, number: leaseIdOf(number) };",
       },
@@ -103,51 +103,51 @@ export const etcd: readonly Mutation[] = [
   {
     id: "B8-gateway-writes-after-the-end",
     breaks: "A stream of the gateway in which two requests fail ends the node.",
-    edits: [{ file: "src/grpc/gateway.ts", from: "    if (this.isOver) return true;\n", to: "" }],
+    edits: [{ file: "src/etcd/gateway.ts", from: "    if (this.isOver) return true;\n", to: "" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B8-snapshot-is-read-after-the-end",
     breaks: "A client of etcd that cancels a snapshot ends the node.",
     edits: [
-      { file: "src/grpc/maintenance.ts", from: "    if (exchange.isOver) return;\n", to: "" },
+      { file: "src/etcd/maintenance.ts", from: "    if (exchange.isOver) return;\n", to: "" },
     ],
-    tests: ["test/grpc/snapshot.test.ts"],
+    tests: ["test/etcd/snapshot.test.ts"],
   },
   {
     id: "B8-gateway-event-has-any-size",
     breaks: "A watch of the gateway makes one string of a revision, however large.",
     edits: [
       {
-        file: "src/grpc/gateway.ts",
+        file: "src/etcd/gateway.ts",
         from: "sum + length, 0) > RESPONSE_BYTES_MAX",
         to: "sum + length, 0) < 0",
       },
     ],
-    tests: ["test/grpc/gateway-bounds.test.ts"],
+    tests: ["test/etcd/gateway-bounds.test.ts"],
   },
   {
     id: "B8-gateway-answer-has-any-size",
     breaks: "The gateway makes one string of an answer, however large.",
     edits: [
       {
-        file: "src/grpc/gateway.ts",
+        file: "src/etcd/gateway.ts",
         from: "message).length > RESPONSE_BYTES_MAX",
         to: "message).length < 0",
       },
     ],
-    tests: ["test/grpc/gateway-bounds.test.ts"],
+    tests: ["test/etcd/gateway-bounds.test.ts"],
   },
   {
     id: "B8-gateway-body-counts-once",
     breaks: "A hundred messages in a body of the gateway count as one request.",
-    edits: [{ file: "src/grpc/gateway.ts", from: "at < messages.length", to: "at < 1" }],
-    tests: ["test/grpc/gateway-bounds.test.ts"],
+    edits: [{ file: "src/etcd/gateway.ts", from: "at < messages.length", to: "at < 1" }],
+    tests: ["test/etcd/gateway-bounds.test.ts"],
   },
   {
     id: "B8-gateway-begins-every-message",
     breaks: "One call of the gateway begins a hundred observers or snapshots.",
-    edits: [{ file: "src/grpc/gateway.ts", from: "all.slice(0, 1)", to: "all" }],
-    tests: ["test/grpc/gateway-bounds.test.ts"],
+    edits: [{ file: "src/etcd/gateway.ts", from: "all.slice(0, 1)", to: "all" }],
+    tests: ["test/etcd/gateway-bounds.test.ts"],
   },
 ];

@@ -69,7 +69,7 @@ export const members: readonly Mutation[] = [
     breaks: "A node that was removed answers every change as done that it had asked for.",
     edits: [
       {
-        file: "src/service/members.ts",
+        file: "src/cluster/members.ts",
         from: 'return status === "committed" ? "done" : "removed";',
         to: 'return "done";',
       },
@@ -213,7 +213,7 @@ export const members: readonly Mutation[] = [
     breaks: "A message to a member is addressed to an earlier machine with its name.",
     edits: [
       {
-        file: "src/server/members/peers.ts",
+        file: "src/cluster/peers.ts",
         from: "this.epoch = Math.max(epoch, this.epoch ?? 0);",
         to: "this.epoch = Math.min(epoch, this.epoch ?? epoch);",
       },
@@ -225,7 +225,7 @@ export const members: readonly Mutation[] = [
     breaks: "A member is asked at its old address only, whatever the operator says.",
     edits: [
       {
-        file: "src/server/members/peers.ts",
+        file: "src/cluster/peers.ts",
         from: "if (tried !== undefined) this.#try(id, [...others, tried]);",
         to: "void [tried, others];",
       },
@@ -237,7 +237,7 @@ export const members: readonly Mutation[] = [
     breaks: "A member that speaks from its new address is still asked where a list has it.",
     edits: [
       {
-        file: "src/server/members/peers.ts",
+        file: "src/cluster/peers.ts",
         from: "    peer.candidates = [];\n    peer.sent = peerUrl",
         to: "    peer.sent = peerUrl",
       },

@@ -217,7 +217,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A copy of a data directory takes the place of the node that still runs with its own.",
     edits: [
       {
-        file: "src/server/members/admission.ts",
+        file: "src/cluster/admission.ts",
         from: ' || (known === "yes" && sender.since === null)',
         to: "",
       },
@@ -279,7 +279,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "A recovering node is admitted, though another machine has its name now.",
     edits: [
       {
-        file: "src/server/members/admission.ts",
+        file: "src/cluster/admission.ts",
         from: "  if (wasRemoved(committed",
         to: '  if (since === null && member) return "yes";\n  if (wasRemoved(committed',
       },

@@ -1,7 +1,7 @@
 /** Planted bugs: where there is no room for more. */
 import type { Mutation } from "../mutation.ts";
 
-const keeper = "src/service/quota-keeper.ts";
+const keeper = "src/cluster/quota-keeper.ts";
 const quota = "src/kv/quota.ts";
 
 export const room: readonly Mutation[] = [

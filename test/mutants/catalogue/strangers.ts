@@ -3,8 +3,8 @@ import type { Mutation } from "../mutation.ts";
 
 const plausible = "src/raft/plausible.ts";
 const transfer = "src/raft/transfer.ts";
-const admission = "src/server/members/admission.ts";
-const proofs = "src/server/members/proofs.ts";
+const admission = "src/cluster/admission.ts";
+const proofs = "src/cluster/proofs.ts";
 const recover = "src/server/offline/recover.ts";
 const peerServer = "src/transport/peer-server.ts";
 const tlsListener = "src/server/tls/listener.ts";

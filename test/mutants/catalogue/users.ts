@@ -161,7 +161,7 @@ export const userRights: readonly Mutation[] = [
     breaks: "A watch of the gateway stays if its client has gone before it began.",
     edits: [
       {
-        file: "src/grpc/gateway.ts",
+        file: "src/etcd/gateway.ts",
         from: "if (reply.raw.destroyed) queueMicrotask(run);",
         to: "if (reply.raw.destroyed) return;",
       },
@@ -184,14 +184,14 @@ export const userRights: readonly Mutation[] = [
     id: "B9-observer-piles-up",
     breaks: "Each value of a leader is kept for an observer that reads nothing.",
     edits: [
-      { file: "src/grpc/election.ts", from: "if (!takesMore) await", to: "if (!takesMore) void" },
+      { file: "src/etcd/election.ts", from: "if (!takesMore) await", to: "if (!takesMore) void" },
     ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B9-watch-keeps-long-bounds",
     breaks: "Each watch keeps megabytes that no limit counts.",
-    edits: [{ file: "src/grpc/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" }],
+    edits: [{ file: "src/etcd/watch.ts", from: "bound.subarray(0, BOUND_BYTES_MAX)", to: "bound" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -203,7 +203,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-waiting-calls-are-not-counted",
     breaks: "Each call that waits for a lock or observes an election keeps megabytes.",
-    edits: [{ file: "src/grpc/access.ts", from: "if (!WAITING.has(method)) ", to: "" }],
+    edits: [{ file: "src/etcd/access.ts", from: "if (!WAITING.has(method)) ", to: "" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -227,7 +227,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X12-any-text-is-an-address",
     breaks: "What another node names as the address of a member is tried, even if it is no URL.",
-    edits: [{ file: "src/server/members/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
+    edits: [{ file: "src/cluster/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
     tests: ["test/server/members/peers.test.ts"],
   },
 ];

@@ -1,6 +1,6 @@
 /** Who may speak to a node while members come and go (M8; reliability 3.4). */
 import { expect, test } from "vitest";
-import { admission } from "../../../src/server/members/admission.ts";
+import { admission } from "../../../src/cluster/admission.ts";
 import { configurationOf } from "../../../src/raft/membership.ts";
 import { asIndex, type Configuration, type NodeId } from "../../../src/raft/types.ts";
 

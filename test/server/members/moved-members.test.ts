@@ -6,7 +6,7 @@ import type { NodeId } from "../../../src/raft/types.ts";
 import type { Parts } from "../../../src/server/assemble.ts";
 import type { Config } from "../../../src/server/config.ts";
 import { findMembers } from "../../../src/server/members/moved-members.ts";
-import { Peers } from "../../../src/server/members/peers.ts";
+import { Peers } from "../../../src/cluster/peers.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
 

@@ -1,6 +1,6 @@
 /** Where the other nodes are while members come, go and move, and who spoke last (M8, M11, M13). */
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { Peers } from "../../../src/server/members/peers.ts";
+import { Peers } from "../../../src/cluster/peers.ts";
 import { foundingConfiguration } from "../../../src/raft/membership.ts";
 import { asIndex, type Configuration, type NodeId } from "../../../src/raft/types.ts";
 

@@ -1,6 +1,6 @@
 /** Who speaks is who it says, or nobody listens. */
 import { expect, test } from "vitest";
-import { Proofs } from "../../../src/server/members/proofs.ts";
+import { Proofs } from "../../../src/cluster/proofs.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import type { Claim } from "../../../src/transport/call-codec.ts";
 import type { Sender } from "../../../src/transport/identity.ts";

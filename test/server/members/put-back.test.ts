@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { configurationOf } from "../../../src/raft/membership.ts";
 import { asIndex, type NodeId } from "../../../src/raft/types.ts";
-import { otherClusterLine } from "../../../src/server/members/other-cluster.ts";
-import { showsPutBack } from "../../../src/server/members/put-back.ts";
+import { otherClusterLine } from "../../../src/cluster/other-cluster.ts";
+import { showsPutBack } from "../../../src/cluster/put-back.ts";
 import {
   checkAddress,
   type Identity,

@@ -1,0 +1,147 @@
+/**
+ * Each node's part in the consistency check: it sends the leader digests of its own state. The next
+ * question tells it the digests of the majority. If these differ, its own state is corrupt.
+ */
+import { byteString } from "../lib/bytes.ts";
+import { digestOfPage } from "../kv/digest.ts";
+import type { Key } from "../kv/key.ts";
+import type { Page, IncrementalRead } from "../kv/range.ts";
+import type { KvStore } from "../kv/store.ts";
+import type { Clock, Millis } from "../lib/clock.ts";
+import type { Term } from "../raft/types.ts";
+import type {
+  DigestQuestion,
+  DigestReply,
+  Capacity,
+  MajorityDigests,
+} from "../transport/digest-codec.ts";
+import { ServiceError } from "../request/errors.ts";
+import { SlicedReads } from "../service/sliced-reads.ts";
+
+export interface ConsistencyCheckDeps {
+  readonly store: Pick<KvStore, "checkRevision" | "digestAt" | "readPage">;
+  readonly clock: Clock;
+  term(): Term;
+  capacity(): Capacity;
+}
+
+export interface Answer extends DigestReply {
+  /** The first key of the next page; null: this page was the last, or was not read. */
+  readonly next: Key | null;
+}
+
+interface Answered {
+  readonly question: DigestQuestion;
+  readonly answer: Answer;
+}
+
+/** A page takes a few milliseconds of the event loop, and one is read in a second. */
+const PAGE_LIMITS = { entries: 1_024, bytes: 256 * 1024, isKeysOnly: false };
+/** The leader does not wait longer for an answer. */
+const PAGE_TIMEOUT_MS = 1_000;
+
+const NOTHING: Answer = { chain: null, page: null, next: null, capacity: null };
+
+export class ConsistencyCheck {
+  readonly #deps: ConsistencyCheckDeps;
+  readonly #reads: SlicedReads;
+  #last: Answered | null = null;
+  #agreed: number | null = null;
+  #isWrong = false;
+  #onWrong: (where: string) => void = () => {};
+
+  constructor(deps: ConsistencyCheckDeps) {
+    this.#deps = deps;
+    this.#reads = new SlicedReads(deps.clock);
+  }
+
+  /** The last number of commands at which this node agreed with a majority; null: none yet. */
+  get agreed(): number | null {
+    return this.#agreed;
+  }
+
+  /** The state of this node is corrupt. */
+  get isWrong(): boolean {
+    return this.#isWrong;
+  }
+
+  get capacity(): Capacity {
+    return this.#deps.capacity();
+  }
+
+  /**
+   * Calls `run` once, if this node's state is corrupt. `where` is a clause such as "in the keys".
+   */
+  whenWrong(run: (where: string) => void): void {
+    this.#onWrong = run;
+  }
+
+  /** The state is corrupt, so from now on this node sends no digests. */
+  retire(): void {
+    this.#isWrong = true;
+  }
+
+  /** Answers the leader. A former leader gets no digests. */
+  async answer(question: DigestQuestion): Promise<Answer> {
+    if (question.term < this.#deps.term()) return NOTHING;
+    if (question.majority !== null) this.#compare(question, question.majority);
+    if (this.#isWrong) return NOTHING;
+    const chain = this.#deps.store.digestAt(question.commandCount);
+    const page = await this.#page(question);
+    const answer = {
+      chain,
+      page: page === null ? null : digestOfPage(page),
+      next: page?.next ?? null,
+      capacity: this.capacity,
+    };
+    this.#last = { question, answer };
+    return answer;
+  }
+
+  /** The majority's digests can be compared only if this node has answered the same question. */
+  #compare({ term }: DigestQuestion, majority: MajorityDigests): void {
+    if (this.#last === null || this.#isWrong) return;
+    const { question, answer } = this.#last;
+    if (question.term !== term || question.round !== majority.round) return;
+    if (areOpposed(answer.chain, majority.chain)) {
+      this.#end(`after ${question.commandCount} commands`);
+    } else if (areOpposed(answer.page, majority.page)) {
+      this.#end(`in the keys at revision ${question.revision}`);
+    } else if (answer.chain !== null && majority.chain !== null) {
+      this.#agreed = question.commandCount;
+    }
+  }
+
+  #end(where: string): void {
+    this.retire();
+    this.#onWrong(where);
+  }
+
+  /** Null: this node does not have the revision yet, has compacted it, or is too busy. */
+  async #page({ start, revision }: DigestQuestion): Promise<Page | null> {
+    const { store, clock } = this.#deps;
+    const deadline = (clock.now() + PAGE_TIMEOUT_MS) as Millis;
+    try {
+      return await this.#reads.run(slicesOf(store, byteString(start) as Key, revision), deadline);
+    } catch (error) {
+      if (error instanceof ServiceError) return null;
+      throw error;
+    }
+  }
+}
+
+/** Checks the revision when the first slice runs, as it may be compacted until then. */
+function* slicesOf(
+  store: Pick<KvStore, "checkRevision" | "readPage">,
+  start: Key,
+  revision: number,
+): IncrementalRead<Page | null> {
+  if (store.checkRevision(revision) !== "ok") return null;
+  const range = { start, end: null, isReverse: false, since: 0, grouping: null };
+  return yield* store.readPage({ range, revision, limits: PAGE_LIMITS });
+}
+
+/** A missing digest contradicts nothing. */
+function areOpposed(own: string | null, others: string | null): boolean {
+  return own !== null && others !== null && own !== others;
+}

@@ -1,0 +1,114 @@
+/** Validates changes of the members, and explains why the leader has refused one. */
+import { isPeerUrl, originIn, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
+import { isPlainName, PLAIN_NAME } from "../lib/text.ts";
+import type { ChangeProblem, MemberChange } from "../raft/change.ts";
+import type { ChangeRefusal } from "../raft/reconfigure.ts";
+import { isNodeId, NODE_ID, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
+import { ServiceError } from "../request/errors.ts";
+
+/** For the schemas of the front ends. */
+export const PATTERNS = { member: NODE_ID, incarnation: PLAIN_NAME } as const;
+/** The pattern of members in words. */
+export const MEMBER_RULE = NODE_ID_RULE;
+
+export interface NewMember {
+  readonly name: string;
+  readonly peerUrl: string;
+  /** A new voter is a learner until it has caught up. */
+  readonly role: "voter" | "learner";
+  /** Names the data directory; null: the first one that joins with this name. */
+  readonly incarnation: string | null;
+}
+
+/** Throws INVALID_PARAM, as the next functions do. */
+export function addChange({ name, peerUrl, role, incarnation }: NewMember): MemberChange {
+  if (incarnation !== null && !isPlainName(incarnation)) {
+    throw wrong('"incarnation" must be 1 to 64 characters of A-Z a-z 0-9 . _ -');
+  }
+  return {
+    type: "add",
+    id: memberName(name),
+    peerUrl: peerUrlIn(peerUrl),
+    incarnation: incarnation ?? "",
+    isJoining: role === "voter",
+  };
+}
+
+export function namedChange(type: "promote" | "demote" | "remove", name: string): MemberChange {
+  return { type, id: memberName(name) };
+}
+
+export function moveChange(name: string, peerUrl: string): MemberChange {
+  return { type: "move", id: memberName(name), peerUrl: peerUrlIn(peerUrl) };
+}
+
+export function memberName(text: string): NodeId {
+  if (isNodeId(text)) return text;
+  throw wrong(`the name of a member has ${NODE_ID_RULE}`);
+}
+
+/** The URL in its normal form, so that equal URLs are equal as text. */
+function peerUrlIn(text: string): string {
+  const url = text.length <= PEER_URL_CHARS_MAX && isPeerUrl(text) ? originIn(text) : null;
+  if (url !== null) return url;
+  throw wrong('"peer_url" must be a URL without a path, such as http://10.0.0.4:5001');
+}
+
+function wrong(text: string): ServiceError {
+  return new ServiceError("INVALID_PARAM", text);
+}
+
+/** After the other refusals the leader is asked again. */
+type FinalRefusal = Exclude<ChangeRefusal, { readonly refused: "not_leader" | "not_ready" }>;
+
+export function asMemberError(refusal: FinalRefusal): ServiceError {
+  switch (refusal.refused) {
+    case "in_progress": {
+      const text = "another change of the members is under way: ask again when it is through";
+      return new ServiceError("CONFIG_CHANGE_IN_PROGRESS", text);
+    }
+    case "behind": {
+      const text = `${listOf(refusal.ids)} must catch up before voting: wait until its lag is gone`;
+      return new ServiceError("UNSAFE_CHANGE", text);
+    }
+    case "unsafe": {
+      const text =
+        "too few of the voters that there would be are here to decide anything: " +
+        `${listOf(refusal.ids)} would have to answer, and cannot`;
+      return new ServiceError("UNSAFE_CHANGE", text);
+    }
+    case "problem":
+      return problemError(refusal);
+  }
+}
+
+function problemError({ problem, id }: ChangeProblem): ServiceError {
+  switch (problem) {
+    case "exists": {
+      const text =
+        `${id} is a member already, with another address or data directory: choose another ` +
+        "name, or remove it first if it is gone";
+      return new ServiceError("MEMBER_EXISTS", text);
+    }
+    case "url_taken":
+      return new ServiceError("MEMBER_EXISTS", `another member has the peer URL given for ${id}`);
+    case "unknown":
+      return new ServiceError("MEMBER_NOT_FOUND", `${id} is no member`);
+    case "not_learner":
+      return new ServiceError("INVALID_REQUEST", `${id} is a voter already`);
+    case "not_voter":
+      return new ServiceError("INVALID_REQUEST", `${id} is a learner already`);
+    case "named_twice":
+      return new ServiceError("INVALID_REQUEST", `${id} is named twice in one change`);
+    case "no_voters":
+      return new ServiceError("UNSAFE_CHANGE", "no voter would be left");
+    case "too_many":
+      return new ServiceError("INVALID_REQUEST", "there would be more than 255 members");
+  }
+}
+
+/** `n1`, `n1 and n2`, `n1, n2 and n3`. */
+function listOf(ids: readonly string[]): string {
+  const last = ids.at(-1) ?? "";
+  return ids.length < 2 ? last : `${ids.slice(0, -1).join(", ")} and ${last}`;
+}

@@ -1,0 +1,320 @@
+/** Shows and changes the members of the cluster, on any node. */
+import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
+import { isDone, withoutOutgoing, type MemberChange } from "../raft/change.ts";
+import { isJoint, memberOf } from "../raft/membership.ts";
+import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
+import type { TransferRefusal } from "../raft/transfer.ts";
+import type { Clock, Millis } from "../lib/clock.ts";
+import type { NodeId, Position } from "../raft/types.ts";
+import type { PeerCalls } from "../transport/call.ts";
+import type { MemberQuestion, MemberReply } from "../transport/member-codec.ts";
+import { PeerCallError } from "../transport/peer-link.ts";
+import { acceptMembers } from "./leader-rpc.ts";
+import type { Permissions } from "../service/auth/permissions.ts";
+import type { Call } from "../request/call.ts";
+import { type Addresses, type ClusterView, clusterView } from "./cluster-view.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { Freshness } from "./read-barrier.ts";
+import { LeaderRequest } from "./leader-request.ts";
+import type { LeaderWatch } from "./leader-watch.ts";
+import { asMemberError } from "./member-changes.ts";
+
+export interface MembersDeps extends Addresses {
+  readonly node: Pick<
+    RaftNode<unknown>,
+    | "change"
+    | "transfer"
+    | "awaitCommit"
+    | "currentMembers"
+    | "status"
+    | "entryStatus"
+    | "whenReached"
+  >;
+  readonly permissions: Permissions;
+  readonly freshness: Pick<Freshness, "caughtUp">;
+  readonly leaders: LeaderWatch;
+  readonly calls: Pick<PeerCalls, "members">;
+  readonly clock: Clock;
+  /** The timeout of calls to the leader, which begins or refuses a change at once. */
+  readonly callTimeoutMs: number;
+}
+
+/** The timeout of a call is so many election timeouts. A new leader hears every member in one. */
+const NEW_LEADER_PARTS = 4;
+
+/** All of these are made, or none. */
+export type MemberChanges = readonly MemberChange[];
+
+type MemberCall = Pick<Call, "deadline" | "author" | "client">;
+
+type Answered<T> = { readonly done: T } | "retry";
+
+/** The outcome of a change. `removed`: this node was removed before it learned the outcome. */
+type ChangeOutcome = "done" | "removed" | Exclude<EntryStatus, "committed">;
+
+/** Promises reject with a ServiceError, at the deadline at the latest. */
+export class Members {
+  readonly #deps: MembersDeps;
+  readonly #waiting = new Set<() => void>();
+  #leader: NodeId | null;
+  #leaderSince: Millis;
+
+  constructor(deps: MembersDeps) {
+    const { leaders, clock } = deps;
+    this.#deps = deps;
+    this.#leader = leaders.leader;
+    this.#leaderSince = clock.now();
+    leaders.listen(() => {
+      if (leaders.leader !== this.#leader) this.#leaderSince = clock.now();
+      this.#leader = leaders.leader;
+    });
+  }
+
+  /** Must be called when the configuration has changed or was committed. */
+  update(): void {
+    for (const look of this.#waiting) look();
+  }
+
+  /** The cluster, as far as this node knows. */
+  view(): ClusterView {
+    const { node, clientUrlOf, peerUrlOf } = this.#deps;
+    const current = this.#current();
+    return clusterView({ current, status: node.status(), clientUrlOf, peerUrlOf });
+  }
+
+  /**
+   * How long the present leader has led without a break, as far as this node knows. Throughout that
+   * time it had a quorum. The value is 0 while this node knows no leader.
+   */
+  get leaderMs(): number {
+    return this.#leader === null ? 0 : this.#deps.clock.now() - this.#leaderSince;
+  }
+
+  #areDone(changes: MemberChanges): boolean {
+    const { configuration, isCommitted } = this.#current();
+    return isCommitted && changes.every((change) => isDone(configuration, change));
+  }
+
+  /**
+   * Makes all the changes or none, in one step, and resolves when they are complete. New voters are
+   * learners then, and are promoted when they have caught up. If the change is lost with its
+   * leader, it is tried again. Resolves to true if there was nothing to do.
+   */
+  change(changes: MemberChanges, call: MemberCall): Promise<boolean> {
+    const what = changes.map(({ type, id }) => `${type} member ${id}`);
+    return this.#operate(call, what, () => this.#change(changes, call));
+  }
+
+  async #change(changes: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
+    const wasDone = this.#areDone(changes);
+    let outcome: ChangeOutcome = "lost";
+    while (outcome === "lost") {
+      const begun = await this.#begin(changes, deadline);
+      outcome = await this.#outcomeOf(begun, changes, deadline);
+    }
+    if (outcome === "done") return wasDone;
+    const text =
+      outcome === "removed"
+        ? "this node was removed from the cluster before it was told what became of the change"
+        : "this node missed what became of the change, catching up by a snapshot";
+    throw new ServiceError("COMMIT_TIMEOUT", `${text}: ask who is a member`);
+  }
+
+  /** The leader takes what any member asks, so this node must know who may do what by now. */
+  async #operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T> {
+    const { freshness, permissions } = this.#deps;
+    await freshness.caughtUp(call.deadline);
+    return permissions.operate(call, what, work);
+  }
+
+  /** Resolves to the position of the entry that begins the change. */
+  #begin(changes: MemberChanges, deadline: Millis): Promise<Position> {
+    return this.#ask({ type: "change", changes }, deadline, (reply) => {
+      if (reply.type !== "changed") return "retry";
+      const { result } = reply;
+      const isForSilence =
+        "refused" in result && (result.refused === "behind" || result.refused === "unsafe");
+      return isForSilence && this.#hasNewLeader() ? "retry" : answeredChange(result);
+    });
+  }
+
+  /** Transfers leadership; null: to the voter with the longest log. Resolves to the new leader. */
+  transfer(target: NodeId | null, call: MemberCall): Promise<NodeId> {
+    const what = `transfer leadership to ${target ?? "any member"}`;
+    return this.#operate(call, [what], () => this.#transfer(target, call));
+  }
+
+  async #transfer(target: NodeId | null, { deadline }: MemberCall): Promise<NodeId> {
+    const to = await this.#ask({ type: "transfer", target }, deadline, (reply) => {
+      if (reply.type !== "transferred") return "retry";
+      if (reply.result === "no_target") {
+        if (target !== null) this.#mustKnow(target);
+        if (this.#hasNewLeader()) return "retry";
+      }
+      return answeredTransfer(reply.result, target);
+    });
+    const { leaders } = this.#deps;
+    return this.#until(
+      () => (leaders.leader === to ? to : null),
+      deadline,
+      `leadership was not taken over by ${to} in time: ask who leads, and try again`,
+    );
+  }
+
+  /** A new leader may refuse a change only because the other members have not answered it yet. */
+  #hasNewLeader(): boolean {
+    const { clock, callTimeoutMs } = this.#deps;
+    return clock.now() - this.#leaderSince < callTimeoutMs / NEW_LEADER_PARTS;
+  }
+
+  /** Asks the leader, and asks again until `read` finds a final answer. */
+  #ask<T>(
+    question: MemberQuestion,
+    deadline: Millis,
+    read: (reply: MemberReply) => Answered<T>,
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const fail = (error: unknown) => {
+        request.end();
+        reject(error);
+      };
+      const onReply = (reply: MemberReply | null) => {
+        const answered = reply === null ? "retry" : read(reply);
+        if (answered === "retry") return request.isEnded ? fail(notTaken()) : request.retry();
+        request.end();
+        resolve(answered.done);
+      };
+      const request = new LeaderRequest(this.#deps, deadline, {
+        ask: (leader) => {
+          this.#askLeader(leader, question, deadline).then(onReply).catch(fail);
+        },
+        // A call in progress ends by the deadline too, and its result says more.
+        onDeadline: () => request.isWaiting && fail(notTaken()),
+        onRemoved: () => request.isWaiting && fail(notPassedOn()),
+      });
+      request.attempt();
+    });
+  }
+
+  /** Null: the request was certainly not sent. */
+  async #askLeader(
+    leader: NodeId,
+    question: MemberQuestion,
+    deadline: Millis,
+  ): Promise<MemberReply | null> {
+    const { node, leaders, calls, clock, callTimeoutMs } = this.#deps;
+    if (leader === leaders.self) return acceptMembers(node, { from: leader, question });
+    try {
+      const leftMs = Math.max(1, deadline - clock.now());
+      return await calls.members(leader, question, Math.min(callTimeoutMs, leftMs));
+    } catch (error) {
+      if (!(error instanceof PeerCallError)) throw error;
+      if (!error.sent) return null;
+      const text = `the leader was asked, and did not answer: ${error.message}`;
+      throw new ServiceError("FORWARD_FAILED", text, { cause: error });
+    }
+  }
+
+  /** Waits until this node knows the outcome of the change that this entry began. */
+  async #outcomeOf(
+    begun: Position,
+    changes: MemberChanges,
+    deadline: Millis,
+  ): Promise<ChangeOutcome> {
+    const { node, leaders } = this.#deps;
+    const isOwnRemoval = changes.every(({ type, id }) => type === "remove" && id === leaders.self);
+    let status: EntryStatus | null = null;
+    const find = (): ChangeOutcome | null => {
+      // Keep the first status, as a snapshot may cover the entry later.
+      status ??= node.entryStatus(begun);
+      if (leaders.isRemoved && isOwnRemoval) return "done";
+      if (status === "lost" || status === "unknown") return status;
+      // A committed change was completed before the one that has removed this node could begin.
+      if (leaders.isRemoved) return status === "committed" ? "done" : "removed";
+      return status === "committed" && this.#isSettled() ? "done" : null;
+    };
+    const text =
+      "the change was begun, and was not through in time: it may be yet; ask who is a member";
+    const stop = node.whenReached(begun.index, () => this.update());
+    try {
+      return await this.#until(find, deadline, text);
+    } finally {
+      stop();
+    }
+  }
+
+  /** No change is in progress. */
+  #isSettled(): boolean {
+    const { configuration, isCommitted } = this.#current();
+    return isCommitted && !isJoint(configuration);
+  }
+
+  /** A removed node gets the joint configuration, and never the final one: so that is derived. */
+  #current(): CurrentConfiguration {
+    const { configuration, index, isCommitted } = this.#deps.node.currentMembers();
+    if (!this.#deps.leaders.isRemoved) return { configuration, index, isCommitted };
+    return { configuration: withoutOutgoing(configuration), index, isCommitted: true };
+  }
+
+  #mustKnow(id: NodeId): void {
+    if (memberOf(this.#current().configuration, id) !== undefined) return;
+    throw new ServiceError("MEMBER_NOT_FOUND", `${id} is no member`);
+  }
+
+  /** Resolves when `find` returns a result. It is called again after each change of the cluster. */
+  #until<T>(find: () => T | null, deadline: Millis, otherwise: string): Promise<T> {
+    const { clock, leaders } = this.#deps;
+    return new Promise((resolve, reject) => {
+      const stop = () => {
+        stopTimer();
+        stopListening();
+        this.#waiting.delete(look);
+      };
+      const look = () => {
+        const found = find();
+        if (found === null) return;
+        stop();
+        resolve(found);
+      };
+      const stopListening = leaders.listen(look);
+      const stopTimer = clock.after(Math.max(0, deadline - clock.now()), () => {
+        stop();
+        reject(new ServiceError("COMMIT_TIMEOUT", otherwise));
+      });
+      this.#waiting.add(look);
+      look();
+    });
+  }
+}
+
+function notTaken(): ServiceError {
+  return new ServiceError("NO_LEADER", "no leader took it in time: nothing was changed");
+}
+
+function notPassedOn(): ServiceError {
+  const text = "this node was removed from the cluster, and nobody took it: ask another node";
+  return new ServiceError("MEMBER_REMOVED", text);
+}
+
+function answeredChange(result: ChangeTaken | ChangeRefusal): Answered<Position> {
+  if (!("refused" in result)) return { done: result };
+  if (result.refused === "not_leader" || result.refused === "not_ready") return "retry";
+  throw asMemberError(result);
+}
+
+function answeredTransfer(
+  result: { readonly target: NodeId } | TransferRefusal,
+  target: NodeId | null,
+): Answered<NodeId> {
+  if (typeof result !== "string") return { done: result.target };
+  if (result === "not_leader") return "retry";
+  if (result === "in_progress") {
+    const text = "leadership is being handed over to another node: ask again when that is done";
+    throw new ServiceError("CONFIG_CHANGE_IN_PROGRESS", text);
+  }
+  const text =
+    target === null
+      ? "no other voter is here and up to date: start them, or wait until they have caught up"
+      : `${target} cannot lead now: it is no voter, does not answer, or is not up to date`;
+  throw new ServiceError("UNSAFE_CHANGE", text);
+}

@@ -1,0 +1,24 @@
+/** What a node logs when a node of another cluster takes it for a member. */
+import type { RaftStatus } from "../raft/status.ts";
+
+/**
+ * Either side may have the only copy of acknowledged writes, and neither can know. So the advice is
+ * for the side without a quorum, and it is never to delete anything.
+ */
+export function otherClusterLine(
+  cluster: string,
+  { id, leader, configuration }: Pick<RaftStatus, "id" | "leader" | "configuration">,
+): string {
+  const what =
+    `nodes of another cluster (${cluster}) take this node for their member ${id}: one side was ` +
+    "restored, recovered or created again without the other, or from a different backup";
+  // A cluster of one has a leader even if it was founded by mistake.
+  if (leader !== null && configuration.voters.length > 1) {
+    return `${what}. This node is part of a quorum: keep its data, and see the log of the caller`;
+  }
+  return (
+    `${what}. Check which side has the data that you need. Only if the other one has it, and has ` +
+    "a leader: stop this node, move its data directory aside, and start it with --join <the URL " +
+    "of one of them>"
+  );
+}

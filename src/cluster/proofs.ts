@@ -1,0 +1,74 @@
+/**
+ * Checks that the sender of a request is the node that it claims to be. The proof is its
+ * incarnation, a random name that only members know. If this node does not know the incarnation,
+ * because the data directory or the member is new, it asks the other members at the addresses in
+ * the configuration, where no stranger can answer.
+ */
+import type { NodeId } from "../raft/types.ts";
+import type { Claim } from "../transport/call-codec.ts";
+import type { Sender } from "../transport/identity.ts";
+
+export interface ProofsDeps {
+  /** Whether this node itself knows that the claim is true. */
+  knows(claim: Claim): boolean;
+  peers(): Iterable<NodeId>;
+  /** Asks a peer whether the claim is true. False: it is not, or there is no answer. */
+  vouch(peer: NodeId, claim: Claim): Promise<boolean>;
+  /** No peer has confirmed the claim of this sender. */
+  onUnknown(sender: Sender): void;
+}
+
+/** How many claims are checked at a time, as strangers can send any number. */
+const QUESTIONS_MAX = 16;
+
+export class Proofs {
+  readonly #deps: ProofsDeps;
+  /** The newest incarnation of each node that a peer has confirmed. */
+  readonly #proven = new Map<NodeId, string>();
+  readonly #asking = new Map<string, Promise<boolean>>();
+
+  constructor(deps: ProofsDeps) {
+    this.#deps = deps;
+  }
+
+  /** Whether the sender is proven. If not, starts to ask the peers. */
+  has(sender: Sender): boolean {
+    if (this.#knows(sender)) return true;
+    void this.find(sender);
+    return false;
+  }
+
+  /** Resolves to whether the sender is proven. If necessary, asks the peers first. */
+  find(sender: Sender): Promise<boolean> {
+    if (this.#knows(sender)) return Promise.resolve(true);
+    const key = `${sender.from} ${sender.incarnation}`;
+    const known = this.#asking.get(key);
+    if (known !== undefined) return known;
+    if (this.#asking.size >= QUESTIONS_MAX) return Promise.resolve(false);
+    const asking = this.#ask(sender).finally(() => this.#asking.delete(key));
+    this.#asking.set(key, asking);
+    return asking;
+  }
+
+  #knows({ from, incarnation }: Sender): boolean {
+    return this.#proven.get(from) === incarnation || this.#deps.knows({ id: from, incarnation });
+  }
+
+  async #ask(sender: Sender): Promise<boolean> {
+    const { from: id, incarnation } = sender;
+    const isTrue = await this.#isVouchedFor({ id, incarnation });
+    if (isTrue) this.#proven.set(id, incarnation);
+    else this.#deps.onUnknown(sender);
+    return isTrue;
+  }
+
+  /** Resolves as soon as one peer confirms the claim, or when all have answered. */
+  #isVouchedFor(claim: Claim): Promise<boolean> {
+    return new Promise((resolve) => {
+      const answers = [...this.#deps.peers()].map(async (peer) => {
+        if (await this.#deps.vouch(peer, claim)) resolve(true);
+      });
+      void Promise.all(answers).then(() => resolve(false));
+    });
+  }
+}

@@ -1,0 +1,205 @@
+/** Waits until this node's state is new enough to answer a read. */
+import type { Clock, Millis } from "../lib/clock.ts";
+import type { KvResult, KvStore } from "../kv/store.ts";
+import type { RaftNode, ReadProof } from "../node/node.ts";
+import type { Index, NodeId } from "../raft/types.ts";
+import type { Call, Consistency, ReadCall } from "../request/call.ts";
+import { NotLeaderError, ServiceError } from "../request/errors.ts";
+import type { LeaderCalls, ReadIndex } from "./leader-calls.ts";
+import { LeaderRequest } from "./leader-request.ts";
+import type { LeaderWatch } from "./leader-watch.ts";
+import type { Load } from "./load.ts";
+import { mustKnow } from "../service/refusals.ts";
+
+export interface FreshnessDeps {
+  readonly node: Pick<RaftNode<KvResult>, "readIndex" | "whenReached" | "status">;
+  readonly store: KvStore;
+  readonly leaders: LeaderWatch;
+  readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "ask">;
+  readonly clock: Clock;
+  readonly clientUrlOf: (id: NodeId) => string | null;
+  readonly load: Load;
+}
+
+/** The guarantee with which a read was answered. */
+export interface HowRead {
+  readonly consistency: Consistency;
+  /** For a stale read, the time since the last contact with the leader; null: there was none. */
+  readonly lastContactMs: number | null;
+}
+
+/** How long `refreshRights` waits for a leader that may be gone. */
+const REFRESH_MS = 2_000;
+
+/** All promises reject with a ServiceError, at the deadline at the latest. */
+export class Freshness {
+  readonly #deps: FreshnessDeps;
+
+  constructor(deps: FreshnessDeps) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Rejects with NotLeaderError if this node does not lead and the call must not be forwarded.
+   * While no leader is known, it waits for one.
+   */
+  async admit({ mayForward, deadline }: Call): Promise<void> {
+    if (mayForward) return;
+    const { leaders, clientUrlOf } = this.#deps;
+    while (leaders.leader === null) {
+      try {
+        await this.caughtUp(deadline);
+      } catch (error) {
+        // The leader is known now, although it did not confirm the read.
+        if (leaders.leader === null) throw error;
+      }
+    }
+    const { leader, self } = leaders;
+    if (leader !== self) throw new NotLeaderError(leader, clientUrlOf(leader));
+  }
+
+  /** Admits the call, and waits until this node has applied every write acknowledged before it. */
+  async catchUp(call: Call): Promise<void> {
+    const begunAt = this.#deps.clock.now();
+    await this.admit(call);
+    await this.caughtUp(call.deadline);
+    this.#count(begunAt);
+  }
+
+  /** Waits until the read can be answered from this node's state. */
+  async reach(call: ReadCall): Promise<HowRead> {
+    const { store, node, clock } = this.#deps;
+    const begunAt = clock.now();
+    const { consistency, maxStaleMs, minRevision, deadline, since = 0, mayBeAhead } = call;
+    const isStale = consistency === "stale";
+    if (isStale && maxStaleMs !== null) this.#checkContact(maxStaleMs);
+    if (!isStale && !call.mayForward) await this.admit(call);
+    const wanted = consistency === "lease" ? "lease" : "quorum";
+    const proof = isStale ? null : await this.caughtUp(deadline, wanted);
+    const newest = Math.max(minRevision ?? 0, since);
+    if (isStale && store.revision < newest) await this.#catchUpTo(newest, deadline);
+    if (!mayBeAhead || !isNearFuture(store, since)) mustKnow(store, since);
+    if (minRevision !== null) {
+      if (isNearFuture(store, minRevision)) await this.#waitFor(minRevision, deadline);
+      mustKnow(store, minRevision);
+    }
+    this.#count(begunAt);
+    if (isStale) return { consistency, lastContactMs: node.status().lastContactMs };
+    return { consistency: proof === "lease" ? "lease" : "linearizable", lastContactMs: null };
+  }
+
+  /**
+   * Resolves when this node has applied every write that any node acknowledged before the call.
+   * `wanted` is the weakest proof of that which the caller accepts.
+   */
+  caughtUp(deadline: Millis, wanted: ReadProof = "quorum"): Promise<ReadProof> {
+    const { leaders, node, readIndexes } = this.#deps;
+    return new Promise((resolve, reject) => {
+      let cancel: () => unknown = () => {};
+      const onIndex = (index: Index | null, proof: ReadProof) => {
+        if (request.isEnded) return;
+        if (index === null) return request.retry();
+        cancel = node.whenReached(index, () => {
+          request.end();
+          resolve(proof);
+        });
+      };
+      const request = new LeaderRequest(this.#deps, deadline, {
+        ask(leader) {
+          if (leader === leaders.self) node.readIndex(onIndex, wanted);
+          else cancel = readIndexes.ask(wanted, ({ index, proof }) => onIndex(index, proof));
+        },
+        onDeadline() {
+          cancel();
+          reject(notConfirmed(leaders.leader));
+        },
+        onRemoved() {
+          cancel();
+          request.end();
+          reject(new ServiceError("MEMBER_REMOVED", "this node was removed from the cluster"));
+        },
+      });
+      request.attempt();
+    });
+  }
+
+  /** As `caughtUp`, but resolves to false instead of rejecting. */
+  async tryCatchUp(timeoutMs: number): Promise<boolean> {
+    try {
+      await this.caughtUp((this.#deps.clock.now() + timeoutMs) as Millis);
+      return true;
+    } catch (error) {
+      if (error instanceof ServiceError) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Catches up before an operator's request that needs no quorum, so that current rights apply. If
+   * no leader responds, the request goes on: a cluster that has lost its quorum needs backups most.
+   */
+  async refreshRights({ deadline }: Call): Promise<void> {
+    const { leaders, clock } = this.#deps;
+    if (leaders.leader === null) return;
+    await this.tryCatchUp(Math.min(REFRESH_MS, (deadline - clock.now()) / 2));
+  }
+
+  #count(begunAt: Millis): void {
+    const { clock, load } = this.#deps;
+    const now = clock.now();
+    load.reads.observe(now, now - begunAt);
+  }
+
+  #checkContact(maxStaleMs: number): void {
+    const { lastContactMs } = this.#deps.node.status();
+    if (lastContactMs !== null && lastContactMs <= maxStaleMs) return;
+    const when = lastContactMs === null ? "never" : `${Math.ceil(lastContactMs)} ms ago`;
+    throw new ServiceError("TOO_STALE", `this node last heard of a leader ${when}`);
+  }
+
+  /** A client knows only revisions that are committed, and a linearizable read waits for those. */
+  async #catchUpTo(revision: number, deadline: Millis): Promise<void> {
+    try {
+      await this.caughtUp(deadline);
+    } catch (error) {
+      if (!(error instanceof ServiceError)) throw error;
+      throw notReached(this.#deps.store, revision, error.message);
+    }
+  }
+
+  /** Waits for the write that creates a revision. */
+  #waitFor(revision: number, deadline: Millis): Promise<void> {
+    const { store, clock } = this.#deps;
+    return new Promise((resolve, reject) => {
+      const stopTimer = clock.after(deadline - clock.now(), () => {
+        stopListening();
+        reject(notReached(store, revision, "it was not written before the timeout"));
+      });
+      const stopListening = store.listen(() => {
+        if (store.revision < revision) return;
+        stopListening();
+        stopTimer();
+        resolve();
+      });
+    });
+  }
+}
+
+/** Clients may wait this many revisions ahead. A later revision comes from another cluster. */
+const REVISIONS_AHEAD_MAX = 100_000;
+
+function isNearFuture(store: KvStore, revision: number): boolean {
+  return revision > store.revision && revision <= store.revision + REVISIONS_AHEAD_MAX;
+}
+
+function notReached({ revision: current }: KvStore, revision: number, why: string): ServiceError {
+  const text = `this node is at revision ${current}, not yet at ${revision}: ${why}`;
+  return new ServiceError("REVISION_NOT_REACHED", text, { details: { current } });
+}
+
+function notConfirmed(leader: NodeId | null): ServiceError {
+  if (leader === null) {
+    return new ServiceError("NO_LEADER", "no leader is known: an election is under way");
+  }
+  return new ServiceError("READ_TIMEOUT", `the leader ${leader} did not confirm the read in time`);
+}

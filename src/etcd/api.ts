@@ -1,0 +1,39 @@
+/** All services of the etcd v3 API. */
+import type { Backend } from "./backend.ts";
+import { authHandlers } from "./auth.ts";
+import { clusterHandlers } from "./cluster.ts";
+import { electionHandlers } from "./election.ts";
+import { type Served, served } from "../grpc/exchange.ts";
+import { healthHandlers } from "./health.ts";
+import { kvHandlers } from "./kv.ts";
+import { leaseHandlers } from "./lease.ts";
+import { lockHandlers } from "./lock.ts";
+import { maintenanceHandlers } from "./maintenance.ts";
+import { Election } from "./proto/election_pb.ts";
+import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "./proto/etcd_pb.ts";
+import { Health } from "./proto/health_pb.ts";
+import { Lock } from "./proto/lock_pb.ts";
+import { watchHandlers } from "./watch.ts";
+
+export interface ApiOptions {
+  /** After so long without an event, a watch that wants it is told how far it is. */
+  readonly progressMs: number;
+  /** Voters are added and removed only after so long with one leader. */
+  readonly healthyMs: number;
+}
+
+/** The methods by their gRPC paths. */
+export function etcdApi(backend: Backend, options: ApiOptions): ReadonlyMap<string, Served> {
+  const { progressMs, healthyMs } = options;
+  return new Map([
+    ...served(KV, kvHandlers(backend)),
+    ...served(Watch, watchHandlers(backend, progressMs)),
+    ...served(Lease, leaseHandlers(backend)),
+    ...served(Cluster, clusterHandlers(backend, healthyMs)),
+    ...served(Maintenance, maintenanceHandlers(backend)),
+    ...served(Auth, authHandlers(backend)),
+    ...served(Lock, lockHandlers(backend)),
+    ...served(Election, electionHandlers(backend)),
+    ...served(Health, healthHandlers(backend)),
+  ]);
+}

@@ -1,0 +1,144 @@
+/** The service Auth: users, roles and tokens. Quorate's own API has the same ones. */
+import type { AuthChange } from "../kv/auth/change.ts";
+import { type Permission, RIGHTS, ROOT } from "../kv/auth/users.ts";
+import { byteName, textOfName } from "../service/auth/names.ts";
+import { newToken } from "../service/auth/node-secrets.ts";
+import type { Call } from "../request/call.ts";
+import type { Backend } from "./backend.ts";
+import type { Handlers } from "../grpc/exchange.ts";
+import { bytesOfKey, keyRangeOf } from "./messages.ts";
+import {
+  type Auth,
+  type Permission as PermissionMessage,
+  Permission_Type as Type,
+} from "./proto/etcd_pb.ts";
+import { Code, failure, RpcError } from "../grpc/status.ts";
+
+/** Stands for all keys that follow. */
+const OPEN_END = Uint8Array.of(0);
+const TYPES = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE } as const;
+const EVERYTHING = [{ permType: TYPES.readwrite, rangeEnd: OPEN_END }];
+
+type Change = (
+  change: AuthChange,
+  call: Call,
+) => Promise<{ header: ReturnType<Backend["header"]> }>;
+
+export function authHandlers(backend: Backend): Handlers<typeof Auth> {
+  const change: Change = async (wanted, call) => {
+    await backend.service.users.change(wanted, call);
+    return { header: backend.header() };
+  };
+  return {
+    ...userHandlers(backend, change),
+    ...roleHandlers(backend, change),
+
+    async authEnable(_request, { call }) {
+      await backend.service.users.enable(null, call);
+      return { header: backend.header() };
+    },
+
+    authDisable: (_request, { call }) => change({ type: "disable" }, call),
+
+    async authStatus() {
+      const { isEnabled: enabled, revision } = backend.service.users.status;
+      return { header: backend.header(), enabled, authRevision: BigInt(revision) };
+    },
+
+    async authenticate({ name: user, password }, { call }) {
+      const { users } = backend.service;
+      const token = await users.login({ user, password }, call).catch((error: unknown) => {
+        throw users.hasNoPassword(user) ? noPassword() : error;
+      });
+      return { header: backend.header(), token };
+    },
+  };
+}
+
+function userHandlers(backend: Backend, change: Change) {
+  return {
+    async userAdd({ name, password, options }, { call }) {
+      if (name === "") throw failure("userEmpty");
+      await backend.service.users.add(name, options?.noPassword ? null : password, call);
+      return { header: backend.header() };
+    },
+
+    async userGet({ name }, { call }) {
+      const user = await backend.service.users.user(name, call);
+      return { header: backend.header(), roles: user.roles.map(textOfName) };
+    },
+
+    async userList(_request, { call }) {
+      const found = await backend.service.users.list(call, ({ users }) => users);
+      return { header: backend.header(), users: found.map(({ name }) => textOfName(name)) };
+    },
+
+    userDelete: ({ name }, { call }) => change({ type: "deleteUser", user: byteName(name) }, call),
+
+    /** As in etcd, nobody can log in after a change to an empty password. */
+    async userChangePassword({ name: user, password: wanted }, { call }) {
+      const password = wanted === "" ? newToken() : wanted;
+      await backend.service.users.setPassword({ user, password }, call);
+      return { header: backend.header() };
+    },
+
+    userGrantRole: ({ user, role }, { call }) =>
+      change({ type: "grantRole", user: byteName(user), role: byteName(role) }, call),
+
+    userRevokeRole: ({ name, role }, { call }) =>
+      change({ type: "revokeRole", user: byteName(name), role: byteName(role) }, call),
+  } satisfies Partial<Handlers<typeof Auth>>;
+}
+
+function roleHandlers(backend: Backend, change: Change) {
+  return {
+    async roleAdd({ name }, { call }) {
+      if (name === "") throw failure("roleEmpty");
+      return change({ type: "addRole", role: byteName(name) }, call);
+    },
+
+    async roleGet({ role: name }, { call }) {
+      const { permissions } = await backend.service.users.role(name, call);
+      const perm = name === ROOT ? EVERYTHING : permissions.map(messageOf);
+      return { header: backend.header(), perm };
+    },
+
+    async roleList(_request, { call }) {
+      const found = await backend.service.users.list(call, ({ roles }) => roles);
+      return { header: backend.header(), roles: found.map(({ name }) => textOfName(name)) };
+    },
+
+    roleDelete: ({ role }, { call }) => change({ type: "deleteRole", role: byteName(role) }, call),
+
+    async roleGrantPermission({ name, perm }, { call }) {
+      if (perm === undefined) throw failure("permissionNotGiven");
+      const permission = permissionOf(perm);
+      return change({ type: "grantPermission", role: byteName(name), permission }, call);
+    },
+
+    roleRevokePermission({ role, key, rangeEnd }, { call }) {
+      const range = keyRangeOf(key, rangeEnd);
+      return change({ type: "revokePermission", role: byteName(role), range }, call);
+    },
+  } satisfies Partial<Handlers<typeof Auth>>;
+}
+
+/** As etcd says it, without its usual prefix. */
+function noPassword(): RpcError {
+  const text = "auth: authentication failed, password was given for no password user";
+  return new RpcError(Code.unknown, text);
+}
+
+function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Permission {
+  const range = keyRangeOf(key, rangeEnd);
+  const isEmpty = typeof range.end === "string" && range.end <= range.key;
+  const right = RIGHTS[permType];
+  // Protobuf has other numbers than those of the enum, too.
+  if (key.length === 0 || isEmpty || right === undefined) throw failure("invalidAuthManagement");
+  return { right, ...range };
+}
+
+function messageOf({ right, key, end }: Permission) {
+  const rangeEnd = end === undefined ? {} : { rangeEnd: end === null ? OPEN_END : bytesOfKey(end) };
+  return { permType: TYPES[right], key: bytesOfKey(key), ...rangeEnd };
+}

@@ -1,0 +1,109 @@
+/** The service Lease. */
+import { randomInt } from "node:crypto";
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import type { Key } from "../kv/key.ts";
+import type { LeaseId } from "../kv/version.ts";
+import { must } from "../lib/assert.ts";
+import type { Call } from "../request/call.ts";
+import type { Backend } from "./backend.ts";
+import type { Exchange, Handlers } from "../grpc/exchange.ts";
+import { bytesOfKey, encoded, int64Of, leaseIdOf } from "./messages.ts";
+import {
+  type Lease,
+  type LeaseKeepAliveRequestSchema,
+  LeaseKeepAliveResponseSchema,
+} from "./proto/etcd_pb.ts";
+import { failure } from "../grpc/status.ts";
+
+/** etcd has the same bounds, with its default settings. */
+const TTL_MIN = 2;
+const TTL_MAX = 9_000_000_000;
+/** Those that the server chooses have 48 bits. Quorate's own API counts from 1 on. */
+const ID_MIN = 2 ** 47;
+const PAGE = { entries: 10_000, bytes: 1024 * 1024 } as const;
+
+export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
+  return {
+    async leaseGrant({ TTL, ID }, { call }) {
+      const seconds = Math.max(TTL_MIN, Number(TTL));
+      if (seconds > TTL_MAX) throw failure("leaseTtlTooLarge");
+      const id = ID === 0n ? freeId() : leaseIdOf(ID);
+      const grant = { type: "grant", id, ttlMs: seconds * 1_000 } as const;
+      const done = await backend.service.write(grant, call);
+      const lease = must(done.leases?.[0], "a lease that was granted");
+      const header = backend.header(done.revision);
+      return { header, ID: int64Of(lease.id), TTL: BigInt(seconds) };
+    },
+
+    async leaseRevoke({ ID }, { call }) {
+      const done = await backend.service.write({ type: "revoke", id: leaseIdOf(ID) }, call);
+      return { header: backend.header(done.revision) };
+    },
+
+    leaseKeepAlive: (exchange) => keepAlive(backend, exchange),
+
+    async leaseTimeToLive({ ID, keys }, { call }) {
+      const { service } = backend;
+      const id = leaseIdOf(ID);
+      const found = await service.reads.lease(id, null, call);
+      const header = backend.header();
+      if (found === null) return { header, ID, TTL: -1n };
+      const { ttlMs, deadline } = found.lease;
+      const leftMs = Math.max(0, deadline - service.clusterTime);
+      const names = keys ? await keysOf(backend, id, call) : [];
+      return {
+        header,
+        ID,
+        TTL: BigInt(Math.floor(leftMs / 1_000)),
+        grantedTTL: BigInt(Math.floor(ttlMs / 1_000)),
+        keys: names.map(bytesOfKey),
+      };
+    },
+
+    async leaseLeases(_request, { call }) {
+      const found = await backend.service.reads.leases(1, Number.POSITIVE_INFINITY, call);
+      return { header: backend.header(), leases: found.map(({ id }) => ({ ID: int64Of(id) })) };
+    },
+  };
+}
+
+/** Clients of etcd put ids into the names of keys, so no id is used again, also after a restore. */
+export function freeId(): number {
+  return ID_MIN + randomInt(ID_MIN);
+}
+
+async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readonly Key[]> {
+  const keys: Key[] = [];
+  for (let after: Key | null = null; ; ) {
+    const page = await backend.service.reads.lease(id, { after, ...PAGE }, call);
+    if (page === null) return keys;
+    keys.push(...page.keys);
+    after = page.keys.at(-1) ?? null;
+    if (!page.more) return keys;
+  }
+}
+
+/** Renews a lease for each request. The responses come in the order of the requests. */
+function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveRequestSchema>): void {
+  let last: Promise<void> = Promise.resolve();
+  const renew = async (ID: bigint) => {
+    const header = backend.header();
+    const lease = await backend.service.renew(leaseIdOf(ID), exchange.call);
+    const TTL = lease === null ? 0n : BigInt(Math.floor(lease.ttlMs / 1_000));
+    return { header, ID, TTL };
+  };
+  const send = (response: MessageInitShape<typeof LeaseKeepAliveResponseSchema>) => {
+    exchange.send(encoded(LeaseKeepAliveResponseSchema, response));
+  };
+  const fail = (error: unknown) => exchange.fail(error);
+  exchange.receive(
+    ({ ID }) => {
+      const renewed = renew(ID);
+      // Its error is handled when its turn comes.
+      renewed.catch(() => {});
+      last = last.then(() => renewed.then(send, fail));
+      return last;
+    },
+    () => void last.then(() => exchange.end(null)),
+  );
+}

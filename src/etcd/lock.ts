@@ -1,0 +1,25 @@
+/** The service Lock of etcd. Those of Quorate's own API are others. */
+import { keyOf } from "../kv/key.ts";
+import { removalOf } from "../service/lock-queues.ts";
+import type { Backend } from "./backend.ts";
+import type { Handlers } from "../grpc/exchange.ts";
+import { bytesOfKey } from "./messages.ts";
+import type { Lock } from "./proto/lock_pb.ts";
+import { enter, waitForTurn } from "./queue.ts";
+
+const NO_VALUE = new Uint8Array(0);
+
+export function lockHandlers(backend: Backend): Handlers<typeof Lock> {
+  return {
+    async lock({ name, lease }, context) {
+      const place = await enter(backend, { name, lease, value: NO_VALUE }, context.call);
+      await waitForTurn(backend, place, context);
+      return { header: backend.header(), key: bytesOfKey(place.key) };
+    },
+
+    async unlock({ key }, { call }) {
+      await backend.service.write({ ...removalOf(keyOf(key)), conditions: [] }, call);
+      return { header: backend.header() };
+    },
+  };
+}

@@ -1,0 +1,176 @@
+/** The service Maintenance. */
+import { createHash } from "node:crypto";
+import type { Backup } from "../service/backups.ts";
+import { memberName } from "../cluster/member-changes.ts";
+import { type Backend, ETCD_VERSION } from "./backend.ts";
+import type { Exchange, Handlers } from "../grpc/exchange.ts";
+import { readCallOf } from "./kv.ts";
+import { countOf, encoded } from "./messages.ts";
+import {
+  AlarmRequest_AlarmAction as Action,
+  type AlarmMember,
+  AlarmType,
+  DowngradeRequest_DowngradeAction as DowngradeAction,
+  type Maintenance,
+  type SnapshotRequestSchema,
+  SnapshotResponseSchema,
+} from "./proto/etcd_pb.ts";
+import { failure } from "../grpc/status.ts";
+
+/** The compaction revision that etcd names before the first compaction. */
+const NEVER = -1n;
+/** The format of etcd's data that such a version has. */
+const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
+
+export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenance> {
+  return {
+    /** An alarm ends by itself when there is space again, and can be disarmed before. */
+    async alarm({ action, memberID, alarm }, { call }) {
+      const alarms = alarmsOf(backend);
+      if (action === Action.GET) return { header: backend.header(), alarms };
+      const { spaceAlarm } = backend.service;
+      await backend.service.authorizeOperator(call);
+      const isMeant = (each: Alarm) => each.memberID === memberID && each.alarm === alarm;
+      const disarmed = action === Action.DEACTIVATE ? alarms.filter(isMeant) : [];
+      if (disarmed.length > 0) spaceAlarm.disarm();
+      return { header: backend.header(), alarms: disarmed };
+    },
+
+    status: async () => statusOf(backend),
+
+    /** There is nothing to do: memory of old revisions is freed by itself. */
+    async defragment(_request, { call }) {
+      await backend.service.authorizeOperator(call);
+      return {};
+    },
+
+    async hash(_request, { call }) {
+      const { found } = await backend.service.reads.hash(null, readCallOf(call, true));
+      return { header: backend.header(), hash: hash32(found) };
+    },
+
+    async hashKV({ revision }, { call }) {
+      const at = revision <= 0n ? null : countOf(revision);
+      const { reads } = backend.service;
+      const { found, revision: hashed } = await reads.hash(at, readCallOf(call, true));
+      const { compactRevision, compactedBefore } = backend.service.storeStatus();
+      // etcd answers with the hash that it took before it compacted there.
+      const compacted = at === compactRevision ? compactedBefore : compactRevision;
+      return {
+        header: backend.header(),
+        hash: hash32(found),
+        compactRevision: compacted === 0 ? NEVER : BigInt(compacted),
+        hashRevision: BigInt(hashed),
+      };
+    },
+
+    snapshot: (exchange) => exchange.receive(() => sendSnapshot(backend, exchange)),
+
+    async moveLeader({ targetID }, { call }) {
+      const { service } = backend;
+      service.permissions.mustBeOperator(call);
+      if (service.leadership.leader !== backend.name) throw failure("notLeader");
+      const target = backend.nameOf(targetID);
+      if (target === null) throw failure("badTransferee");
+      if (target !== backend.name) await service.members.transfer(memberName(target), call);
+      return { header: backend.headerWithoutRevision() };
+    },
+
+    async downgrade({ action }, { call }) {
+      await backend.service.authorizeOperator(call);
+      throw failure(action === DowngradeAction.CANCEL ? "noDowngrade" : "badDowngradeVersion");
+    },
+  };
+}
+
+type Alarm = Pick<AlarmMember, "memberID" | "alarm">;
+
+/** Each node has an alarm of its own. */
+function alarmsOf(backend: Backend): Alarm[] {
+  if (!backend.service.spaceAlarm.isOn) return [];
+  return [{ memberID: backend.idOf(backend.name), alarm: AlarmType.NOSPACE }];
+}
+
+function statusOf(backend: Backend) {
+  const { service } = backend;
+  const { term, committed, applied, leader } = service.raftStatus();
+  const { usedBytes, keyBytes, quota } = service.storeStatus();
+  const own = service.members.view().members.find(({ name }) => name === backend.name);
+  return {
+    header: backend.header(),
+    version: ETCD_VERSION,
+    storageVersion: STORAGE_VERSION,
+    // etcdctl divides by it, also where there is no key yet.
+    dbSize: BigInt(Math.max(1, usedBytes)),
+    dbSizeInUse: BigInt(Math.max(1, keyBytes)),
+    dbSizeQuota: BigInt(quota.bytes),
+    leader: backend.idOf(leader),
+    raftIndex: BigInt(committed),
+    raftAppliedIndex: BigInt(applied),
+    raftTerm: BigInt(term),
+    errors: alarmsOf(backend).map(() => "NOSPACE"),
+    isLearner: own?.role === "learner",
+    downgradeInfo: {},
+  };
+}
+
+/** A part of the hash of all keys, as etcd's hashes have 32 bits. */
+function hash32(hash: string): number {
+  return Number.parseInt(hash.slice(0, 8), 16);
+}
+
+/** How often the memory that a backup keeps is looked at. */
+const LOOK_MS = 1_000;
+
+/**
+ * Sends a backup of Quorate, for `quorate restore`. As in etcd, a SHA-256 checksum follows, and the
+ * bytes before it fill blocks of 512.
+ */
+async function sendSnapshot(
+  backend: Backend,
+  exchange: Exchange<typeof SnapshotRequestSchema>,
+): Promise<void> {
+  let backup: Backup | null = null;
+  exchange.onClose(() => backup?.release());
+  const look = () => exchange.unread.keep(backup?.replacedBytes() ?? 0);
+  const timer = setInterval(look, LOOK_MS);
+  try {
+    const call = readCallOf(exchange.call, true);
+    backup = await backend.service.backups.begin(call);
+    await sendChunks(backup, exchange);
+    exchange.end(null);
+  } catch (error) {
+    exchange.fail(error);
+  } finally {
+    clearInterval(timer);
+    backup?.release();
+  }
+}
+
+const BLOCK_BYTES = 512;
+
+async function sendChunks(
+  backup: Backup,
+  exchange: Exchange<typeof SnapshotRequestSchema>,
+): Promise<void> {
+  const hash = createHash("sha256");
+  let bytes = 0;
+  const send = async (blob: Uint8Array) => {
+    const response = encoded(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
+    const takesMore = exchange.send(response);
+    if (!takesMore || !exchange.unread.hasRoom()) await exchange.unread.drained();
+  };
+  const chunks = backup.chunks();
+  for (;;) {
+    // The end of the call releases the backup, which must not be read after that.
+    if (exchange.isOver) return;
+    const next = chunks.next();
+    if (next.done === true) break;
+    hash.update(next.value);
+    bytes += next.value.length;
+    await send(next.value);
+  }
+  const rest = new Uint8Array((BLOCK_BYTES - (bytes % BLOCK_BYTES)) % BLOCK_BYTES);
+  hash.update(rest);
+  await send(Buffer.concat([rest, hash.digest()]));
+}

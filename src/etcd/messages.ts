@@ -1,0 +1,117 @@
+/** Turns messages of etcd into what the service knows, and back. */
+import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import type { Uint64 } from "../lib/bytes.ts";
+import { type Key, keyOf } from "../kv/key.ts";
+import type { LeaseChoice, ValueChoice } from "../kv/operation.ts";
+import type { KeyRange, Order, Query } from "../kv/query.ts";
+import type { KeyValue } from "../kv/version.ts";
+import {
+  type DeleteRangeRequest,
+  type KeyValueSchema,
+  type PutRequest,
+  type RangeRequest,
+  RangeRequest_SortOrder as SortOrder,
+  RangeRequest_SortTarget as SortTarget,
+} from "./proto/etcd_pb.ts";
+import { failure } from "../grpc/status.ts";
+
+const TARGETS: Readonly<Record<number, Order["by"]>> = {
+  [SortTarget.KEY]: "key",
+  [SortTarget.VERSION]: "version",
+  [SortTarget.CREATE]: "createRevision",
+  [SortTarget.MOD]: "modRevision",
+  [SortTarget.VALUE]: "value",
+};
+const TWO_64 = 1n << 64n;
+
+export function encoded<Of extends DescMessage>(schema: Of, message: MessageInitShape<Of>) {
+  return toBinary(schema, create(schema, message));
+}
+
+/** Numbers of clients are signed, and those of leases can be negative: these are the high ids. */
+export function leaseIdOf(id: bigint): Uint64 {
+  const unsigned = id < 0n ? id + TWO_64 : id;
+  return unsigned <= Number.MAX_SAFE_INTEGER ? Number(unsigned) : unsigned;
+}
+
+export function int64Of(id: Uint64): bigint {
+  return BigInt.asIntN(64, BigInt(id));
+}
+
+const COUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
+
+/** A revision or a limit, which is never negative. No revision is as great as the greatest. */
+export function countOf(value: bigint): number {
+  return value <= 0n ? 0 : Number(value < COUNT_MAX ? value : COUNT_MAX);
+}
+
+export function bytesOfKey(key: Key): Uint8Array {
+  return Buffer.from(key, "latin1");
+}
+
+/** A `rangeEnd` of one zero byte stands for all keys from `key` on. */
+export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
+  if (rangeEnd.length === 0) return { key: keyOf(key) };
+  const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
+  return { key: keyOf(key), end: isOpen ? null : keyOf(rangeEnd) };
+}
+
+/** Throws RpcError where etcd refuses the request before it reads anything. */
+export function queryOf(request: RangeRequest): Query {
+  const { key, rangeEnd, sortOrder, sortTarget, revision } = request;
+  if (key.length === 0) throw failure("emptyKey");
+  const by = TARGETS[sortTarget];
+  const isKnown = sortOrder >= SortOrder.NONE && sortOrder <= SortOrder.DESCEND;
+  if (by === undefined || !isKnown) throw failure("invalidSortOption");
+  const isOrdered = sortOrder === SortOrder.DESCEND || by !== "key";
+  const bounds = {
+    minModRevision: countOf(request.minModRevision),
+    maxModRevision: countOf(request.maxModRevision),
+    minCreateRevision: countOf(request.minCreateRevision),
+    maxCreateRevision: countOf(request.maxCreateRevision),
+  };
+  return {
+    ...keyRangeOf(key, rangeEnd),
+    limit: countOf(request.limit),
+    keysOnly: request.keysOnly,
+    countOnly: request.countOnly,
+    ...(isOrdered && { order: { by, isReverse: sortOrder === SortOrder.DESCEND } }),
+    ...(Object.values(bounds).some((bound) => bound > 0) && { bounds }),
+    ...(revision > 0n && { revision: countOf(revision) }),
+  };
+}
+
+/** Throws RpcError. */
+export function putOf(request: PutRequest) {
+  const { key, value, lease, ignoreValue, ignoreLease, prevKv } = request;
+  if (key.length === 0) throw failure("emptyKey");
+  if (ignoreValue && value.length > 0) throw failure("valueProvided");
+  if (ignoreLease && lease !== 0n) throw failure("leaseProvided");
+  const wanted: LeaseChoice =
+    lease === 0n ? { kind: "none" } : { kind: "lease", id: leaseIdOf(lease) };
+  return {
+    type: "put" as const,
+    key: keyOf(key),
+    value: (ignoreValue ? "keep" : value) as ValueChoice,
+    lease: ignoreLease ? ({ kind: "mustKeep" } as const) : wanted,
+    returnPrevious: prevKv,
+  };
+}
+
+/** Throws RpcError. */
+export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest) {
+  if (key.length === 0) throw failure("emptyKey");
+  return { type: "delete" as const, ...keyRangeOf(key, rangeEnd), returnPrevious: prevKv };
+}
+
+export function keyValueOf(found: KeyValue): MessageInitShape<typeof KeyValueSchema> {
+  const { key, value, version, createRevision, modRevision, lease = 0 } = found;
+  return {
+    key: bytesOfKey(key),
+    value,
+    version: BigInt(version),
+    createRevision: BigInt(createRevision),
+    modRevision: BigInt(modRevision),
+    lease: int64Of(lease),
+  };
+}

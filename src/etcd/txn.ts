@@ -1,0 +1,167 @@
+/** Transactions: etcd's rules for what a client may send, and its form of the results. */
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import type { Compare, CompareTarget, Relation } from "../kv/compare.ts";
+import { validateTxn, WRITTEN_TWICE } from "../kv/txn.ts";
+import type { Operation, Txn } from "../kv/operation.ts";
+import type { KeyRange } from "../kv/query.ts";
+import type { OperationResult, TxnResult } from "../kv/result.ts";
+import { deleteOf, keyRangeOf, keyValueOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
+import {
+  type Compare as CompareMessage,
+  Compare_CompareResult as Result,
+  Compare_CompareTarget as Target,
+  type RequestOp,
+  type ResponseOpSchema,
+  type TxnRequest,
+} from "./proto/etcd_pb.ts";
+import { failure } from "../grpc/status.ts";
+
+/** In each list. A transaction within another one may have what the longest list there leaves. */
+const OPERATIONS_MAX = 128;
+
+/** No key was changed so often. */
+const NO_VERSION = Number.MAX_SAFE_INTEGER;
+const NO_VALUE = new Uint8Array(0);
+
+const RELATIONS: Readonly<Record<number, Relation>> = {
+  [Result.EQUAL]: "=",
+  [Result.GREATER]: ">",
+  [Result.LESS]: "<",
+  [Result.NOT_EQUAL]: "!=",
+};
+const TARGETS: Readonly<Record<number, CompareTarget>> = {
+  [Target.VERSION]: "version",
+  [Target.CREATE]: "createRevision",
+  [Target.MOD]: "modRevision",
+  [Target.VALUE]: "value",
+  [Target.LEASE]: "lease",
+};
+
+/** Throws RpcError where etcd refuses the transaction. */
+export function txnOf(request: TxnRequest): Txn {
+  checkLength(request, OPERATIONS_MAX);
+  const txn = convert(request);
+  const problem = validateTxn(txn);
+  if (problem === null) return txn;
+  throw failure(problem === WRITTEN_TWICE ? "duplicateKey" : "tooManyOps");
+}
+
+function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: number): void {
+  const length = Math.max(compare.length, success.length, otherwise.length);
+  if (length > max) throw failure("tooManyOps");
+  for (const { request } of [...success, ...otherwise]) {
+    if (request.case === "requestTxn") checkLength(request.value, max - length);
+  }
+}
+
+function convert({ compare, success, failure: otherwise }: TxnRequest): Txn {
+  return {
+    compares: compare.map(compareOf),
+    success: success.map(operationOf),
+    failure: otherwise.map(operationOf),
+  };
+}
+
+function compareOf(message: CompareMessage): Compare {
+  const { key, rangeEnd, targetUnion } = message;
+  if (key.length === 0) throw failure("emptyKey");
+  const range = keyRangeOf(key, rangeEnd);
+  const [relation, target] = [RELATIONS[message.result], TARGETS[message.target]];
+  // In etcd, an unknown target is equal to any value, and an unknown relation always holds.
+  if (relation === undefined || target === undefined) {
+    return constant(range, relation === undefined || relation === "=");
+  }
+  // A value for another target counts as none.
+  const value = targetUnion.case === target ? targetUnion.value : undefined;
+  if (target === "value") {
+    return { ...range, relation, target, value: value instanceof Uint8Array ? value : NO_VALUE };
+  }
+  const number = typeof value === "bigint" ? value : 0n;
+  // Only ids of leases can be negative, so all else is greater.
+  if (number < 0n && target !== "lease")
+    return constant(range, relation !== "=" && relation !== "<");
+  return { ...range, relation, target, number: leaseIdOf(number) };
+}
+
+/** Holds always, or never. It still needs the right to read the keys. */
+function constant(range: KeyRange, holds: boolean): Compare {
+  return { ...range, target: "version", relation: holds ? "!=" : "=", number: NO_VERSION };
+}
+
+function operationOf({ request }: RequestOp): Operation {
+  switch (request.case) {
+    case "requestRange":
+      return { type: "get", ...queryOf(request.value) };
+    case "requestPut":
+      return putOf(request.value);
+    case "requestDeleteRange":
+      return deleteOf(request.value);
+    case "requestTxn":
+      return { type: "txn", ...convert(request.value) };
+    case undefined:
+      throw failure("keyNotFound");
+  }
+}
+
+/** The revisions that the headers of the results have. */
+export class Revisions {
+  readonly #after: number;
+  #now: number;
+
+  /** `after`: that of the store when the transaction was done. */
+  constructor(after: number, result: TxnResult) {
+    this.#after = after;
+    this.#now = hasWritten(result) ? after - 1 : after;
+  }
+
+  /** A read before the first write has the revision from before. */
+  get header() {
+    return { revision: BigInt(this.#now) };
+  }
+
+  written(): void {
+    this.#now = this.#after;
+  }
+}
+
+function hasWritten({ results }: TxnResult): boolean {
+  return results.some((result) => {
+    if (result.type === "txn") return hasWritten(result);
+    return result.type === "delete" ? result.deleted > 0 : result.type !== "get";
+  });
+}
+
+type Response = MessageInitShape<typeof ResponseOpSchema>;
+
+export function responsesOf({ results }: TxnResult, revisions: Revisions): Response[] {
+  return results.map((result) => responseOf(result, revisions));
+}
+
+function responseOf(result: OperationResult, revisions: Revisions): Response {
+  switch (result.type) {
+    case "get": {
+      const { items, more, count } = result;
+      const found = { kvs: items.map(keyValueOf), more, count: BigInt(count) };
+      return { response: { case: "responseRange", value: { header: revisions.header, ...found } } };
+    }
+    case "put":
+    case "increment": {
+      revisions.written();
+      const previous = result.type === "put" ? result.previous : null;
+      const prevKv = previous === null ? {} : { prevKv: keyValueOf(previous) };
+      return { response: { case: "responsePut", value: { header: revisions.header, ...prevKv } } };
+    }
+    case "delete": {
+      if (result.deleted > 0) revisions.written();
+      const deleted = BigInt(result.deleted);
+      const prevKvs = result.previous.map(keyValueOf);
+      const value = { header: revisions.header, deleted, prevKvs };
+      return { response: { case: "responseDeleteRange", value } };
+    }
+    case "txn": {
+      const { succeeded } = result;
+      const value = { header: {}, succeeded, responses: responsesOf(result, revisions) };
+      return { response: { case: "responseTxn", value } };
+    }
+  }
+}

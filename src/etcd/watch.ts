@@ -1,0 +1,355 @@
+/** The service Watch: many watches on one stream. */
+import type { MessageInitShape } from "@bufbuild/protobuf";
+import { BinaryReader } from "@bufbuild/protobuf/wire";
+import { BOUND_BYTES_MAX } from "../kv/key.ts";
+import { keyValueOf as found, isLive } from "../kv/version.ts";
+import type { Fragment } from "../watch/batch.ts";
+import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";
+import { EVENT_KINDS, type EventKind, type WatchEvent } from "../watch/selection.ts";
+import type { Sink, WatchFailure } from "../watch/watcher.ts";
+import type { Backend } from "./backend.ts";
+import type { Exchange, Handlers } from "../grpc/exchange.ts";
+import { bytesOfKey, encoded, keyRangeOf, keyValueOf } from "./messages.ts";
+import {
+  Event_EventType as EventType,
+  type EventSchema,
+  type Watch,
+  type WatchCreateRequest,
+  WatchCreateRequest_FilterType as Filter,
+  type WatchRequest,
+  type WatchRequestSchema,
+  WatchResponseSchema,
+} from "./proto/etcd_pb.ts";
+import { asRpcError, failure, RpcError, textOf } from "../grpc/status.ts";
+
+type Response = MessageInitShape<typeof WatchResponseSchema>;
+
+/** The id of answers that are about no watch: refusals, and progress of the whole stream. */
+const NO_WATCH = -1n;
+const FIRST_KEY = Uint8Array.of(0);
+const IS_PART = encoded(WatchResponseSchema, { fragment: true });
+const MIB = 1024 * 1024;
+/** Many clients refuse messages above 4 MiB. */
+const MESSAGE_BYTES = 3 * MIB;
+/** As in etcd, for clients that ask for fragments. */
+const FRAGMENT_BYTES = 2 * MIB;
+
+export function watchHandlers(backend: Backend, progressMs: number): Handlers<typeof Watch> {
+  return {
+    watch: (exchange) => new WatchStream(backend, exchange, progressMs).begin(),
+  };
+}
+
+interface Progress {
+  /** The watches that have yet to say how far they are. */
+  readonly unconfirmed: Set<StreamWatch>;
+  /** The least of those that have said so: each has all its events up to there. */
+  revision: number;
+}
+
+class WatchStream {
+  readonly backend: Backend;
+  readonly #exchange: Exchange<typeof WatchRequestSchema>;
+  readonly #progressMs: number;
+  readonly #watches = new Map<bigint, StreamWatch>();
+  /** A progress that was requested. Null: none was. */
+  #progress: Progress | null = null;
+  #nextId = 0n;
+  #header: { readonly revision: number; readonly bytes: Uint8Array } | null = null;
+  #isFull = false;
+
+  constructor(backend: Backend, exchange: Exchange<typeof WatchRequestSchema>, progressMs: number) {
+    this.backend = backend;
+    this.#exchange = exchange;
+    this.#progressMs = progressMs;
+  }
+
+  begin(): void {
+    this.#exchange.onClose(() => {
+      for (const watch of this.#watches.values()) watch.close();
+    });
+    // A client that sends no more requests still gets its events.
+    this.#exchange.receive((request) => this.#onRequest(request));
+  }
+
+  /** Returns whether the client takes more. */
+  send(response: Response): boolean {
+    return this.sendEncoded(encoded(WatchResponseSchema, response));
+  }
+
+  sendEncoded(...parts: readonly Uint8Array[]): boolean {
+    const takesMore = this.#exchange.send(...parts);
+    if (!takesMore) void this.#pause();
+    return takesMore;
+  }
+
+  /** A response that has the header only. Most watches of a round get the same. */
+  headerOf(revision: number): Uint8Array {
+    if (this.#header?.revision !== revision) {
+      const bytes = encoded(WatchResponseSchema, { header: this.backend.header(revision) });
+      this.#header = { revision, bytes };
+    }
+    return this.#header.bytes;
+  }
+
+  /** Whether there is memory for events, and the client reads them. */
+  hasRoom(): boolean {
+    if (!this.#isFull && !this.#exchange.unread.hasRoom()) void this.#pause();
+    return !this.#isFull;
+  }
+
+  /** All events of this watch up to `revision` were sent. */
+  confirm(watch: StreamWatch, revision: number): boolean {
+    if (this.#progress?.unconfirmed.delete(watch) !== true) return false;
+    this.#progress.revision = Math.min(this.#progress.revision, revision);
+    this.#tellProgress();
+    return true;
+  }
+
+  onFailure(watch: StreamWatch, { code, oldest }: WatchFailure): void {
+    if (code === "NO_LEADER") return this.#exchange.end(failure("noLeader"));
+    if (code === "SHUTTING_DOWN") return this.#exchange.end(failure("stopped"));
+    this.#remove(watch);
+    if (code === "PERMISSION_DENIED") return this.#cancel(watch.id, failure("permissionDenied"));
+    this.#sendCompacted(watch.id, oldest);
+  }
+
+  /** The client has read nothing for too long. */
+  abort(): void {
+    this.#exchange.abort();
+  }
+
+  async #pause(): Promise<void> {
+    if (this.#isFull) return;
+    this.#isFull = true;
+    await this.#exchange.unread.drained();
+    this.#isFull = false;
+    for (const watch of this.#watches.values()) watch.drained();
+  }
+
+  #onRequest({ requestUnion }: WatchRequest): void {
+    switch (requestUnion.case) {
+      case "createRequest":
+        return this.#create(requestUnion.value);
+      case "cancelRequest": {
+        const watch = this.#watches.get(requestUnion.value.watchId);
+        if (watch === undefined) return;
+        watch.close();
+        this.#remove(watch);
+        this.send({ header: this.backend.header(), watchId: watch.id, canceled: true });
+        return;
+      }
+      case "progressRequest":
+        if (this.#watches.size === 0) return;
+        this.#progress = {
+          unconfirmed: new Set(this.#watches.values()),
+          revision: Number.POSITIVE_INFINITY,
+        };
+        for (const watch of this.#watches.values()) watch.requestProgress();
+        return;
+      case undefined:
+        return;
+    }
+  }
+
+  #create(request: WatchCreateRequest): void {
+    const { rangeEnd, startRevision, watchId } = request;
+    const key = request.key.length === 0 ? FIRST_KEY : request.key;
+    const range = keyRangeOf(shortened(key), shortened(rangeEnd));
+    if (typeof range.end === "string" && Buffer.compare(key, rangeEnd) >= 0) {
+      return this.#refuse("mvcc: watcher range is empty");
+    }
+    if (this.#watches.has(watchId) && watchId !== 0n) {
+      return this.#refuse("mvcc: duplicate watch ID provided on the WatchStream");
+    }
+    if (startRevision < 0n) return this.#refuse(failure("compacted").message);
+    const { service } = this.backend;
+    const watch = new StreamWatch(this, watchId === 0n ? this.#freeId() : watchId, request);
+    const opened = this.#open({
+      selection: { ...range, kinds: kindsOf(request.filters), withPrevious: request.prevKv },
+      since: startRevision === 0n ? service.revision : Number(startRevision) - 1,
+      sink: watch,
+      messageBytes: MESSAGE_BYTES,
+      progressMs: request.progressNotify ? this.#progressMs : Number.POSITIVE_INFINITY,
+      needsLeader: this.#exchange.needsLeader,
+    });
+    if (opened instanceof RpcError) return this.#refuse(textOf(opened));
+    if (opened === "TOO_MANY") return this.#refuse(failure("tooManyRequests").message);
+    if (opened === "CLOSED") return this.#exchange.end(failure("stopped"));
+    this.send({ header: this.backend.header(), watchId: watch.id, created: true });
+    if (opened === "COMPACTED") {
+      return this.#sendCompacted(watch.id, service.storeStatus().compactRevision);
+    }
+    watch.opened = opened;
+    this.#watches.set(watch.id, watch);
+    if (this.#progress === null) return;
+    // The client takes progress of the stream for that of this watch, too.
+    this.#progress.unconfirmed.add(watch);
+    watch.requestProgress();
+  }
+
+  /** An error is for this watch alone, and the others go on. */
+  #open(options: WatchOptions): OpenWatch | WatchRefusal | RpcError {
+    try {
+      return this.backend.service.openWatch(options, this.#exchange.call);
+    } catch (error) {
+      const known = asRpcError(error);
+      if (known === null) throw error;
+      return known;
+    }
+  }
+
+  #freeId(): bigint {
+    while (this.#watches.has(this.#nextId)) this.#nextId += 1n;
+    return this.#nextId++;
+  }
+
+  #refuse(cancelReason: string): void {
+    const header = this.backend.header();
+    this.send({ header, watchId: NO_WATCH, created: true, canceled: true, cancelReason });
+  }
+
+  #cancel(watchId: bigint, error: RpcError): void {
+    const header = this.backend.header();
+    this.send({ header, watchId, canceled: true, cancelReason: textOf(error) });
+  }
+
+  #sendCompacted(watchId: bigint, compactRevision: number): void {
+    const header = this.backend.headerWithoutRevision();
+    const about = { watchId, canceled: true, compactRevision: BigInt(compactRevision) };
+    this.send({ header, ...about });
+  }
+
+  #remove(watch: StreamWatch): void {
+    this.#watches.delete(watch.id);
+    this.#progress?.unconfirmed.delete(watch);
+    this.#tellProgress();
+  }
+
+  #tellProgress(): void {
+    if (this.#progress === null || this.#progress.unconfirmed.size > 0) return;
+    const { revision } = this.#progress;
+    this.#progress = null;
+    if (revision === Number.POSITIVE_INFINITY) return;
+    this.send({ header: this.backend.header(revision), watchId: NO_WATCH });
+  }
+}
+
+/** One watch of a stream. */
+class StreamWatch implements Sink {
+  readonly id: bigint;
+  readonly #stream: WatchStream;
+  readonly #encodedId: Uint8Array;
+  /** The request itself is not kept, as it may have megabytes. */
+  readonly #wantsFragments: boolean;
+  /** The events so far of a revision that is larger than a message. */
+  #parts: Uint8Array[] = [];
+  /** The first progress only says that the watch has begun. */
+  #hasBegun = false;
+  opened: OpenWatch | null = null;
+
+  constructor(stream: WatchStream, id: bigint, request: WatchCreateRequest) {
+    this.#stream = stream;
+    this.id = id;
+    this.#encodedId = encoded(WatchResponseSchema, { watchId: id });
+    this.#wantsFragments = request.fragment;
+  }
+
+  drained(): void {
+    this.opened?.drained();
+  }
+
+  requestProgress(): void {
+    this.opened?.requestProgress();
+  }
+
+  close(): void {
+    this.opened?.close();
+  }
+
+  hasRoom(): boolean {
+    return this.#stream.hasRoom();
+  }
+
+  events(fragment: Fragment): boolean {
+    this.#parts.push(fragment.encoded(encodeEvents));
+    if (!fragment.endsRevision) return true;
+    const parts = this.#parts;
+    this.#parts = [];
+    const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
+    // Encoded messages, one after the other, are the message with the fields of all.
+    const about = Buffer.concat([header, this.#encodedId]);
+    if (!this.#wantsFragments) return this.#stream.sendEncoded(about, ...parts);
+    // The client would lose a response that came between two of these, even of another watch.
+    const fragments = parts.flatMap(fragmentsOf);
+    let takesMore = true;
+    for (const [at, part] of fragments.entries()) {
+      const mark = at + 1 < fragments.length ? [IS_PART] : [];
+      takesMore = this.#stream.sendEncoded(about, ...mark, part);
+    }
+    return takesMore;
+  }
+
+  progress(revision: number): boolean {
+    const isFirst = !this.#hasBegun;
+    this.#hasBegun = true;
+    if (this.#stream.confirm(this, revision) || isFirst) return true;
+    const header = this.#stream.backend.header(revision);
+    return this.#stream.send({ header, watchId: this.id });
+  }
+
+  /** The connection has its own probes. */
+  keepAlive(): boolean {
+    return true;
+  }
+
+  fail(failed: WatchFailure): void {
+    this.#stream.onFailure(this, failed);
+  }
+
+  abort(): void {
+    this.#stream.abort();
+  }
+}
+
+/** A watch keeps its bounds, which may have megabytes. */
+function shortened(bound: Uint8Array): Uint8Array {
+  return bound.subarray(0, BOUND_BYTES_MAX);
+}
+
+function kindsOf(filters: readonly Filter[]): ReadonlySet<EventKind> {
+  return new Set(
+    EVENT_KINDS.filter(
+      (kind) => !filters.includes(kind === "put" ? Filter.NOPUT : Filter.NODELETE),
+    ),
+  );
+}
+
+/** A response that has the events only. All watches that get the fragment share it. */
+function encodeEvents({ events }: Fragment): Uint8Array {
+  return encoded(WatchResponseSchema, { events: events.map(eventOf) });
+}
+
+/** Cuts encoded events, without a copy. */
+function fragmentsOf(events: Uint8Array): readonly Uint8Array[] {
+  if (events.length < FRAGMENT_BYTES) return [events];
+  const fragments: Uint8Array[] = [];
+  const reader = new BinaryReader(events);
+  let from = 0;
+  while (reader.pos < events.length) {
+    const { pos } = reader;
+    const [, wireType] = reader.tag();
+    reader.skip(wireType);
+    if (pos === from || reader.pos - from < FRAGMENT_BYTES) continue;
+    fragments.push(events.subarray(from, pos));
+    from = pos;
+  }
+  return [...fragments, events.subarray(from)];
+}
+
+function eventOf({ version, previous }: WatchEvent): MessageInitShape<typeof EventSchema> {
+  const prevKv = previous === null ? {} : { prevKv: keyValueOf(found(previous)) };
+  if (isLive(version)) return { kv: keyValueOf(found(version)), ...prevKv };
+  const kv = { key: bytesOfKey(version.key), modRevision: BigInt(version.modRevision) };
+  return { type: EventType.DELETE, kv, ...prevKv };
+}

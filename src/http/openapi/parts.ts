@@ -1,0 +1,168 @@
+/** The headers, errors and responses that many routes share. */
+import { z } from "zod";
+import type { Code } from "../errors.ts";
+import type { RequestHeader, ResponseHeader } from "../headers.ts";
+
+/** A successful response. */
+export interface Success {
+  readonly description: string;
+  readonly headers: readonly ResponseHeader[];
+  /** The schema of the body by media type; empty: there is no body. */
+  readonly content: Readonly<Record<string, z.ZodType>>;
+}
+
+/** The errors that every request can have. */
+export const ANY_ERRORS: readonly Code[] = [
+  "INVALID_REQUEST",
+  "INVALID_PARAM",
+  "TLS_REQUIRED",
+  "CERTIFICATE_REFUSED",
+  "ORIGIN_NOT_ALLOWED",
+  "HOST_NOT_ALLOWED",
+  "INCOMPLETE_BODY",
+  "REQUEST_TIMEOUT",
+  "URL_TOO_LONG",
+  "EXPECTATION_FAILED",
+  "HEADERS_TOO_LARGE",
+  "INTERNAL",
+];
+
+/** The errors of requests that need a user, where the cluster has users. */
+export const AUTH_ERRORS: readonly Code[] = [
+  "AUTH_REQUIRED",
+  "AUTH_OUTDATED",
+  "INVALID_TOKEN",
+  "WRONG_PASSWORD",
+  "PERMISSION_DENIED",
+  "TOO_MANY_REQUESTS",
+];
+
+/** The errors of a node that cannot serve clients yet, or not any more. */
+export const NOT_SERVED: readonly Code[] = [
+  "NOT_READY",
+  "SHUTTING_DOWN",
+  "CORRUPT",
+  "MEMBER_REMOVED",
+];
+
+const DATA_ERRORS: readonly Code[] = [
+  ...ANY_ERRORS,
+  ...NOT_SERVED,
+  "NO_LEADER",
+  "NOT_LEADER",
+  "OVERLOADED",
+];
+
+export const READ_ERRORS: readonly Code[] = [
+  ...DATA_ERRORS,
+  "TOO_STALE",
+  "READ_TIMEOUT",
+  "REVISION_NOT_REACHED",
+  "REVISION_IN_FUTURE",
+  "REVISION_COMPACTED",
+];
+
+export const WRITE_ERRORS: readonly Code[] = [...DATA_ERRORS, "COMMIT_TIMEOUT", "FORWARD_FAILED"];
+
+const CONDITION_ERRORS: readonly Code[] = [
+  "KEY_NOT_FOUND",
+  "VERSION_MISMATCH",
+  "PRECONDITION_FAILED",
+];
+
+export const KEY_CHANGE_ERRORS: readonly Code[] = [...WRITE_ERRORS, ...CONDITION_ERRORS];
+export const PUT_ERRORS: readonly Code[] = [
+  ...KEY_CHANGE_ERRORS,
+  "INVALID_VALUE",
+  "LEASE_NOT_FOUND",
+  "NO_SPACE",
+];
+export const KEY_GET_ERRORS: readonly Code[] = [
+  ...READ_ERRORS,
+  "TOO_MANY_WATCHERS",
+  "KEY_NOT_FOUND",
+  "PRECONDITION_FAILED",
+  "NOT_ACCEPTABLE",
+];
+
+const ANY: readonly RequestHeader[] = ["Request-Id"];
+export const REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Forward", "Quorate-Timeout-Ms"];
+/** For changes of the members, which every node forwards. */
+export const CHANGE_REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Timeout-Ms"];
+export const NAMED_WRITE: readonly RequestHeader[] = [...REQUEST, "Idempotency-Key"];
+export const KEY_WRITE: readonly RequestHeader[] = [...NAMED_WRITE, "If-Match", "If-None-Match"];
+export const KEY_READ: readonly RequestHeader[] = [
+  ...REQUEST,
+  "Accept",
+  "If-Match",
+  "If-None-Match",
+  "Last-Event-ID",
+  "Prefer",
+];
+export const NODE_REQUEST = ANY;
+
+const STORE: readonly ResponseHeader[] = ["Quorate-Store-Revision", "Quorate-Consistency"];
+export const READ_ANSWER: readonly ResponseHeader[] = [...STORE, "Quorate-Last-Contact-Ms"];
+const KEY: readonly ResponseHeader[] = ["ETag", "Quorate-Version", "Quorate-Revision"];
+export const KEY_ANSWER: readonly ResponseHeader[] = [...READ_ANSWER, ...KEY, "Quorate-Ttl-Ms"];
+export const PUT_ANSWER: readonly ResponseHeader[] = [...STORE, ...KEY, "Quorate-Ttl-Ms"];
+export const DELETE_ANSWER: readonly ResponseHeader[] = [
+  ...STORE,
+  "Quorate-Version",
+  "Quorate-Revision",
+  "Quorate-Deleted",
+];
+export const TXN_ANSWER: readonly ResponseHeader[] = [...STORE, "Quorate-Revision"];
+/** These errors have the headers of the read that found the key missing or different. */
+export const KEY_READ_ERRORS = {
+  KEY_NOT_FOUND: [...READ_ANSWER, "Quorate-Version"],
+  PRECONDITION_FAILED: KEY_ANSWER,
+} as const satisfies Partial<Record<Code, readonly ResponseHeader[]>>;
+
+const STREAM: readonly ResponseHeader[] = [
+  "Quorate-Cluster-Id",
+  "Quorate-Store-Revision",
+  "X-Accel-Buffering",
+];
+
+/** The schema of a JSON object that the OpenAPI document describes once, by its name. */
+export function component<const Shape extends z.core.$ZodLooseShape>(
+  id: string,
+  description: string,
+  fields: Shape,
+) {
+  return z.strictObject(fields).meta({ id, description });
+}
+
+/** A JSON response. */
+export function json(
+  schema: z.ZodType,
+  headers: readonly ResponseHeader[] = [],
+  description = "it is done",
+): Success {
+  return { description, headers, content: { "application/json": schema } };
+}
+
+/** A stream of events. */
+export function events(text: z.ZodType): Success {
+  return {
+    description: "events, for as long as the client stays",
+    headers: STREAM,
+    content: { "text/event-stream": text },
+  };
+}
+
+/** The response 304, which has no body. */
+export function notModified(headers: readonly ResponseHeader[]): Success {
+  const description = "the client has it already, or nothing has changed in the time to wait";
+  return { description, headers, content: {} };
+}
+
+/** A response of another type than JSON. */
+export function text(
+  type: string,
+  headers: readonly ResponseHeader[],
+  description: string,
+): Success {
+  return { description, headers, content: { [type]: z.string() } };
+}

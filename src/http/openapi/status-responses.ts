@@ -1,0 +1,82 @@
+/** The bodies of errors, and of what a node says of itself, as the document describes them. */
+import { z } from "zod";
+import { type Code, STATUS_CODES } from "../errors.ts";
+import { component } from "./parts.ts";
+
+/** All codes, in the order of their statuses. */
+const CODES = Object.keys(STATUS_CODES) as [Code, ...Code[]];
+
+export const errorBody = component("Error", "What went wrong, and what that means for a write.", {
+  code: z.enum(CODES),
+  error: z.string().describe("one clear sentence, for people"),
+  retryable: z.boolean().describe("whether the same request may succeed later"),
+  outcome: z
+    .enum(["not_applied", "unknown"])
+    .describe("not_applied: certainly nothing was changed; unknown: nobody knows"),
+  leader: z.string().nullable().describe("the name of the leader, where known"),
+  term: z.int().nonnegative(),
+  request_id: z.string(),
+  details: z.record(z.string(), z.union([z.string(), z.number(), z.boolean(), z.null()])),
+});
+
+/** The body of an error that has one of these codes. */
+export function errorOf(codes: readonly Code[]) {
+  return z.intersection(errorBody, z.looseObject({ code: z.enum(codes) }));
+}
+
+const count = z.int().nonnegative();
+
+export const status = component("Status", "How the node is doing.", {
+  name: z.string(),
+  client_url: z.string(),
+  version: z.string(),
+  role: z.string().describe("leader, follower, candidate and the like"),
+  term: count,
+  leader: z.string().nullable(),
+  leader_url: z.string().nullable(),
+  last_contact_ms: count.nullable(),
+  in_doubt: z.boolean(),
+  disk_hangs: z.boolean(),
+  revision: count,
+  compact_revision: count,
+  keys: count,
+  key_bytes: count,
+  history_bytes: count,
+  space: z.strictObject({
+    used: count.describe("by keys, history, leases and idempotency keys"),
+    quota: count.nullable().describe("there may be; null: not told yet"),
+    disk_low: z.boolean().describe("the disk of a member is nearly full"),
+  }),
+  digest: z.strictObject({
+    commands: count.describe("how many of them have made the state"),
+    chain: z.string().describe("a hash of all of them and their results"),
+    agreed: count.nullable().describe("how many a majority has confirmed"),
+  }),
+  log: z.strictObject({
+    first: count,
+    last: count,
+    committed: count,
+    applied: count,
+    snapshot: count,
+    bytes: count,
+  }),
+  scrub: z.strictObject({ rounds: count, damages: count }),
+  voters: z.array(z.string()),
+  learners: z.array(z.string()),
+  removed: z.boolean().describe("the cluster has removed this node"),
+  quarantined: z.boolean().describe("its state differed from the majority's"),
+  loop_delay_ms: z.strictObject({ p50: count, p99: count, max: count }),
+  long_turn: z
+    .strictObject({ ms: count, by: z.string().describe("what took most of it") })
+    .nullable()
+    .describe("the longest work in one piece for 5 minutes, if over 50 ms"),
+  ready: z.boolean(),
+});
+
+export const version = component("Version", "The versions of Quorate and of its etcd API.", {
+  version: z.string().describe("of Quorate"),
+  api: z.literal("v1"),
+  etcdserver: z.string(),
+  etcdcluster: z.string(),
+  storage: z.string(),
+});

@@ -1,0 +1,8 @@
+/** `node test/etcd/record.ts URL`: writes what a new etcd answers to the steps. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { play } from "./play.ts";
+
+const answers = await play(process.argv[2] ?? "http://127.0.0.1:2379");
+const text = `${JSON.stringify(answers, null, 2)}\n`;
+writeFileSync(join(import.meta.dirname, "recorded.json"), text);
