@@ -20,6 +20,11 @@ type Unset<S> = S extends { readonly unset: infer Value } ? Value : never;
 /** The value of each setting. */
 export type Config = {
   readonly [K in Key]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
+} & {
+  /** Whether the node was started as `quorate etcd`. */
+  readonly isEtcd: boolean;
+  /** The directory of etcd's log, if that is not in the data directory. */
+  readonly walDir: string | null;
 };
 
 /** The configuration cannot be used. The message is one line that says what to do. */
@@ -83,7 +88,7 @@ function readSettings(command: Command, file: ConfigFile | null): Config {
     return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
   };
   const values = keys.map((key) => [key, valueOf(key, given(key))]);
-  return withDerived(Object.fromEntries(values) as Config);
+  return withDerived({ ...Object.fromEntries(values), isEtcd: false, walDir: null } as Config);
 }
 
 function valueOf(key: Key, given: Given | null): unknown {

@@ -73,6 +73,8 @@ test("without any setting, a single node on loopback", () => {
     logLevel: "info",
     logFormat: "auto",
     statusSeconds: 10,
+    isEtcd: false,
+    walDir: null,
   });
 });
 
