@@ -35,12 +35,6 @@ export const clientServerLimits: ClientServerLimits = {
   patienceMs: 5_000,
 };
 
-/**
- * After this much silence the system sends TCP keepalive probes. They detect clients that are gone,
- * and keep the connection in the tables of NATs, some of which drop it after two minutes.
- */
-export const PROBE_MS = 60_000;
-
 /** The longest time that a request may take. */
 export const TIMEOUT_MAX_MS = 60_000;
 /** How long a read may wait for a change. This is shorter than `socketTimeoutMs`. */

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
-import { type Secure, tlsConnectionOf } from "../lib/node-tls.ts";
+import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
 import type { Turns } from "../lib/turns.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -11,13 +11,7 @@ import type { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules } from "./access.ts";
 import { BodyReceiver } from "./body-receiver.ts";
-import {
-  answerParserError,
-  limitConnections,
-  refuseExpectations,
-  refuseRequest,
-  separateHttp2,
-} from "./connections.ts";
+import { answerParserError, rawAnswer, refuseExpectations, refuseRequest } from "./connections.ts";
 import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
 import { LargeWork } from "./large-work.ts";
 import {
@@ -28,7 +22,6 @@ import {
   PIPELINED_AHEAD_MAX,
   PIPELINED_MAX,
   PIPELINED_WAITING_MAX,
-  PROBE_MS,
   TURN_REQUESTS_MAX,
   URL_CHARS_MAX,
 } from "./limits.ts";
@@ -55,6 +48,8 @@ import { txnRoutes } from "./routes/txn.ts";
 import { uiRoutes } from "./routes/ui.ts";
 import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
+import { clientLimit } from "../net/connection-limits.ts";
+import { Listener } from "../net/listener.ts";
 import { limitPipelines, limitReading } from "../net/pipelining.ts";
 
 export interface ClientServerOptions {
@@ -65,8 +60,6 @@ export interface ClientServerOptions {
   /** For all that clients leave unread, on every front end. */
   readonly memory: ClientMemory;
   readonly access: AccessRules;
-  /** Makes the port speak TLS. */
-  readonly secure?: Secure;
   /** Gets the connections that begin as HTTP/2. */
   readonly onHttp2?: (socket: Socket) => void;
   /** Gets the name of each request, to explain a blocked event loop. */
@@ -80,8 +73,13 @@ export interface ClientServerOptions {
 /** Responds to a request that the access rules forbid, and returns whether it did. */
 type IsRefused = (request: FastifyRequest, reply: FastifyReply) => boolean;
 
-/** The server does not listen yet. `close()` waits for requests in progress. */
-export function createClientServer(options: ClientServerOptions): FastifyInstance {
+export interface ClientServer {
+  readonly app: FastifyInstance;
+  /** It has no address yet. */
+  readonly listener: Listener;
+}
+
+export function createClientServer(options: ClientServerOptions): ClientServer {
   const { about, gate, limits, memory, fatal } = options;
   const largeWork = new LargeWork(options.turns);
   const responder = new Responder({ name: about.name, gate }, memory, largeWork);
@@ -112,10 +110,6 @@ export function createClientServer(options: ClientServerOptions): FastifyInstanc
       if (!isRefused(request, reply)) answerError(error, request, reply);
     },
   });
-  if (options.onHttp2) {
-    const closeSilent = separateHttp2(app.server, limits.headersTimeoutMs, options.onHttp2);
-    app.addHook("preClose", async () => closeSilent());
-  }
   limitPipelines(app.server, {
     turnMax: TURN_REQUESTS_MAX,
     atWorkMax: PIPELINED_MAX,
@@ -130,14 +124,15 @@ export function createClientServer(options: ClientServerOptions): FastifyInstanc
   });
   checkRequests(app, responder, isRefused);
   receiveBodies(app, options, largeWork);
-  if (options.secure) {
-    const closePending = options.secure(app.server);
-    app.addHook("preClose", async () => closePending());
-  }
-  // Last, so that it also counts connections whose handshake has not ended.
-  limitConnections(app.server, limits.connectionsMax, options.secure ? null : answerTo);
   addRoutes(app, { gate, responder }, about);
-  return app;
+  const limit = clientLimit(limits.connectionsMax, (why) =>
+    rawAnswer(new ServiceError("OVERLOADED", why), answerTo),
+  );
+  const { onHttp2 } = options;
+  return {
+    app,
+    listener: new Listener({ app, limit, onHttp2, silenceMs: limits.headersTimeoutMs }),
+  };
 }
 
 /** All routes, in the order of the OpenAPI document. */
@@ -184,8 +179,6 @@ function bounds(limits: ClientServerLimits) {
       return url.replace(/^\/(docs|ui)\/$/, "/$1").replace(/^\/v3beta\//, "/v3/");
     },
     http: {
-      keepAlive: true,
-      keepAliveInitialDelay: PROBE_MS,
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(CHECK_MS, limits.headersTimeoutMs),
       maxHeaderSize: HEADER_BYTES_MAX,

@@ -1,12 +1,6 @@
 /** What servers know of the TLS below them: who the client is, and whether it may say anything. */
 import type { X509Certificate } from "node:crypto";
-import { isIP, type Server, type Socket } from "node:net";
-
-/**
- * Puts TLS before all that a server does with new connections so far. Returns how to close the
- * connections that have not got through it, as the server does not know them.
- */
-export type Secure = (server: Server) => () => void;
+import { isIP, type Socket } from "node:net";
 
 /** Why a server must refuse all requests of a connection. */
 export interface TlsRefusal {

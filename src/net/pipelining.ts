@@ -11,6 +11,7 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Shares } from "../lib/shares.ts";
 import { Client } from "./client.ts";
+import { stopParser } from "./node-internals.ts";
 
 /** After this time, no other connection is read in the same turn. */
 const READING_MS = 20;
@@ -208,8 +209,6 @@ class Pipeline {
 
 /** Closes a connection at once, without parsing the rest of its input. */
 function cut(socket: Socket): void {
-  // The parser stops, as after an upgrade to another protocol. Node has no public way to do this.
-  const { parser } = socket as Socket & { parser?: { onIncoming: () => number } | null };
-  if (parser) parser.onIncoming = () => 2;
+  stopParser(socket);
   socket.destroy();
 }

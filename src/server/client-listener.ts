@@ -1,5 +1,4 @@
 /** The port for clients: Quorate's own HTTP API, and the API of etcd. */
-import type { FastifyInstance } from "fastify";
 import packageJson from "../../package.json" with { type: "json" };
 import { CallAccess } from "../etcd/access.ts";
 import { etcdApi } from "../etcd/api.ts";
@@ -8,10 +7,10 @@ import { addGateway } from "../etcd/gateway.ts";
 import { GrpcServer } from "../grpc/server.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
-import { type ClientServerOptions, createClientServer } from "../http/server.ts";
+import { type ClientServer, type ClientServerOptions, createClientServer } from "../http/server.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { addressOf } from "../lib/node-network.ts";
-import { type Secure, tlsConnectionOf } from "../lib/node-tls.ts";
+import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Turns } from "../lib/turns.ts";
 import { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
@@ -20,7 +19,7 @@ import { addressText, asAddress, isLoopback } from "./config-values.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { failStop } from "./lifetime.ts";
 import { clientMemoryBytes } from "./limits.ts";
-import { drainable, listen } from "./listen.ts";
+import { drainable, listen, type ListenAddress } from "./listen.ts";
 import type { Log } from "./log.ts";
 import { addGrpcMetrics, addHttpMetrics } from "./monitoring/request-metrics.ts";
 import { throttled } from "./report.ts";
@@ -31,8 +30,6 @@ export interface ClientListenerOptions extends Pick<About, "cluster"> {
   readonly turns: Turns;
   readonly monitoring: Pick<Monitoring, "metrics" | "longTurns" | "overview">;
   readonly connectionsMax: number;
-  /** Null: the port has no TLS. */
-  readonly secure: Secure | null;
 }
 
 /**
@@ -45,9 +42,8 @@ const WATCH_PROGRESS_MS = 5_000;
 const HEALTHY_MS = 5_000;
 
 export class ClientListener {
-  readonly #config: Config;
   readonly #grpc: GrpcServer;
-  readonly #app: FastifyInstance;
+  readonly #http: ClientServer;
   readonly #drain: (timeoutMs: number) => Promise<void>;
 
   constructor(gate: Gate, options: ClientListenerOptions) {
@@ -59,7 +55,6 @@ export class ClientListener {
     const methods = etcdApi(backend, { progressMs: WATCH_PROGRESS_MS, healthyMs });
     const access = new CallAccess(gate);
     const { metrics } = options.monitoring;
-    this.#config = config;
     this.#grpc = new GrpcServer({
       methods,
       access,
@@ -68,26 +63,27 @@ export class ClientListener {
       fatal: (error) => failStop(log, error),
     });
     addGrpcMetrics(metrics, methods, this.#grpc);
-    this.#app = httpServer(gate, { ...options, memory }, this.#grpc);
-    addGateway(this.#app, { methods, access, gate, metrics: () => metrics.text(), memory });
-    this.#drain = drainable(this.#app);
+    this.#http = httpServer(gate, { ...options, memory }, this.#grpc);
+    addGateway(this.#http.app, { methods, access, gate, metrics: () => metrics.text(), memory });
+    this.#drain = drainable(this.#http.app);
   }
 
-  /** Throws StartError if the address cannot be used. */
-  async listen(): Promise<void> {
-    await listen(this.#app, this.#config.clientListen, "--client-listen");
+  /** Throws StartError if an address cannot be used. */
+  async listen(addresses: readonly ListenAddress[]): Promise<void> {
+    await listen(this.#http.listener, addresses, "--client-listen");
   }
 
   /** Closes all connections at once. */
   cut(): void {
-    this.#grpc.cut();
-    this.#app.server.closeAllConnections();
+    this.#http.listener.cut();
   }
 
   /** Takes no new requests, and closes all connections when the running ones are done. */
   async close(timeoutMs: number): Promise<void> {
+    const closed = this.#http.listener.close();
     this.#grpc.close(timeoutMs);
     await this.#drain(timeoutMs);
+    await closed;
   }
 }
 
@@ -99,12 +95,11 @@ function httpServer(
     turns,
     connectionsMax,
     memory,
-    secure,
     monitoring,
     cluster,
   }: ClientListenerOptions & Pick<ClientServerOptions, "memory">,
   grpc: GrpcServer,
-): FastifyInstance {
+): ClientServer {
   const { name, clientUrl, allowHost, allowOrigin } = config;
   const clientListen = asAddress(config.clientListen);
   const tellRefused = throttled((address: string, why: string) => {
@@ -112,7 +107,7 @@ function httpServer(
   });
   const { hostname, origin } = new URL(clientUrl);
   const { version } = packageJson;
-  const app = createClientServer({
+  const server = createClientServer({
     about: {
       name,
       clientUrl,
@@ -126,9 +121,7 @@ function httpServer(
     turns,
     statsOf: addHttpMetrics(monitoring.metrics),
     memory,
-    ...(secure !== null && { secure }),
     onHttp2: (socket) => {
-      socket.on("error", () => socket.destroy());
       const refusal = tlsConnectionOf(socket)?.refusal ?? null;
       if (refusal !== null) {
         tellRefused(addressOf(socket), refusal.text);
@@ -145,6 +138,6 @@ function httpServer(
     },
     fatal: (error) => failStop(log, error),
   });
-  app.server.prependListener("request", () => turns.begin("a request of a client"));
-  return app;
+  server.app.server.prependListener("request", () => turns.begin("a request of a client"));
+  return server;
 }

@@ -4,21 +4,32 @@ import { existsSync, lstatSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname } from "node:path";
 import type { FastifyInstance } from "fastify";
+import type { Listener } from "../net/listener.ts";
+import type { TlsOptions } from "../net/tls.ts";
 import { isListening } from "../storage/node-lock.ts";
 import { type Address, addressText, type SocketFile } from "./config-values.ts";
 import { StartError } from "./lifetime.ts";
 
-/** Listens there. Throws StartError if it cannot. `flag` is the setting of the address. */
+/** An address of a listener. */
+export interface ListenAddress {
+  readonly address: Address | SocketFile;
+  /** Null: the address is plain. */
+  readonly tls: TlsOptions | null;
+}
+
+/** Listens on all addresses. Throws StartError if it cannot. `flag` is the setting with them. */
 export async function listen(
-  app: FastifyInstance,
-  address: Address | SocketFile,
+  listener: Listener,
+  addresses: readonly ListenAddress[],
   flag: string,
 ): Promise<void> {
-  try {
-    if ("path" in address) await prepareSocket(address);
-    await app.listen("path" in address ? address : bindingOf(address));
-  } catch (cause) {
-    throw refused(address, { flag, cause });
+  for (const { address, tls } of addresses) {
+    try {
+      if ("path" in address) await prepareSocket(address);
+      await listener.listen("path" in address ? { path: address.path } : bindingOf(address), tls);
+    } catch (cause) {
+      throw refused(address, { flag, cause });
+    }
   }
 }
 
@@ -46,10 +57,7 @@ export async function reserve(address: Address, flag: string): Promise<() => Pro
   };
 }
 
-/**
- * For `localhost`, Fastify would open a second server, without the limits and checks of the first.
- * Clients try all addresses of a name.
- */
+/** `localhost` may resolve to `::1` first, where clients that use 127.0.0.1 would find nothing. */
 function bindingOf({ host, port }: Address): Address {
   return { host: host === "localhost" ? "127.0.0.1" : host, port };
 }

@@ -1,5 +1,4 @@
 /** Starts a node, step by step, and stops it. */
-import type { FastifyInstance } from "fastify";
 import type { Config } from "./config.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import { FORMAT } from "../kv/format.ts";
@@ -13,7 +12,7 @@ import { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
 import type { Claim } from "../transport/call-codec.ts";
 import type { Admission, Sender } from "../transport/identity.ts";
-import { createPeerServer, peerServerLimits } from "../transport/peer-server.ts";
+import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
 import { memberOf } from "../raft/membership.ts";
 import { admission } from "../cluster/admission.ts";
 import { openTarget } from "./backup/open-target.ts";
@@ -91,12 +90,11 @@ export async function serve(given: ServeOptions): Promise<Running> {
     log,
     turns,
     monitoring,
-    secure: security.clientPort,
     connectionsMax: affordable(wantedConnections, options.files).clients,
     cluster: () => (parts === null ? null : publicClusterId(parts)),
   });
   // It answers clients at once, also while it waits for a cluster to join.
-  await clients.listen();
+  await clients.listen([{ address: config.clientListen, tls: security.clientPort }]);
   const release = await reserve(config.peerListen, "--peer-listen");
   const onJoining = () => void (gate.waitsFor = "a member to let this node join");
   const onRemoved = (why: string) => depart({ parts, gate }, why, log);
@@ -107,14 +105,15 @@ export async function serve(given: ServeOptions): Promise<Running> {
   // It is set when the node begins to run.
   let quarantine: ((why: string) => void) | null = null;
   const { self, opened, transport, service } = parts;
-  const peerListener = peerServer(parts, options, {
+  const peers = peerServer(parts, options, {
     turns,
     monitoring,
     isRunning: () => quarantine !== null,
     onPutBack: () => quarantine?.(PUT_BACK),
   });
   await release();
-  await listen(peerListener, config.peerListen, "--peer-listen");
+  const peerAddresses = [{ address: config.peerListen, tls: security.peerPort }];
+  await listen(peers.listener, peerAddresses, "--peer-listen");
   log.info(`clients: ${config.clientUrl}, peers: ${config.peerUrl}, data: ${config.dataDir}`);
   if (!self.joined) await firstStart(parts, options);
   signal.throwIfAborted();
@@ -136,7 +135,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
       service.locks.close();
       await clients.close(DRAIN_MS);
       for (const stop of stops) stop();
-      await peerListener.close();
+      await peers.app.close();
       await transport.close();
       await new Promise<void>((resolve) => opened.wal.write(null, resolve));
     },
@@ -218,9 +217,9 @@ interface PeerServerParts extends Pick<PeerTarget, "isRunning"> {
 
 function peerServer(
   parts: Parts,
-  { config, log, files, security }: Options,
+  { config, log, files }: Options,
   { turns, monitoring, isRunning, onPutBack }: PeerServerParts,
-): FastifyInstance {
+): PeerServer {
   const { self, book, opened, peers, service, transport } = parts;
   peers.listen();
   const { node } = opened;
@@ -261,7 +260,6 @@ function peerServer(
     }),
     format: FORMAT,
     urlsOf: (peer) => peers.urlsOf(peer),
-    ...(security.peerPort !== null && { secure: security.peerPort }),
     onWork: (path) => turns.begin(`another node's ${path}`),
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     limits: { ...peerServerLimits, connectionsMax: affordable(wantedConnections, files).peers },

@@ -2,13 +2,14 @@
  * The HTTP server for peers. It checks the sender by the headers before it reads the body, and
  * decodes the body before a handler gets it. A malformed request is refused, and does no harm.
  */
-import type { Server } from "node:http";
 import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { assert, must } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
-import { hostIn, isFor, type Secure, tlsConnectionOf } from "../lib/node-tls.ts";
+import { hostIn, isFor, tlsConnectionOf } from "../lib/node-tls.ts";
 import { isPlainName } from "../lib/text.ts";
+import { peerLimit } from "../net/connection-limits.ts";
+import { Listener } from "../net/listener.ts";
 import type { NodeId } from "../raft/types.ts";
 import { decodeQuestion, encodeHelloReply } from "./call-codec.ts";
 import {
@@ -37,8 +38,6 @@ export interface PeerServerOptions {
   readonly admission: Admission;
   readonly handlers: PeerHandlers;
   readonly limits: PeerServerLimits;
-  /** Makes the port speak TLS. */
-  readonly secure?: Secure;
   /** The peer URLs of a member, as far as this node knows; empty: it knows none. */
   readonly urlsOf: (peer: NodeId) => readonly string[];
   /** See FORMAT_HEADER. */
@@ -75,8 +74,14 @@ const SENDER = "sender";
 /** How often the deadlines are checked. Node's default of 30 s would be too rare. */
 const CHECK_MS = 500;
 
-/** The server does not listen yet. `close()` closes all connections. */
-export function createPeerServer(options: PeerServerOptions): FastifyInstance {
+export interface PeerServer {
+  /** `close()` closes the listener and all connections. */
+  readonly app: FastifyInstance;
+  /** It has no address yet. */
+  readonly listener: Listener;
+}
+
+export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "not the name of a cluster");
   const app = Fastify({
@@ -84,17 +89,14 @@ export function createPeerServer(options: PeerServerOptions): FastifyInstance {
     bodyLimit: QUESTION_BODY_BYTES_MAX,
     requestTimeout: limits.requestTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,
-    forceCloseConnections: true,
     http: {
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(CHECK_MS, limits.headersTimeoutMs),
     },
   });
-  if (options.secure) {
-    const closePending = options.secure(app.server);
-    app.addHook("preClose", async () => closePending());
-  }
-  const trust = limitConnections(app.server, limits.connectionsMax);
+  const limit = peerLimit(limits.connectionsMax);
+  const listener = new Listener({ app, limit, silenceMs: limits.headersTimeoutMs });
+  app.addHook("onClose", async () => listener.cut());
   app.removeAllContentTypeParsers();
   app.addContentTypeParser(MEDIA_TYPE, { parseAs: "buffer" }, (_request, body, done) => {
     done(null, body);
@@ -103,7 +105,7 @@ export function createPeerServer(options: PeerServerOptions): FastifyInstance {
   app.addHook("onRequest", (request, reply, done) => {
     if (request.is404) return done();
     options.onWork(request.routeOptions.url as PeerPath);
-    const sender = admit(options, request, trust);
+    const sender = admit(options, request, limit.trust);
     if ("code" in sender) {
       void reply.code(REFUSALS[sender.code]).send({ code: sender.code, error: sender.text });
     } else {
@@ -120,29 +122,7 @@ export function createPeerServer(options: PeerServerOptions): FastifyInstance {
   const requests = peerRequests(self, options.handlers);
   addRequests(app, options.handlers, requests);
   addStreams(app, { ...options, requests, idleTimeoutMs: limits.keepAliveTimeoutMs, senderOf });
-  return app;
-}
-
-/**
- * Allows `max` connections. A stranger can open many, while members use theirs at once. So another
- * connection closes the oldest that no member has used, which is itself if members use all others.
- * Returns how to mark a connection that a member uses.
- */
-function limitConnections(server: Server, max: number): (socket: Socket) => void {
-  const unused = new Set<Socket>();
-  let count = 0;
-  server.on("connection", (socket) => {
-    count += 1;
-    unused.add(socket);
-    socket.once("close", () => {
-      count -= 1;
-      unused.delete(socket);
-    });
-    if (count <= max) return;
-    const [oldest] = unused;
-    oldest?.destroy();
-  });
-  return (socket) => void unused.delete(tlsConnectionOf(socket)?.tcp ?? socket);
+  return { app, listener };
 }
 
 /** Whether the connection may say anything here. Null: it may. */

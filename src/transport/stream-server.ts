@@ -81,8 +81,8 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     return reply;
   });
   app.addHook("preClose", async () => {
-    // Stops listening first: a refused connection has a certain outcome, and a 503 does not.
-    app.server.close();
+    // A refused connection has a certain outcome, and a 503 does not.
+    app.server.closeIdleConnections();
     await Promise.all([...served].map((stream) => stream.drain()));
     for (const socket of open) socket.destroy();
   });

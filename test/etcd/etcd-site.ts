@@ -30,7 +30,7 @@ export async function startEtcdSite(options: LabOptions = {}) {
   addGateway(app, { ...shared, gate, metrics: async () => new Uint8Array() });
   await app.ready();
   const listener = createServer({ noDelay: true }, (socket) => grpc.accept(socket));
-  const [grpcPort, port] = [await listen(listener), await listen(app.server)];
+  const [grpcPort, port] = [await listen(listener), await site.listen()];
   return {
     service: node.service,
     methods,
@@ -47,8 +47,6 @@ export async function startEtcdSite(options: LabOptions = {}) {
     async close(): Promise<void> {
       listener.close();
       grpc.cut();
-      // Fastify closes only what it has opened itself.
-      app.server.close();
       try {
         await site.close();
       } finally {

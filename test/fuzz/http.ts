@@ -179,14 +179,8 @@ async function sendBytes(total: number): Promise<void> {
   expect(site.fatal).not.toHaveBeenCalled();
   const reply = await site.askOverTcp("/livez");
   expect(reply.status).toBe(200);
-  await expect.poll(() => openConnections()).toBeLessThanOrEqual(1);
+  await expect.poll(() => site.listener.connectionCount).toBeLessThanOrEqual(1);
   await expect.poll(() => node.service.watches.count).toBe(0);
-}
-
-function openConnections(): Promise<number> {
-  return new Promise((done, fail) => {
-    site.app.server.getConnections((error, count) => (error === null ? done(count) : fail(error)));
-  });
 }
 
 export function fuzzClientListener(counts: {

@@ -29,7 +29,7 @@ beforeAll(async () => {
 
 afterEach(async () => {
   for (const connection of connections.splice(0)) connection.destroy();
-  await eventually(() => expect(connectionsOf(site.app.server)).resolves.toBe(0));
+  await eventually(() => expect(connectionsOf(site.listener)).resolves.toBe(0));
 });
 
 afterAll(async () => {
@@ -135,9 +135,9 @@ describe("a body that is cut off", () => {
     await site.ask("/keys/k/", { method: "PUT", body: { value: "before" } });
     const connection = await connect();
     connection.send(`${PUT_HEAD}content-length: 30\r\n\r\n{"value":"after"}`);
-    await eventually(() => expect(connectionsOf(site.app.server)).resolves.toBe(1));
+    await eventually(() => expect(connectionsOf(site.listener)).resolves.toBe(1));
     connection.destroy();
-    await eventually(() => expect(connectionsOf(site.app.server)).resolves.toBe(0));
+    await eventually(() => expect(connectionsOf(site.listener)).resolves.toBe(0));
     expect((await site.ask("/keys/k/")).text).toBe('{"value":"before"}');
   });
 });
@@ -250,7 +250,7 @@ describe("what comes too often", () => {
     expect(node.store.revision).toBe(revision);
     connections.pop();
     connections.pop()?.destroy();
-    await eventually(async () => expect(await connectionsOf(site.app.server)).toBe(5));
+    await eventually(async () => expect(await connectionsOf(site.listener)).toBe(5));
     const connection = await connect();
     connection.send("GET /livez HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n");
     expect(await connection.untilClosed()).toMatch(/200 OK/);
@@ -284,7 +284,7 @@ describe("what comes too often", () => {
     stubborn.resume();
     await once(stubborn, "end");
     for (const connection of connections.splice(0)) connection.destroy();
-    await eventually(() => expect(connectionsOf(site.app.server)).resolves.toBe(0));
+    await eventually(() => expect(connectionsOf(site.listener)).resolves.toBe(0));
     stubborn.destroy();
   });
 });

@@ -202,7 +202,7 @@ describe("requests of one owner, of which one is late or came twice", () => {
       expect(now).toBeGreaterThan(entered["mod_revision"] as number);
     });
     lost.destroy();
-    await eventually(async () => expect(await connectionsOf(site.app.server)).toBe(0));
+    await eventually(async () => expect(await connectionsOf(site.listener)).toBe(0));
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
     expect(await again).toMatchObject({ owner: "b", token: entered["create_revision"] });
     expect((await place("b"))["ttl_ms"]).toBeLessThanOrEqual(2_000);

@@ -44,7 +44,7 @@ test("for whom does not read, no more answers are made than fit", async () => {
   expect(list.mock.calls.length).toBeLessThan(REQUESTS / 4);
   const { length } = list.mock.calls;
   socket.destroy();
-  await eventually(async () => expect(await connectionsOf(site.app.server)).toBe(0));
+  await eventually(async () => expect(await connectionsOf(site.listener)).toBe(0));
   expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINED_MAX);
   list.mockRestore();
 });

@@ -1,7 +1,7 @@
 /** The client listener of a real node, asked with and without a network between. */
 import { once } from "node:events";
 import { request as httpRequest } from "node:http";
-import { type AddressInfo, connect, type Server, type Socket } from "node:net";
+import { connect, type Server, type Socket } from "node:net";
 import { text as readAll } from "node:stream/consumers";
 import { promisify } from "node:util";
 import type { FastifyInstance } from "fastify";
@@ -12,6 +12,7 @@ import { type ClientServerLimits, clientServerLimits } from "../../src/http/limi
 import { createClientServer } from "../../src/http/server.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
 import { Turns } from "../../src/lib/turns.ts";
+import type { Listener } from "../../src/net/listener.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
@@ -37,6 +38,8 @@ export interface Reply {
 /** A listener in front of a node. */
 export class Site {
   readonly app: FastifyInstance;
+  readonly listener: Listener;
+  #port: Promise<number> | null = null;
   readonly gate = new Gate();
   #overviews: Overviews | null = null;
   /** Told of bugs. */
@@ -48,7 +51,7 @@ export class Site {
     access: Partial<AccessRules> = {},
   ) {
     const { patienceMs } = { ...clientServerLimits, ...limits };
-    this.app = createClientServer({
+    const server = createClientServer({
       about: {
         name,
         clientUrl: `http://${name}.test:4001`,
@@ -66,6 +69,8 @@ export class Site {
       access: { hosts: [], allowPrivateHosts: true, origins: [], ...access },
       fatal: this.fatal,
     });
+    this.app = server.app;
+    this.listener = server.listener;
   }
 
   /** In front of the leader of a cluster of one. */
@@ -96,9 +101,9 @@ export class Site {
     };
   }
 
-  async listen(): Promise<number> {
-    if (!this.app.server.listening) await this.app.listen({ host: "127.0.0.1", port: 0 });
-    return (this.app.server.address() as AddressInfo).port;
+  listen(): Promise<number> {
+    this.#port ??= this.listener.listen({ host: "127.0.0.1", port: 0 });
+    return this.#port;
   }
 
   /** Over a network: the path is sent as it is. */
@@ -126,7 +131,7 @@ export class Site {
   }
 
   async close(): Promise<void> {
-    this.app.server.closeAllConnections();
+    this.listener.cut();
     await this.app.close();
     expect(this.fatal).not.toHaveBeenCalled();
   }
@@ -144,7 +149,8 @@ export interface SiteOptions {
 }
 
 /** How many connections the server has: one that a test has destroyed stays for a moment. */
-export function connectionsOf(server: Server): Promise<number> {
+export function connectionsOf(server: Server | Listener): Promise<number> {
+  if ("connectionCount" in server) return Promise.resolve(server.connectionCount);
   return promisify(server.getConnections.bind(server))();
 }
 

@@ -1,6 +1,6 @@
 /** How many connections a low `ulimit -n` leaves. */
 import { expect, test } from "vitest";
-import { refusedMax } from "../../src/http/connections.ts";
+import { refusedMax } from "../../src/net/connection-limits.ts";
 import { affordable, fewFilesLine, filesMax } from "../../src/server/descriptors.ts";
 
 const wanted = { clients: 12_288, peers: 512 };

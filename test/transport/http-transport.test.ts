@@ -259,8 +259,7 @@ describe("addresses", () => {
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [append(1)]);
     await until(() => server.received.length === 1, "received");
-    const connections = () =>
-      new Promise<number>((resolve) => server.app.server.getConnections((_e, n) => resolve(n)));
+    const connections = () => Promise.resolve(server.listener.connectionCount);
     expect(await connections()).toBe(1);
     transport.setPeers(
       new Map([
@@ -302,8 +301,7 @@ describe("addresses", () => {
     transport.setPeers(next());
     answer();
     expect(await called).toMatchObject({ type: "confirmed", index: 12 });
-    const connections = () =>
-      new Promise<number>((resolve) => server.app.server.getConnections((_e, n) => resolve(n)));
+    const connections = () => Promise.resolve(server.listener.connectionCount);
     await expect.poll(connections).toBe(0);
   });
 

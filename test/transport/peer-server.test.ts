@@ -180,8 +180,7 @@ describe("connections", () => {
 
   test("silent ones make room for those that speak, and never the other way round", async () => {
     const server = await lab.server({ limits: { connectionsMax: 2 } });
-    const accepted = () =>
-      new Promise<number>((resolve) => server.app.server.getConnections((_e, n) => resolve(n)));
+    const accepted = () => Promise.resolve(server.listener.connectionCount);
     const peer = new Wire(server).head(path, [...identity, msgpack, "content-length: 100000"]);
     await until(() => server.posts === 1, "the request has begun");
     let silent = new Wire(server);

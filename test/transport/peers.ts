@@ -4,6 +4,7 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import type { FastifyInstance } from "fastify";
 import { vi } from "vitest";
 import type { Random } from "../../src/lib/random.ts";
+import type { Listener } from "../../src/net/listener.ts";
 import { Prng } from "../prng.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
@@ -43,6 +44,7 @@ export const IDENTITY_LINES = [
 
 export interface RunningServer {
   readonly app: FastifyInstance;
+  readonly listener: Listener;
   readonly url: string;
   readonly port: number;
   readonly received: Message[];
@@ -82,7 +84,7 @@ export class Lab {
   async server(plan: ServerPlan = {}): Promise<RunningServer> {
     const received: Message[] = [];
     const mistaken: string[] = [];
-    const app = createPeerServer({
+    const { app, listener } = createPeerServer({
       format: 2,
       self: { ...identityOf(plan.id ?? n2), ...plan.self },
       admission: { admit: () => "yes", ...plan.admission },
@@ -94,9 +96,9 @@ export class Lab {
       limits: { ...peerServerLimits, ...plan.limits },
     });
     this.#closers.push(() => app.close());
-    const url = await app.listen({ host: "127.0.0.1", port: plan.port ?? 0 });
-    const { port } = app.server.address() as AddressInfo;
-    const running: RunningServer = { app, url, port, received, mistaken, posts: 0 };
+    const port = await listener.listen({ host: "127.0.0.1", port: plan.port ?? 0 });
+    const url = `http://127.0.0.1:${port}`;
+    const running: RunningServer = { app, listener, url, port, received, mistaken, posts: 0 };
     app.server.on("request", () => {
       running.posts += 1;
     });

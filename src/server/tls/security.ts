@@ -1,6 +1,6 @@
 /** All that a node needs for TLS, on both ports and for its own connections. */
 import { Agent, type buildConnector, type Dispatcher, getGlobalDispatcher } from "undici";
-import type { Secure } from "../../lib/node-tls.ts";
+import type { TlsOptions } from "../../net/tls.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Config } from "../config.ts";
 import type { Log } from "../log.ts";
@@ -8,14 +8,13 @@ import { throttled } from "../report.ts";
 import { autoFiles } from "./auto-tls.ts";
 import { connectorWith } from "./connector.ts";
 import type { TlsFiles } from "./credentials.ts";
-import { TlsListener, type TlsListenerOptions } from "./listener.ts";
 import { LiveCredentials } from "./live-credentials.ts";
 import { portsWithTls } from "./tls-settings.ts";
 
 export interface Security {
   /** Makes each port speak TLS. Null: it does not. */
-  readonly clientPort: Secure | null;
-  readonly peerPort: Secure | null;
+  readonly clientPort: TlsOptions | null;
+  readonly peerPort: TlsOptions | null;
   /** Opens connections to the peer ports of others. Null: this node has no certificate to show. */
   readonly connectorTo: ((peer: NodeId, timeoutMs: number) => buildConnector.connector) | null;
   /** For requests to the client ports of others. */
@@ -50,14 +49,14 @@ export async function openSecurity(config: Config, log: Log): Promise<Security> 
         });
   const listener = (
     credentials: LiveCredentials,
-    clientCertificates: TlsListenerOptions["clientCertificates"],
+    clientCertificates: TlsOptions["clientCertificates"],
     nameOf: (address: string) => string,
   ) => {
     const onRefused = throttled((address: string, why: string) => {
       log.warn(`refused: ${nameOf(address)}: ${why}`);
     });
     const { allowPlain } = config;
-    return new TlsListener({ credentials, clientCertificates, allowPlain, onRefused }).secure;
+    return { credentials, clientCertificates, allowPlain, onRefused };
   };
   const { clientCertAuth, trustedCaFile, peerAutoTls } = config;
   const optional = trustedCaFile === null ? "ignored" : "optional";

@@ -1,0 +1,94 @@
+/** The server's side of TLS handshakes, and the check of client certificates. */
+import { constants, type X509Certificate } from "node:crypto";
+import type { Socket } from "node:net";
+import { createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
+import { certificateProblem } from "../client/tls-problem.ts";
+import { addressOf } from "../lib/node-network.ts";
+import { noteTlsConnection, type TlsRefusal } from "../lib/node-tls.ts";
+import { socketBelow } from "./node-internals.ts";
+
+interface Credentials {
+  readonly options: SecureContextOptions;
+}
+
+/** How an address speaks TLS. */
+export interface TlsOptions {
+  readonly credentials: {
+    readonly current: Credentials;
+    onChange(listener: (current: Credentials) => void): void;
+    readonly revocations: { watch(socket: TLSSocket, certificate: X509Certificate): void };
+  };
+  /** `ignored`: clients are not asked for one. `optional`: one that is shown must be valid. */
+  readonly clientCertificates: "ignored" | "optional" | "required";
+  /** Serves connections without TLS, too. */
+  readonly allowPlain: boolean;
+  /** Called when a certificate is refused. */
+  readonly onRefused: (address: string, why: string) => void;
+}
+
+/**
+ * Returns a function that starts a handshake. `protocols` are for ALPN, the preferred one first.
+ * `onSecure` also gets refused clients, so that the server can tell them why: `tlsConnectionOf`.
+ */
+export function handshaker(
+  options: TlsOptions,
+  protocols: readonly string[],
+  onSecure: (socket: TLSSocket, tcp: Socket) => void,
+): (tcp: Socket) => void {
+  const { credentials, clientCertificates } = options;
+  const server = createServer({
+    ...contextOptions(credentials.current),
+    ALPNCallback: (offer) => protocols.find((each) => offer.protocols.includes(each)),
+    requestCert: clientCertificates !== "ignored",
+    rejectUnauthorized: false,
+  });
+  credentials.onChange((current) => server.setSecureContext(contextOptions(current)));
+  server.on("tlsClientError", (_error, socket) => socket.destroy());
+  server.on("secureConnection", (socket) => {
+    const tcp = socketBelow(socket);
+    if (tcp.destroyed) return void socket.destroy();
+    const shown = socket.getPeerX509Certificate() ?? null;
+    const refusal = shown === null ? refusalOfNone(options) : refusalOfShown(socket);
+    const certificate = refusal === null ? shown : null;
+    noteTlsConnection(socket, { tcp, refusal, certificate });
+    if (certificate !== null) credentials.revocations.watch(socket, certificate);
+    // Health checks often show no certificate, which is not worth a warning.
+    if (refusal !== null && shown !== null) options.onRefused(addressOf(socket), refusal.text);
+    onSecure(socket, tcp);
+  });
+  return (tcp) => void server.emit("connection", tcp);
+}
+
+/** Records that a client of a TLS address has not started a handshake. */
+export function notePlain(tcp: Socket, { allowPlain }: TlsOptions): void {
+  const refusal = { code: "TLS_REQUIRED", text: "this port speaks TLS: use https://" } as const;
+  noteTlsConnection(tcp, { tcp, refusal: allowPlain ? null : refusal, certificate: null });
+}
+
+function refusalOfNone({ clientCertificates }: TlsOptions): TlsRefusal | null {
+  const text = "this port wants a client certificate";
+  return clientCertificates === "required" ? { code: "CERTIFICATE_REFUSED", text } : null;
+}
+
+function refusalOfShown(socket: TLSSocket): TlsRefusal | null {
+  if (socket.authorized) return null;
+  const problem = certificateProblem(String(socket.authorizationError));
+  return { code: "CERTIFICATE_REFUSED", text: `the client's certificate ${problem}` };
+}
+
+/**
+ * The groups for key exchange. Those behind the slash take three times the processor time, so only
+ * clients that know no other get them.
+ */
+const GROUPS = "X25519MLKEM768:X25519:P-256/P-384:P-521";
+const OPENSSL_WITH_SUCH_LISTS = 3.5;
+
+function contextOptions({ options }: Credentials): SecureContextOptions {
+  const hasLists = Number.parseFloat(process.versions.openssl) >= OPENSSL_WITH_SUCH_LISTS;
+  return {
+    // A session that is resumed would not be verified again, so there are none.
+    secureOptions: constants.SSL_OP_NO_TICKET,
+    ...(hasLists && { ecdhCurve: GROUPS }),
+    ...options,
+  };
+}

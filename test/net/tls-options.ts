@@ -1,0 +1,20 @@
+/** TLS for a listener in this process. */
+import { periodOf, selfSign } from "../../src/certs/authority.ts";
+import type { TlsOptions } from "../../src/net/tls.ts";
+
+/** With a self-signed certificate for 127.0.0.1, which clients must trust as `ca`. */
+export async function selfSignedTls(given: Partial<TlsOptions> = {}) {
+  const { certificate: cert, key } = await selfSign(
+    { name: "n1", hosts: ["127.0.0.1"] },
+    periodOf(1),
+  );
+  const current = { options: { cert, key, ca: cert } };
+  const tls: TlsOptions = {
+    credentials: { current, onChange() {}, revocations: { watch() {} } },
+    clientCertificates: "ignored",
+    allowPlain: false,
+    onRefused() {},
+    ...given,
+  };
+  return { tls, ca: cert, cert, key };
+}
