@@ -23,6 +23,8 @@ export type Config = {
 } & {
   /** Whether the node was started as `quorate etcd`. */
   readonly isEtcd: boolean;
+  /** The name that clients of etcd see, which can be any text. Null: it is `name`. */
+  readonly etcdName: string | null;
   /** The directory of etcd's log, if that is not in the data directory. */
   readonly walDir: string | null;
 };
@@ -88,7 +90,8 @@ function readSettings(command: Command, file: ConfigFile | null): Config {
     return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
   };
   const values = keys.map((key) => [key, valueOf(key, given(key))]);
-  return withDerived({ ...Object.fromEntries(values), isEtcd: false, walDir: null } as Config);
+  const ofEtcd = { isEtcd: false, etcdName: null, walDir: null };
+  return withDerived({ ...Object.fromEntries(values), ...ofEtcd } as Config);
 }
 
 function valueOf(key: Key, given: Given | null): unknown {

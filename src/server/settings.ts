@@ -113,6 +113,25 @@ export const settings = {
     parse: cluster(),
     unset: null,
   },
+  initialClusterState: {
+    value: "state",
+    help: "existing: join the cluster of --initial-cluster, which has added this node's peer URL",
+    byDefault: "new",
+    parse: oneOf(["new", "existing"]),
+  },
+  initialClusterToken: {
+    value: "text",
+    help: "separates clusters that are founded with the same --initial-cluster",
+    byDefault: "none",
+    parse: z.string(),
+    unset: null,
+  },
+  maxLearners: {
+    value: "count",
+    help: "how many learners clients of etcd may add",
+    byDefault: "1",
+    parse: wholeNumber(0, 255),
+  },
   join: {
     value: "url,…",
     help: "join a running cluster instead: the client URL of any member",

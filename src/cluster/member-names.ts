@@ -1,0 +1,29 @@
+/** Node ids for members of etcd, whose names can be any text, or are not known yet. */
+import { bytesOf } from "../lib/bytes.ts";
+import { crc32c } from "../lib/crc32c.ts";
+import { isNodeId, type NodeId } from "../raft/types.ts";
+
+/** Leaves room in a node id for two suffixes. */
+const STEM_CHARS_MAX = 96;
+
+/** The name itself if it is a valid node id, and otherwise a readable id that follows from it. */
+export function nodeIdFor(name: string): NodeId {
+  if (isNodeId(name)) return name;
+  const hash = crc32c(bytesOf(encodeURIComponent(name.toWellFormed())));
+  return `${stemOf(name)}-${hash.toString(16).padStart(8, "0")}` as NodeId;
+}
+
+/** The id for a member that is known only by its peer URL: `10.0.0.4-5001`. */
+export function nodeIdAt(peerUrl: string): NodeId {
+  return stemOf(peerUrl.replace(/^https?:\/\//, "")) as NodeId;
+}
+
+/** The id for a member if another one has the id that it would get. */
+export function distinctNodeId(wanted: NodeId, memberId: string): NodeId {
+  return `${stemOf(wanted)}-${memberId}` as NodeId;
+}
+
+function stemOf(text: string): string {
+  const stem = text.replaceAll(/[^\w.-]+/g, "-").replace(/-$/, "");
+  return stem.slice(0, STEM_CHARS_MAX) || "member";
+}
