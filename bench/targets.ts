@@ -3,7 +3,7 @@
  * `make bench`. Tests count steps instead, as these figures depend on the machine.
  */
 import { PIECE_MS, processorMs } from "../src/server/long-turns.ts";
-import { FIXED } from "../src/kv/rules.ts";
+import { rulesOfFormat } from "../src/kv/rules.ts";
 import { longHistory } from "../test/checker/long-history.ts";
 import { checkWitness } from "../test/checker/witness.ts";
 import { peerTargets } from "../test/fuzz/peer-targets.ts";
@@ -59,7 +59,7 @@ function storeSteps(): void {
 }
 
 function otherWork(): void {
-  const store = large.filled(Math.round((SCALE * FIXED.txnKeysMax) / 2));
+  const store = large.filled(Math.round((SCALE * rulesOfFormat(1).txnKeysMax) / 2));
   const read = (count: number) => processorMsOf(() => apply(store, large.readsOfAll(count)));
   report("a transaction that reads many keys", read(1), PIECE_MS);
   report("a transaction that reads too much", read(127), PIECE_MS);

@@ -110,7 +110,8 @@ export function holds(comparison: Comparison, live: LiveVersion | null): boolean
   }
   if (live === null) return false;
   const { value } = comparison;
-  return relates(startOf(live.stored, value.length + 1), relation, byteString(value));
+  const { stored } = live;
+  return relates(startOf(stored, value.length + 1), relation, startOf(value, stored.length + 1));
 }
 
 /** As much as it takes to compare it: one character a byte, so that they compare as bytes do. */

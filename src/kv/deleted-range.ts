@@ -1,4 +1,5 @@
 /** Many keys that were deleted together: one change of the history, however many they are. */
+import { must } from "../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import { type LiveVersion, tombstoneOf, type Version, VERSION_BYTES } from "./version.ts";
 import type { VersionTree } from "./version-tree.ts";
@@ -15,12 +16,17 @@ export interface DeleteOptions {
  * when they are read. Immutable.
  */
 export class DeletedRange {
+  /** The first and the last deleted key. */
+  readonly first: Key;
+  readonly last: Key;
   private readonly options: DeleteOptions;
   private readonly tree: VersionTree<LiveVersion>;
 
   constructor(options: DeleteOptions, tree: VersionTree<LiveVersion>) {
     this.options = options;
     this.tree = tree;
+    this.first = must(tree.at(0), "a deleted range has keys").key;
+    this.last = must(tree.at(tree.sums.count - 1), "a deleted range has keys").key;
   }
 
   get modRevision(): number {
@@ -40,13 +46,13 @@ export class DeletedRange {
 
   /** The deletion of this key; null: it was not among them. */
   of(key: Key): Version | null {
-    const live = this.tree.get(key);
+    const live = key < this.first || key > this.last ? null : this.tree.get(key);
     return live === null ? null : this.deletionOf(live);
   }
 
-  /** The deletions from `start` on, in the order of keys. */
-  *from(start: Key): Generator<Version, void> {
-    for (const live of this.tree.from(start)) yield this.deletionOf(live);
+  /** The deletions from `start` on and before `end`, in the order of keys. */
+  *from(start: Key, end: Key | null = null): Generator<Version, void> {
+    for (const live of this.tree.from(start, end)) yield this.deletionOf(live);
   }
 
   /** The deletions from this place on, counted from 0. */
@@ -55,9 +61,9 @@ export class DeletedRange {
     if (first !== null) yield* this.from(first.key);
   }
 
-  /** Those before `end`, null: all, in reverse order. */
-  *before(end: Key | null): Generator<Version, void> {
-    for (const live of this.tree.before(end)) yield this.deletionOf(live);
+  /** As `from`, in reverse order. */
+  *before(end: Key | null, start = FIRST_KEY): Generator<Version, void> {
+    for (const live of this.tree.before(end, start)) yield this.deletionOf(live);
   }
 
   /** What those keys were that had a lease, in order. */

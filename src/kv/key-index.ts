@@ -2,8 +2,10 @@
  * From every key to its newest version: live keys in one tree, deleted ones in another, and those
  * that were deleted in large numbers as they were cut out.
  */
-import { DeletedRange, type DeleteOptions } from "./deleted-range.ts";
+import { type Change, DeletedRange, type DeleteOptions } from "./deleted-range.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
+import type { Span } from "./query.ts";
+import { BTree, compareKeys } from "./tree.ts";
 import type { Sums } from "./tree-node.ts";
 import { isLive, type LiveVersion, type Version } from "./version.ts";
 import { type Cut, VersionTree } from "./version-tree.ts";
@@ -13,28 +15,41 @@ type IsBefore = (a: Key, b: Key) => boolean;
 const ascending: IsBefore = (a, b) => a < b;
 const descending: IsBefore = (a, b) => a > b;
 
+/** Which keys to visit, and in which direction. */
+export interface Scan extends Span {
+  readonly isReverse: boolean;
+  /** Only keys that were changed after this revision; 0: all. */
+  readonly since: number;
+}
+
+type Place = Pick<Version, "key" | "modRevision">;
+
+/** A read of the past follows `prev` about this often at most. */
+const WAYPOINT_INTERVAL = 32;
+
+function isWaypoint({ version, prev }: Version): boolean {
+  return prev !== null && version % WAYPOINT_INTERVAL === 1;
+}
+
+function comparePlaces(a: Place, b: Place): number {
+  return compareKeys(a.key, b.key) || a.modRevision - b.modRevision;
+}
+
 /**
- * Reads of the present visit live keys only: their cost does not depend on how many keys were
- * deleted, nor on how many of those a node has purged. Reads of the past and snapshots visit all.
+ * A read at a revision visits the live keys of its range, and those that were deleted after that
+ * revision. Its cost depends neither on earlier deletions, nor on changes of other keys, nor on how
+ * much a node has purged.
  *
- * There may be thousands of ranges, so nothing but these looks into them. What a key was before
- * its range was deleted is found there alone: no version that was written later leads to it.
+ * What a key was before its range was deleted is found in that range alone: no version that was
+ * written later leads to it.
  */
 export class KeyIndex {
-  private readonly live: VersionTree<LiveVersion>;
-  private readonly deleted: VersionTree<Version>;
+  private live = new VersionTree<LiveVersion>();
+  private deleted = new VersionTree<Version>();
   /** The newest first. A key may be in several, and be there again. */
-  private readonly ranges: DeletedRange[];
-
-  constructor(
-    live = new VersionTree<LiveVersion>(),
-    deleted = new VersionTree<Version>(),
-    ranges: DeletedRange[] = [],
-  ) {
-    this.live = live;
-    this.deleted = deleted;
-    this.ranges = ranges;
-  }
+  private ranges: DeletedRange[] = [];
+  /** Entry points into the history of keys that are often written, or created again. */
+  private waypoints = new BTree<Place, Version>(undefined, comparePlaces);
 
   /** What all live keys are together. */
   get liveSums(): Readonly<Sums> {
@@ -56,45 +71,76 @@ export class KeyIndex {
     return this.live.from(start);
   }
 
-  newestOf(key: Key, revision: number): Version | null {
-    let found = this.live.get(key) ?? this.deleted.get(key);
+  /** The version that the next one of this key follows. */
+  newestOf(key: Key): Version | null {
+    return this.live.get(key) ?? this.deleted.get(key);
+  }
+
+  /** What the key was at `revision`; null: it was not there. */
+  at(key: Key, revision: number): LiveVersion | null {
+    let found = this.newestOf(key);
     for (const range of this.ranges) {
       if (range.modRevision <= revision) break;
       found = range.of(key) ?? found;
     }
-    return found;
+    return found && this.asOf(found, revision);
   }
 
-  newestFrom(start: Key, revision: number): Iterator<Version> {
-    const parts = this.partsAt(revision).toReversed();
-    return merged(
-      parts.map((part) => part.from(start)),
-      ascending,
+  /**
+   * For each key that may have existed at `revision`, the version to pass to `asOf`. Valid until
+   * the next change.
+   */
+  scan({ start, end, isReverse, since }: Scan, revision: number): Versions {
+    const walk = (part: Pick<VersionTree<Version>, "before" | "from">, after: number) =>
+      isReverse ? part.before(end, start, after) : part.from(start, end, after);
+    const ranges = this.rangesAfter(revision).filter(
+      ({ first, last }) => last >= start && (end === null || first < end),
     );
+    const parts = ranges.toReversed().map((range) => walk(range, revision));
+    if (this.deleted.sums.newest > revision) parts.push(walk(this.deleted, revision));
+    parts.push(walk(this.live, since));
+    const all = merged(parts, isReverse ? descending : ascending);
+    return ranges.length === 0 ? all : firstOfEachKey(all);
   }
 
-  newestBefore(end: Key | null, revision: number): Iterator<Version> {
-    const parts = this.partsAt(revision).toReversed();
-    return merged(
-      parts.map((part) => part.before(end)),
-      descending,
-    );
+  /** As `scan`, for the keys that were written or deleted after `revision`. */
+  changedIn({ start, end }: Span, revision: number): Versions {
+    return this.scan({ start, end, isReverse: false, since: revision }, revision);
   }
 
-  /** As `newestFrom` the first key, and then what became of the key later; all in reverse. */
+  /** What the key of a version from `scan` was at `revision`; null: it was not there. */
+  asOf(newest: Version, revision: number): LiveVersion | null {
+    const version = newest.modRevision > revision ? this.firstAfter(newest, revision).prev : newest;
+    return version !== null && isLive(version) ? version : null;
+  }
+
+  /** The first change after `revision`, of the key of a version from `changedIn`. */
+  firstAfter(newest: Version, revision: number): Version {
+    const { key, prev, modRevision } = newest;
+    if (prev === null || prev.modRevision <= revision) return newest;
+    const near = this.waypoints.nextHigherPair({ key, modRevision: revision })?.[1];
+    let version = near?.key === key && near.modRevision < modRevision ? near : newest;
+    while (version.prev !== null && version.prev.modRevision > revision) version = version.prev;
+    return version;
+  }
+
+  /** The newest version of every key, then its deletions in ranges after `revision`. */
   allAt(revision: number): Iterable<Version> {
+    const parts = [this.live, this.deleted, ...this.rangesAfter(revision)];
     return merged(
-      this.partsAt(revision).map((part) => part.from(FIRST_KEY)),
+      parts.map((part) => part.from(FIRST_KEY)),
       ascending,
     );
   }
 
+  /** In how many places a read at `revision` looks for a key. */
   placesAt(revision: number): number {
-    return this.partsAt(revision).length;
+    return 2 + this.rangesAfter(revision).length;
   }
 
   /** Makes this version the newest of its key. */
   set(version: Version): void {
+    if (isWaypoint(version)) this.waypoints.set(version, version);
     if (isLive(version)) {
       if (this.live.set(version) === null) this.deleted.delete(version.key);
     } else {
@@ -109,25 +155,36 @@ export class KeyIndex {
     return range;
   }
 
-  /**
-   * Drops a deletion that is compacted, unless the key was written again. Ranges must be dropped
-   * from the oldest on.
-   */
-  drop(deletion: Version | DeletedRange): void {
-    if (deletion instanceof DeletedRange) this.ranges.pop();
-    else if (this.deleted.get(deletion.key) === deletion) this.deleted.delete(deletion.key);
+  /** Frees what a compacted change has replaced. Changes must be purged from the oldest on. */
+  purge(change: Change): void {
+    if (change instanceof DeletedRange) return void this.ranges.pop();
+    if (isWaypoint(change)) this.waypoints.delete(change);
+    change.prev = null;
+    if (!isLive(change) && this.deleted.get(change.key) === change) this.deleted.delete(change.key);
   }
 
   /** A copy that later changes do not touch. Takes no time. */
   clone(): KeyIndex {
-    return new KeyIndex(this.live.clone(), this.deleted.clone(), [...this.ranges]);
+    const copy = new KeyIndex();
+    copy.live = this.live.clone();
+    copy.deleted = this.deleted.clone();
+    copy.ranges = [...this.ranges];
+    copy.waypoints = this.waypoints.clone();
+    return copy;
   }
 
-  /** What may have a key as it was at `revision`, the newest first. */
-  private partsAt(revision: number) {
+  /** The newest first. */
+  private rangesAfter(revision: number): readonly DeletedRange[] {
     const older = this.ranges.findIndex(({ modRevision }) => modRevision <= revision);
-    const ranges = older === -1 ? this.ranges : this.ranges.slice(0, older);
-    return this.deleted.isEmpty ? [this.live, ...ranges] : [this.live, this.deleted, ...ranges];
+    return older === -1 ? this.ranges : this.ranges.slice(0, older);
+  }
+}
+
+function* firstOfEachKey(versions: Versions): Versions {
+  let last: Key | null = null;
+  for (const version of versions) {
+    if (version.key !== last) yield version;
+    last = version.key;
   }
 }
 

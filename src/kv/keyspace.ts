@@ -1,12 +1,11 @@
 /** The multi-version map: what every key is and was, under etcd's revision rules. */
 import { assert } from "../lib/assert.ts";
-import { type Change, DeletedRange, type DeleteOptions, singly } from "./deleted-range.ts";
+import { type Change, type DeletedRange, type DeleteOptions, singly } from "./deleted-range.ts";
 import { History } from "./history.ts";
 import type { Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
-import { isIn, type KeyRange, spanOf } from "./query.ts";
-import { type IncrementalRead, SliceBudget } from "./range.ts";
-import { compareKeys } from "./tree.ts";
+import type { KeyRange } from "./query.ts";
+import type { IncrementalRead } from "./range.ts";
 import type { Sums } from "./tree-node.ts";
 import {
   isLive,
@@ -97,13 +96,6 @@ export class Keyspace {
     return this.index.liveOf(key);
   }
 
-  /** What `key` was at `revision`. */
-  getAt(key: Key, revision: number): LiveVersion | null {
-    let version = this.index.newestOf(key, revision);
-    while (version !== null && version.modRevision > revision) version = version.prev;
-    return version !== null && isLive(version) ? version : null;
-  }
-
   /** The keys from `start` on as they are now, in order; valid until the next change. */
   liveFrom(start: Key): Iterable<LiveVersion> {
     return this.index.liveFrom(start);
@@ -125,50 +117,6 @@ export class Keyspace {
     }
   }
 
-  /**
-   * The keys of a range as they were at `revision`, and how many have changed since; null: more
-   * than `changedMax`. Takes back all changes since then, and looks at no others: so every node has
-   * the same work, whatever it has purged.
-   */
-  liveAt(
-    range: KeyRange,
-    revision: number,
-    changedMax = Number.POSITIVE_INFINITY,
-  ): { readonly found: LiveVersion[]; readonly changed: number } | null {
-    const { start, end } = spanOf(range);
-    const before = new Map<Key, Version | null>();
-    for (const change of this.history.from(revision + 1)) {
-      const changes = change instanceof DeletedRange ? change.from(start) : [change];
-      for (const { key, prev } of changes) {
-        if (change instanceof DeletedRange && end !== null && key >= end) break;
-        if (!isIn(key, range) || before.has(key)) continue;
-        before.set(key, prev);
-        if (before.size > changedMax) return null;
-      }
-    }
-    const found = this.liveIn(range).filter(({ key }) => !before.has(key));
-    for (const version of before.values()) {
-      if (version !== null && isLive(version)) found.push(version);
-    }
-    if (before.size > 0) found.sort((a, b) => compareKeys(a.key, b.key));
-    return { found, changed: before.size };
-  }
-
-  /** How many keys of a range there were at `revision`. Looks at the changes since then only. */
-  *countAt(range: KeyRange, revision: number): IncrementalRead<number> {
-    const budget = new SliceBudget();
-    const { start, end } = spanOf(range);
-    let { count } = this.sumsOf(start, end);
-    for (const change of this.history.from(revision + 1)) {
-      if (budget.spend(1)) yield;
-      if (change instanceof DeletedRange) count += change.countIn(start, end);
-      else if (!isIn(change.key, range)) continue;
-      else if (!isLive(change)) count += 1;
-      else if (change.version === 1) count -= 1;
-    }
-    return count;
-  }
-
   /** The keys of a range as they are now, in order. */
   liveIn({ key, end }: KeyRange): LiveVersion[] {
     const found: LiveVersion[] = [];
@@ -185,7 +133,7 @@ export class Keyspace {
 
   /** Writes at `revision`: the present one, to add to its transaction, or the next. */
   put(key: Key, stored: Stored, { revision, lease }: PutOptions): Version {
-    const newest = this.index.newestOf(key, revision);
+    const newest = this.index.newestOf(key);
     const live = newest !== null && isLive(newest) ? newest : null;
     const plain: Version = {
       key: newest?.key ?? storedKey(key), // All versions share one string.
@@ -265,9 +213,7 @@ export class Keyspace {
     while (purged < count && this.history.length > 0) {
       const change = this.history.first();
       if (change.modRevision >= before) break;
-      const isRange = change instanceof DeletedRange;
-      if (!isRange) change.prev = null;
-      if (isRange || !isLive(change)) this.index.drop(change);
+      this.index.purge(change);
       this.history.dropFirst();
       purged++;
     }

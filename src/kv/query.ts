@@ -32,8 +32,14 @@ export function isIn(name: Key, { key, end }: KeyRange): boolean {
   return name >= key && (end === null || name < end);
 }
 
-/** The same keys by a start, and by the key before which they end; null: by none. */
-export function spanOf({ key, end }: KeyRange): { readonly start: Key; readonly end: Key | null } {
+/** The keys from `start` on and before `end`. */
+export interface Span {
+  readonly start: Key;
+  /** Null: all that follow. */
+  readonly end: Key | null;
+}
+
+export function spanOf({ key, end }: KeyRange): Span {
   return { start: key, end: end === undefined ? keyAfter(key) : end };
 }
 

@@ -1,8 +1,8 @@
 /** Reading many keys as they were at one revision, a slice of the work at a time. */
 import { type RangeResult, Selected } from "./answer.ts";
 import { FIRST_KEY, type Key, keyAfter, prefixEnd } from "./key.ts";
-import type { KeyIndex } from "./key-index.ts";
-import { type Query, spanOf } from "./query.ts";
+import type { KeyIndex, Scan } from "./key-index.ts";
+import { type Query, type Span, spanOf } from "./query.ts";
 import {
   keyValueOf,
   isLive,
@@ -10,7 +10,6 @@ import {
   type LiveVersion,
   type Metadata,
   metadataOf,
-  type Version,
 } from "./version.ts";
 
 /**
@@ -27,13 +26,7 @@ export interface Grouping {
   readonly delimiter: Key;
 }
 
-export interface ListRange {
-  readonly start: Key;
-  /** The key before which to stop; null: none. */
-  readonly end: Key | null;
-  readonly isReverse: boolean;
-  /** Only keys that were changed after this revision; 0: all. */
-  readonly since: number;
+export interface ListRange extends Scan {
   /** Null: every key is listed. */
   readonly grouping: Grouping | null;
 }
@@ -76,19 +69,26 @@ export interface Page {
 const SLICE_STEPS = 4_096;
 /** Bytes that are copied in the time of a step. */
 const BYTES_PER_STEP = 256;
+/** The steps that it takes to find what a changed key was. */
+const CHANGED_KEY_STEPS = 4;
 
 /** Counts the steps of a reader, which must yield whenever a slice is done. */
 export class SliceBudget {
-  /** How many slices are done: what iterates over the map must begin anew after each. */
-  slices = 0;
   private steps = 0;
 
   spend(steps: number): boolean {
     this.steps += steps;
     if (this.steps < SLICE_STEPS) return false;
     this.steps = 0;
-    this.slices++;
     return true;
+  }
+}
+
+/** Does all slices at once. */
+export function complete<Result>(slices: IncrementalRead<Result>): Result {
+  for (;;) {
+    const step = slices.next();
+    if (step.done === true) return step.value;
   }
 }
 
@@ -129,11 +129,32 @@ export function* readAll(
   }
 }
 
-/** Counts the keys and common prefixes of a range. Looks at each key: a million take a second. */
+/** How many keys a range had at `revision`. Looks only at those that have changed since. */
+function* countKeys(index: KeyIndex, span: Span, revision: number): IncrementalRead<number> {
+  const budget = new SliceBudget();
+  let count = 0;
+  for (let { start } = span; ; ) {
+    let rest: Key | null = null;
+    for (const newest of index.changedIn({ start, end: span.end }, revision)) {
+      if (isLive(newest) || index.liveOf(newest.key) !== null) count--;
+      if (index.asOf(newest, revision) !== null) count++;
+      if (!budget.spend(CHANGED_KEY_STEPS)) continue;
+      rest = keyAfter(newest.key);
+      break;
+    }
+    count += index.liveSumsOf(start, rest ?? span.end).count;
+    if (rest === null) return count;
+    start = rest;
+    yield;
+  }
+}
+
+/** Counts the keys and common prefixes of a range. */
 export function* countRange(
   index: KeyIndex,
   { range, revision }: RangeQuery,
 ): IncrementalRead<number> {
+  if (range.grouping === null && range.since === 0) return yield* countKeys(index, range, revision);
   let count = 0;
   yield* scan(index, { ...range, revision }, () => {
     count++;
@@ -154,8 +175,7 @@ export function* readKeys(
   const found: (KeyValue | null)[] = [];
   let bytes = 0;
   for (const key of keys) {
-    const newest = index.newestOf(key, revision);
-    const version = newest === null ? null : yield* lookBack(newest, revision, budget);
+    const version = index.at(key, revision);
     const size = version === null ? 0 : version.key.length + version.stored.length;
     bytes += size;
     if (bytes > bytesMax) return null;
@@ -165,17 +185,19 @@ export function* readKeys(
   return found;
 }
 
-/**
- * Finds what a query tells of the keys as they were at a revision. Null: that has more than
- * `bytesMax` bytes of keys and values.
- */
-export function* readSelected(
+/** Answers a query at a revision. Null: the result has more than `bytesMax` of keys and values. */
+export function* readQuery(
   index: KeyIndex,
   { query, revision, bytesMax }: { query: Query; revision: number; bytesMax: number },
-): IncrementalRead<Omit<RangeResult, "count"> | null> {
+): IncrementalRead<RangeResult | null> {
+  const span = spanOf(query);
+  const count = yield* countKeys(index, span, revision);
+  if (query.countOnly) return { items: [], count, more: false };
   const selected = new Selected(query);
   const isReverse = query.order?.by === "key" && query.order.isReverse;
-  const range = { ...spanOf(query), isReverse, since: 0, grouping: null, revision };
+  const { minModRevision = 0, minCreateRevision = 0 } = query.bounds ?? {};
+  const since = Math.max(1, minModRevision, minCreateRevision) - 1;
+  const range = { ...span, isReverse, since, grouping: null, revision };
   const comparesValues = query.order?.by === "value";
   yield* scan(index, range, (version) => {
     if (!selected.take(version) || selected.bytes > bytesMax) return null;
@@ -188,7 +210,7 @@ export function* readSelected(
     items.push(item);
     if (budget.spend(Math.ceil((item.key.length + item.value.length) / BYTES_PER_STEP))) yield;
   }
-  return { items, more: selected.more };
+  return { items, count, more: selected.more };
 }
 
 /**
@@ -199,118 +221,36 @@ export function* readSelected(
 type Visit = (version: LiveVersion, prefix: Key | null) => number | null;
 
 /** Visits the entries of a range. Returns where the next page begins; null: this was the last. */
-function* scan(
+export function* scan(
   index: KeyIndex,
   range: ListRange & { readonly revision: number },
   visit: Visit,
 ): IncrementalRead<Key | null> {
-  const { revision, since, grouping } = range;
+  const { revision, isReverse, since, grouping } = range;
   const budget = new SliceBudget();
-  const scanner = new RangeScanner(index, range);
-  for (;;) {
-    const newest = scanner.next();
-    if (newest === null) return null;
-    const { slices } = budget;
-    const version = yield* lookBack(newest, revision, budget);
-    let prefix: Key | null = null;
-    let steps = 1;
-    if (version !== null && version.modRevision > since) {
-      prefix = grouping === null ? null : commonPrefix(version.key, grouping);
-      const taken = visit(version, prefix);
-      if (taken === null) return scanner.bound;
-      steps += taken;
-    }
-    if (prefix === null) scanner.pass(newest.key);
+  let { start, end } = range;
+  let versions = index.scan(range, revision);
+  for (let next = versions.next(); next.done !== true; next = versions.next()) {
+    const { key, modRevision } = next.value;
+    const version = index.asOf(next.value, revision);
+    const isListed = version !== null && version.modRevision > since;
+    const prefix = isListed && grouping !== null ? commonPrefix(key, grouping) : null;
+    let steps = isListed ? visit(version, prefix) : 0;
+    if (steps === null) return isReverse ? end : start;
+    steps += modRevision > revision ? CHANGED_KEY_STEPS : 1;
+    if (prefix !== null) steps += index.placesAt(revision);
+    if (isReverse) end = prefix ?? key;
     else {
-      scanner.passGroup(prefix);
-      steps += index.placesAt(revision);
+      const rest = prefix === null ? keyAfter(key) : prefixEnd(prefix);
+      if (rest === null) break;
+      start = rest;
     }
+    // The map may change between two slices, and a group is skipped as a whole.
     if (budget.spend(steps)) yield;
-    if (budget.slices !== slices) scanner.beginAnew();
+    else if (prefix === null) continue;
+    versions = index.scan({ start, end, isReverse, since }, revision);
   }
-}
-
-/** Iterates over a range, and finds its place again after the map has changed. */
-class RangeScanner {
-  private readonly index: KeyIndex;
-  private readonly revision: number;
-  private readonly isReverse: boolean;
-  private start: Key;
-  private end: Key | null;
-  /** Going forward, the key up to which all is behind; null: the start has not moved since. */
-  private passed: Key | null = null;
-  private iterator: Iterator<Version> | null = null;
-  private isOver = false;
-
-  constructor(
-    index: KeyIndex,
-    { start, end, isReverse, revision }: ListRange & { readonly revision: number },
-  ) {
-    this.index = index;
-    this.revision = revision;
-    this.start = start;
-    this.end = end;
-    this.isReverse = isReverse;
-  }
-
-  next(): Version | null {
-    if (this.isOver) return null;
-    this.iterator ??= this.seek();
-    const behind = this.isReverse ? this.end : this.passed;
-    let next = this.iterator.next();
-    while (next.done !== true && next.value.key === behind) next = this.iterator.next();
-    if (next.done === true) return null;
-    const { key } = next.value;
-    const isInside = this.isReverse ? key >= this.start : this.end === null || key < this.end;
-    return isInside ? next.value : null;
-  }
-
-  /** Where the rest begins or, in reverse, before which key it ends. */
-  get bound(): Key | null {
-    if (this.isReverse) return this.end;
-    return this.passed === null ? this.start : keyAfter(this.passed);
-  }
-
-  pass(key: Key): void {
-    if (this.isReverse) this.end = key;
-    else this.passed = key;
-  }
-
-  passGroup(prefix: Key): void {
-    this.beginAnew();
-    if (this.isReverse) {
-      this.end = prefix;
-      return;
-    }
-    const start = prefixEnd(prefix);
-    if (start === null) this.isOver = true;
-    else this.start = start;
-    this.passed = null;
-  }
-
-  /** The map may have changed. */
-  beginAnew(): void {
-    this.iterator = null;
-  }
-
-  private seek(): Iterator<Version> {
-    if (this.isReverse) return this.index.newestBefore(this.end, this.revision);
-    return this.index.newestFrom(this.bound ?? this.start, this.revision);
-  }
-}
-
-/** What the key was at `revision`, looking back from its newest version; null if it was not. */
-function* lookBack(
-  newest: Version,
-  revision: number,
-  budget: SliceBudget,
-): IncrementalRead<LiveVersion | null> {
-  let version: Version | null = newest;
-  while (version !== null && version.modRevision > revision) {
-    version = version.prev;
-    if (budget.spend(1)) yield;
-  }
-  return version !== null && isLive(version) ? version : null;
+  return null;
 }
 
 /** The key up to and including the first delimiter behind the prefix; null: there is none. */

@@ -16,6 +16,10 @@ const MIB = 1024 * KIB;
 export interface Rules {
   /** What a transaction may read: the keys and values that it returns or compares. */
   readonly txnReadBytesMax: number;
+  /** The keys that a transaction may look at: to return 20,000 takes about 5 ms. */
+  readonly txnKeysMax: number;
+  /** A read counts all keys of its range, even with a limit, and the revisions that it goes back. */
+  readonly countsWholeRanges: boolean;
   /** The memory of a cached response, besides its label and its bytes. */
   readonly responseOverheadBytes: number;
   /** The longest label of a cached response: the idempotency key, a line feed and a user name. */
@@ -26,6 +30,8 @@ export interface Rules {
 
 const FORMAT_1: Rules = {
   txnReadBytesMax: 8 * MIB,
+  txnKeysMax: 20_000,
+  countsWholeRanges: true,
   responseOverheadBytes: 400,
   responseLabelBytesMax: 128,
   matchesOldTtl: false,
@@ -38,7 +44,13 @@ const FORMAT_2: Rules = {
   responseLabelBytesMax: 128 + 1 + 256,
 };
 
-const FORMAT_3: Rules = { ...FORMAT_2, txnReadBytesMax: 8 * MIB, matchesOldTtl: true };
+const FORMAT_3: Rules = {
+  ...FORMAT_2,
+  txnReadBytesMax: 16 * MIB,
+  txnKeysMax: 50_000,
+  countsWholeRanges: false,
+  matchesOldTtl: true,
+};
 
 const RULES = [FORMAT_1, FORMAT_2, FORMAT_3];
 
@@ -60,9 +72,7 @@ export const FIXED = {
   idempotencyKeyMax: 128,
   userBytesMax: 256,
 
-  /** The keys that a transaction may read, count and compare: to return them takes about 5 ms. */
-  txnKeysMax: 20_000,
-  /** How far back its reads of the past may go in total: each undoes all changes since then. */
+  /** With `countsWholeRanges`: how far back the reads of a transaction may go in total. */
   txnRevisionsMax: 100_000,
   /** What a returned key counts besides its name and its value. */
   readKeyBytes: 128,

@@ -22,7 +22,7 @@ import {
   readKeys,
   readPage,
   readAll,
-  readSelected,
+  readQuery,
   type IncrementalRead,
 } from "./range.ts";
 import { hasPlenty, hasRoom, NO_QUOTA, type State, trimHistory, usedBytes } from "./quota.ts";
@@ -203,7 +203,7 @@ export class KvStore {
   /** The key as it was at a revision that `checkRevision` accepts. */
   getAt(key: Key, revision: number): KeyValue | null {
     assert(this.checkRevision(revision) === "ok", "reading a revision that is not there");
-    const live = this.keyspace.getAt(key, revision);
+    const live = this.keyspace.index.at(key, revision);
     return live === null ? null : keyValueOf(live);
   }
 
@@ -250,13 +250,7 @@ export class KvStore {
    */
   answer(query: Query, revision: number, bytesMax: number): IncrementalRead<RangeResult | null> {
     const { keyspace } = this;
-    const read = function* (): IncrementalRead<RangeResult | null> {
-      const count = yield* keyspace.countAt(query, revision);
-      if (query.countOnly) return { items: [], count, more: false };
-      const found = yield* readSelected(keyspace.index, { query, revision, bytesMax });
-      return found && { ...found, count };
-    };
-    return keyspace.pinned(revision, read());
+    return keyspace.pinned(revision, readQuery(keyspace.index, { query, revision, bytesMax }));
   }
 
   /** Reads a part of a range, a slice at a time, at a revision that `checkRevision` accepts. */
@@ -266,12 +260,7 @@ export class KvStore {
 
   /** Counts the keys and common prefixes of a range. Otherwise as `readPage`. */
   countRange(query: RangeQuery): IncrementalRead<number> {
-    const { range, revision } = query;
-    const isPlain = range.grouping === null && range.since === 0;
-    const count = isPlain
-      ? this.keyspace.countAt({ key: range.start, end: range.end }, revision)
-      : countRange(this.keyspace.index, query);
-    return this.keyspace.pinned(revision, count);
+    return this.keyspace.pinned(query.revision, countRange(this.keyspace.index, query));
   }
 
   /** Reads keys, as `readKeys` says; otherwise as `readPage`. */

@@ -10,18 +10,22 @@ export class Sums {
   bytes = 0;
   /** How many of them have a lease. */
   leased = 0;
+  /** None of them was written after this revision. It does not fall when a version is gone. */
+  newest = 0;
 
   /** `by` is 1 for a version that is added, and -1 for one that is gone. */
   change(version: Version, by: 1 | -1): void {
     this.count += by;
     this.bytes += by * sizeOf(version);
     if (version.lease !== undefined) this.leased += by;
+    if (by === 1 && version.modRevision > this.newest) this.newest = version.modRevision;
   }
 
   changeAll(sums: Sums, by: 1 | -1): void {
     this.count += by * sums.count;
     this.bytes += by * sums.bytes;
     this.leased += by * sums.leased;
+    if (by === 1 && sums.newest > this.newest) this.newest = sums.newest;
   }
 }
 

@@ -3,14 +3,15 @@
  * checked that could go wrong or take too long, and only then is anything written. So a transaction
  * is done as a whole or not at all, under one revision.
  */
-import { unreachable } from "../lib/assert.ts";
+import { must, unreachable } from "../lib/assert.ts";
 import { bytesOf, byteString } from "../lib/bytes.ts";
-import { answer } from "./answer.ts";
+import { answer, type RangeResult } from "./answer.ts";
 import { type Keys, problemOfPut, putKey, removeRange } from "./changes.ts";
 import { holds } from "./compare.ts";
 import type { Key } from "./key.ts";
 import { DEPTH_MAX, type Operation, type Txn, TXN_LENGTH_MAX } from "./operation.ts";
-import { isIn, type KeyRange } from "./query.ts";
+import { isIn, type KeyRange, type Query } from "./query.ts";
+import { complete, readQuery } from "./range.ts";
 import { type Leaf, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
 import type { Rules } from "./rules.ts";
@@ -131,12 +132,8 @@ function carryOutStep(keys: Keys, step: Step, manner: Manner): OperationResult {
       const previous = step.returnPrevious ? keys.keyspace.liveIn(step).map(keyValueOf) : [];
       return { type: "delete", deleted: removeRange(keys, step, manner), previous };
     }
-    case "get": {
-      const { revision } = step;
-      const isPast = revision !== undefined;
-      const past = isPast ? keys.keyspace.liveAt(step, revision)?.found : undefined;
-      return { type: "get", ...answer(past ?? keys.keyspace.liveIn(step), step) };
-    }
+    case "get":
+      return { type: "get", ...read(keys, step) };
     case "increment": {
       const value = incremented(keys, step) ?? 0;
       const lease = { kind: "keep" } as const;
@@ -148,6 +145,15 @@ function carryOutStep(keys: Keys, step: Step, manner: Manner): OperationResult {
     default:
       return unreachable(step);
   }
+}
+
+/** The read budget has bounded the work. */
+function read({ keyspace }: Keys, query: Query): RangeResult {
+  const isPlain = query.end === undefined && query.revision === undefined;
+  if (isPlain) return answer(keyspace.liveIn(query), query);
+  const { revision = keyspace.revision } = query;
+  const slices = readQuery(keyspace.index, { query, revision, bytesMax: Number.POSITIVE_INFINITY });
+  return must(complete(slices), "a result without a limit is never too large");
 }
 
 /** What a counter will be; null: it is no whole number, or would leave those that are exact. */

@@ -1,6 +1,7 @@
 /**
  * An ordered map from keys to versions: a B+ tree whose nodes know what is below them. So a range
- * is counted and weighed, and cut out of the tree, in a time that does not depend on its length.
+ * is counted and weighed, and cut out of the tree, in a time that does not depend on its length,
+ * and its recent changes are found without a look at the other keys.
  */
 import { must } from "../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
@@ -105,39 +106,43 @@ export class VersionTree<V extends Version> {
     return leasedBelow(this.root);
   }
 
-  /** From `start` on, in order. */
-  *from(start: Key): Generator<V, void> {
-    for (let next: Key | null = start; next !== null; ) {
+  /** From `start` on and before `end`, in order: the versions written after revision `since`. */
+  *from(start: Key, end: Key | null = null, since = -1): Generator<V, void> {
+    for (let next: Key | null = start; next !== null && (end === null || next < end); ) {
       const first: Key = next;
       next = null;
       let node = this.root;
-      while (!node.isLeaf) {
-        const at = node.childWith(first);
+      while (!node.isLeaf && node.newest > since) {
+        let at = node.childWith(first);
+        while (at < node.children.length - 1 && node.child(at).newest <= since) at++;
         next = node.keys[at + 1] ?? next;
         node = node.child(at);
       }
-      const { versions } = node;
-      for (let at = placeOf(node.keys, first); at < versions.length; at++) {
-        yield must(versions[at], "a leaf has a version for each key");
+      if (node.newest <= since) continue;
+      for (let at = placeOf(node.keys, first), to = countBefore(node, end); at < to; at++) {
+        const version = must(node.versions[at], "a leaf has a version for each key");
+        if (version.modRevision > since) yield version;
       }
     }
   }
 
-  /** Before `end`, null: all, in reverse order. */
-  *before(end: Key | null): Generator<V, void> {
+  /** The same in reverse order. */
+  *before(end: Key | null, start = FIRST_KEY, since = -1): Generator<V, void> {
     for (let last = end; ; ) {
       let bound: Key | null = null;
       let node = this.root;
-      while (!node.isLeaf) {
-        const at = Math.max(0, countBefore(node, last) - 1);
+      while (!node.isLeaf && node.newest > since) {
+        let at = Math.max(0, countBefore(node, last) - 1);
+        while (at > 0 && node.child(at).newest <= since) at--;
         if (at > 0) bound = must(node.keys[at], "a child has a bound");
         node = node.child(at);
       }
-      const { versions } = node;
-      for (let at = countBefore(node, last) - 1; at >= 0; at--) {
-        yield must(versions[at], "a leaf has a version for each key");
+      const to = node.newest > since ? countBefore(node, last) : 0;
+      for (let at = to - 1, from = placeOf(node.keys, start); at >= from; at--) {
+        const version = must(node.versions[at], "a leaf has a version for each key");
+        if (version.modRevision > since) yield version;
       }
-      if (bound === null) return;
+      if (bound === null || bound <= start) return;
       last = bound;
     }
   }

@@ -86,7 +86,7 @@ test("many keys go as one change, which a restored node has, too, and nobody els
     apply(store, compact(revision));
     expect(store.purge(1e9)).toBeLessThan(length + 3);
     const { index } = store["keyspace"];
-    expect(index.newestFrom(FIRST_KEY, revision).next().value?.key).toBe("m/1");
+    expect([...index.allAt(0)][0]?.key).toBe("m/1");
     expect(store["keyspace"].historyLength).toBe(1);
   }
 });

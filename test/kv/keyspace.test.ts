@@ -9,7 +9,8 @@ import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { IdempotencyTable } from "../../src/kv/idempotency.ts";
 import { encodeSnapshot } from "../../src/kv/snapshot.ts";
 import { SnapshotReader } from "../../src/kv/snapshot-reader.ts";
-import { keyValueOf, type Version } from "../../src/kv/version.ts";
+import { complete, readQuery } from "../../src/kv/range.ts";
+import type { Version } from "../../src/kv/version.ts";
 import { drain, key, shown, sums } from "./fixtures.ts";
 import { Model } from "./model.ts";
 
@@ -30,8 +31,10 @@ function transact(keyspace: Keyspace, model: Model, ops: readonly Op[]): void {
 }
 
 function allAt(keyspace: Keyspace, revision: number): unknown[] {
-  const past = keyspace.liveAt({ key: key(""), end: null }, revision);
-  return must(past, "it has no bound").found.map((version) => shown(keyValueOf(version)));
+  const query = { key: key(""), end: null, limit: 0, keysOnly: false, countOnly: false };
+  const found = complete(readQuery(keyspace.index, { query, revision, bytesMax: 1e9 }));
+  expect(found?.count).toBe(found?.items.length);
+  return must(found, "it is small").items.map(shown);
 }
 
 function changesOf(keyspace: Keyspace): unknown[] {

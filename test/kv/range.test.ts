@@ -252,17 +252,16 @@ describe("between slices", () => {
     expect(page.items.every((item) => item.modRevision <= revision)).toBe(true);
   });
 
-  test("a long past of one key, too, is looked through in slices", () => {
-    const store = new KvStore();
-    apply(store, put("a", "old"), put("b", "old"));
+  test("a count at a past revision stays right while the keys change between its slices", () => {
+    const store = filled();
     const { revision } = store;
-    for (let i = 0; i < 10_000; i++) apply(store, put("a", "new"));
+    for (let i = 0; i < COUNT; i += 2)
+      apply(store, put(nameOf(i), "new"), put(`${nameOf(i)}+`, ""));
     let slices = 0;
     const count = run(store.countRange({ range: ALL, revision }), () => {
-      slices++;
-      disturb(store);
+      if (++slices === 1) disturb(store);
     });
-    expect(count).toBe(2);
+    expect(count).toBe(COUNT);
     expect(slices).toBeGreaterThan(1);
   });
 
@@ -286,7 +285,7 @@ describe("between slices", () => {
     const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
     for (const name of names) keyspace.put(key(name), "", next());
     const { revision } = keyspace;
-    const counting = countRange(keyspace.index, { range: ALL, revision });
+    const counting = countRange(keyspace.index, { range: { ...ALL, since: 1 }, revision });
     const reading = keyspace.pinned(revision, counting);
     expect(reading.next().done).toBe(false);
     for (let i = 0; i < 100; i++) keyspace.put(key("k"), "", next());

@@ -4,17 +4,13 @@ import { bytesOf } from "../../src/lib/bytes.ts";
 import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
 import type { Compare } from "../../src/kv/compare.ts";
 import type { Operation } from "../../src/kv/operation.ts";
-import { FORMAT } from "../../src/kv/format.ts";
 import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { apply, chunksOf, compact, key, restored } from "./fixtures.ts";
 
-const {
-  readKeyBytes: READ_KEY_BYTES,
-  txnKeysMax: TXN_KEYS_MAX,
-  txnRevisionsMax: TXN_REVISIONS_MAX,
-} = FIXED;
-const TXN_READ_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
+const { readKeyBytes: READ_KEY_BYTES, txnRevisionsMax: TXN_REVISIONS_MAX } = FIXED;
+/** A new store has the rules of format 1. */
+const { txnReadBytesMax: TXN_READ_BYTES_MAX, txnKeysMax: TXN_KEYS_MAX } = rulesOfFormat(1);
 const ALL = { key: key(""), end: null } as const;
 type TxnCommand = Extract<PlainCommand, { readonly type: "txn" }>;
 
@@ -220,4 +216,41 @@ test("every node counts alike, whatever it has purged, and so does a restored on
   }
   expect(store.purge(1e9)).toBeGreaterThan(TXN_KEYS_MAX);
   expect(store.readTxn(counts)).toMatchObject({ ok: true });
+});
+
+describe("from format 3 on, a read counts only the keys that it looks at", () => {
+  const { txnKeysMax, txnReadBytesMax } = rulesOfFormat(3);
+  const raised = () => {
+    const store = new KvStore();
+    apply(store, { type: "format", format: 3 });
+    return store;
+  };
+
+  test("a page or a count of a range of any size, now and in the past", () => {
+    const count = txnKeysMax + 1;
+    const store = fill(raised(), count);
+    const { revision } = store;
+    const last = { limit: 1, order: { by: "key", isReverse: true } } as const;
+    const reads = [{ limit: 1 }, last, { countOnly: true }];
+    const gets = reads.flatMap((each) => [get("k/", each), get("k/", { ...each, revision })]);
+    const results = [["k/0"], ["k/9999"], []].flatMap((keys) =>
+      repeated(2, { count, items: keys.map((name) => ({ key: name })) }),
+    );
+    expect(apply(store, txn(...gets))).toMatchObject({ txn: { results } });
+    expectRefused(store, txn(marker, get("k/", { keysOnly: true })));
+    const oldest = { limit: 1, order: { by: "createRevision", isReverse: false } } as const;
+    expectRefused(store, txn(marker, get("k/", oldest)));
+    const before = get("k/", { countOnly: true, revision });
+    expectRefused(store, txn(marker, remove("k/"), before));
+    expect(apply(store, txn(remove("k/"), remove("k/")))).toMatchObject({ ok: true });
+    expectRefused(store, txn(marker, before));
+  });
+
+  test("a page counts the keys that a delete before it brings in", () => {
+    const store = raised();
+    apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(txnReadBytesMax / 8))));
+    const first = repeated(8, get("k/", { limit: 1 }));
+    expect(apply(store, txn(remove("other"), ...first))).toMatchObject({ ok: true });
+    expectRefused(store, txn(marker, remove("k/a"), ...first));
+  });
 });

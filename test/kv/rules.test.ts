@@ -25,6 +25,7 @@ const FORMAT_1 = {
   idempotencyKeyMax: 128,
   userBytesMax: 256,
   txnKeysMax: 20_000,
+  countsWholeRanges: true,
   txnReadBytesMax: 8 * MIB,
   txnRevisionsMax: 100_000,
   readKeyBytes: 128,
@@ -62,7 +63,13 @@ const FORMAT_2 = {
   responseLabelBytesMax: 385,
 };
 /** Unreleased: its values may change until it is released. */
-const FORMAT_3 = { ...FORMAT_2, txnReadBytesMax: 8 * MIB, matchesOldTtl: true };
+const FORMAT_3 = {
+  ...FORMAT_2,
+  txnReadBytesMax: 16 * MIB,
+  txnKeysMax: 50_000,
+  countsWholeRanges: false,
+  matchesOldTtl: true,
+};
 
 /** Numbers in src/kv that are not in rules.ts, and why they are no rules. */
 const OTHER_NUMBERS = {
@@ -76,13 +83,14 @@ const OTHER_NUMBERS = {
   "they change the use of memory and time, but no result": [
     "command.ts: SMALL_BYTES",
     "history.ts: BLOCK",
+    "key-index.ts: WAYPOINT_INTERVAL",
     "keyspace.ts: DELETED_SINGLY_MAX PAUSE_KEYS",
     "store.ts: SETTLED_AT_ONCE PURGE_PER_COMMAND",
     "version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
     "version.ts: STRING_BYTES_MAX",
   ],
   "they are local to a node": [
-    "range.ts: SLICE_STEPS BYTES_PER_STEP",
+    "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS",
     "result.ts: RESULT_BYTES",
     "retention.ts: SAMPLE_MS SAMPLES_MAX",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",
@@ -121,7 +129,7 @@ test.each<[string, readonly Command[], number]>([
   ["a quota", [QUOTA], 2],
   ["a bump", [{ type: "bump", revision: 2 }], 2],
   ["format 2", [{ type: "format", format: 2 }], 2],
-  ["a quota and format 3", [QUOTA, { type: "format", format: 3 }], 8],
+  ["a quota and format 3", [QUOTA, { type: "format", format: 3 }], 16],
 ])("the state selects how much a transaction may read: %s", (_, commands, mebibytes) => {
   const first = new KvStore();
   apply(first, put("k", "x".repeat(MIB - 129)), ...commands);

@@ -67,7 +67,11 @@ class Pair {
     expectSame(this.tree.before(end), this.between(key(""), end).reverse());
     expect(this.tree.get(start)).toBe(this.map.get(start) ?? null);
     const inside = this.between(start, end);
-    expect(this.tree.sumsOf(start, end)).toEqual(sumsOf(inside));
+    expect(this.tree.sumsOf(start, end)).toMatchObject(sumsOf(inside));
+    const since = inside[inside.length >>> 1]?.modRevision ?? 0;
+    const recent = inside.filter(({ modRevision }) => modRevision > since);
+    expectSame([...this.tree.from(start, end, since)], recent);
+    expectSame([...this.tree.before(end, start, since)], recent.toReversed());
     expect(this.tree.sums).toMatchObject(sumsOf(all));
     expectSame(
       this.tree.leased(),

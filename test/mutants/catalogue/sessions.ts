@@ -112,7 +112,7 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: "src/kv/read-budget.ts",
-        from: "1 : this.keyspace.sumsOf(key, end).count;",
+        from: "1 : this.countIn(range);",
         to: "1 : [...this.keyspace.index.allAt(0)].length;",
       },
     ],
