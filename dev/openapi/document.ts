@@ -32,6 +32,19 @@ const DESCRIPTION =
   "of the write: `not_applied`, when that is certain, or `unknown`. A parameter or a " +
   "field that is not described is refused. HEAD is answered as GET, without the body.";
 
+const SECURITY_SCHEMES = {
+  password: {
+    type: "http",
+    scheme: "basic",
+    description: "A user's name and password. Required only if authentication is enabled.",
+  },
+  token: {
+    type: "http",
+    scheme: "bearer",
+    description: "A token from `POST /v1/tokens` or `quorate token create`.",
+  },
+} as const;
+
 /** The document, for a server of this version. */
 export function openApiDocument(version: string): ReturnType<typeof createDocument> {
   const paths: Record<string, ZodOpenApiPathItemObject> = {};
@@ -48,13 +61,15 @@ export function openApiDocument(version: string): ReturnType<typeof createDocume
       license: { name: "Apache 2.0", identifier: "Apache-2.0" },
     },
     servers: [{ url: "/" }],
-    security: [],
+    // The empty requirement is for clusters without authentication.
+    security: [{}, { password: [] }, { token: [] }],
     tags: [...new Set(OPERATIONS.map(({ tag }) => tag))].map((name) => ({ name })),
     paths,
     components: {
       schemas: { Error: errorBody, WatchEvent: watchEvent },
       parameters: headerParameters(),
       headers: answerHeaders(),
+      securitySchemes: SECURITY_SCHEMES,
     },
   });
 }
@@ -68,6 +83,7 @@ function describe(operation: Operation, method: Method): ZodOpenApiOperationObje
     summary,
     description: description === undefined ? shell : `${description}\n\n${shell}`,
     tags: [tag],
+    ...("isPublic" in operation && { security: [] }),
     "x-codeSamples": [{ lang: "Shell", source: request }],
     ...parametersOf(operation),
     ...(body !== undefined && { requestBody: bodyOf(body, operation) }),

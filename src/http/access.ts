@@ -6,6 +6,7 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { isIPv4 } from "node:net";
+import type { Gate } from "../service/gate.ts";
 import { HttpError } from "./errors.ts";
 
 export interface AccessRules {
@@ -25,18 +26,39 @@ const ANY = "*";
 const READS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 const DNS_NAME_CHARS_MAX = 255;
 
+/** An origin that is safe in a header. Client URLs come from other nodes. */
+const ORIGIN = /^https?:\/\/([\w.-]+|\[[\da-f:]+\])(:\d+)?$/;
+
+/**
+ * The origins of the other members' client URLs. The console that one member served continues at
+ * another when the first one fails.
+ */
+export function memberOrigins({ service }: Gate): readonly string[] {
+  if (service === null) return [];
+  const { id } = service.raftStatus();
+  return service.members.view().members.flatMap(({ name, clientUrl }) => {
+    const origin = URL.parse(clientUrl ?? "")?.origin ?? "";
+    return name !== id && ORIGIN.test(origin) ? origin : [];
+  });
+}
+
 /** Decides about each request by its headers. */
 export class Access {
   readonly #hosts: ReadonlySet<string>;
   readonly #allowPrivateHosts: boolean;
   readonly #origins: ReadonlySet<string>;
+  readonly #memberOrigins: () => readonly string[];
   /** The host that was last found to be this node: most requests name the same. */
   #known = "";
 
-  constructor({ hosts, allowPrivateHosts, origins }: AccessRules) {
+  constructor(
+    { hosts, allowPrivateHosts, origins }: AccessRules,
+    members: () => readonly string[],
+  ) {
     this.#hosts = new Set([...LOCAL_HOSTS, ...hosts]);
     this.#allowPrivateHosts = allowPrivateHosts;
     this.#origins = new Set(origins);
+    this.#memberOrigins = members;
   }
 
   /**
@@ -52,7 +74,7 @@ export class Access {
       this.#known = host;
     }
     if (isOwnPage(headers) || isFollowedLink(request)) return null;
-    const isAllowed = origin !== undefined && this.#origins.has(origin);
+    const isAllowed = origin !== undefined && this.#isAllowed(origin);
     if (!isAllowed && !(this.#origins.has(ANY) && READS.has(wantedMethod(request)))) {
       return originRefused(origin);
     }
@@ -61,6 +83,10 @@ export class Access {
     response.setHeader("vary", "Origin");
     if (request.method === "OPTIONS") allowRequests(response);
     return null;
+  }
+
+  #isAllowed(origin: string): boolean {
+    return this.#origins.has(origin) || this.#memberOrigins().includes(origin);
   }
 
   #isOwnHost(host: string): boolean {

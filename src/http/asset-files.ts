@@ -3,14 +3,34 @@
  * in the place of this one, which contains the files: it then needs no packages and no folder.
  */
 import { readFile } from "node:fs/promises";
-import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
 
 /** What can be resolved in a package, and the file that is wanted, relative to it. */
-type PackageFile = readonly [anchor: string, file: string];
+type PackageFile = readonly [anchor: string, file?: string];
 
-/** The files that come from packages, served as they are. */
-export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map([
+/** The packages of the editor. Each is one ES module, which imports only others of this list. */
+const EDITOR_PACKAGES = [
+  "@codemirror/commands",
+  "@codemirror/lang-json",
+  "@codemirror/lang-yaml",
+  "@codemirror/language",
+  "@codemirror/state",
+  "@codemirror/streamparser",
+  "@codemirror/view",
+  "@lezer/common",
+  "@lezer/highlight",
+  "@lezer/json",
+  "@lezer/lr",
+  "@lezer/yaml",
+  "@marijn/find-cluster-break",
+  "crelt",
+  "style-mod",
+  "w3c-keyname",
+];
+
+/** The files that come from packages. */
+export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, PackageFile>([
   ["swagger-ui-bundle.js", ["@fastify/swagger-ui/package.json", "static/swagger-ui-bundle.js"]],
   ["swagger-ui.css", ["@fastify/swagger-ui/package.json", "static/swagger-ui.css"]],
   ["lib/preact.js", ["htm", "../preact/standalone.module.js"]],
@@ -18,6 +38,10 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map([
   ["lib/uplot.css", ["uplot/package.json", "dist/uPlot.min.css"]],
   ["lib/parse.js", ["eventsource-parser/package.json", "dist/parse.js"]],
   ["lib/errors.js", ["eventsource-parser/package.json", "dist/errors.js"]],
+  ["lib/diff/array.js", ["diff", "diff/array.js"]],
+  ["lib/diff/base.js", ["diff", "diff/base.js"]],
+  ["lib/util/yield.js", ["diff", "util/yield.js"]],
+  ...EDITOR_PACKAGES.map((name) => [`lib/${fileNameOf(name)}`, [name]] as const),
 ]);
 
 /** The files of `/ui`. The others come from packages. */
@@ -29,8 +53,9 @@ const UI_FILE = /^[a-z-]{1,40}\.(js|css|html)$/;
 export async function readAsset(name: string): Promise<Uint8Array | null> {
   const place = PACKAGE_FILES.get(name);
   if (place !== undefined) {
-    const { resolve } = createRequire(import.meta.url);
-    return readFile(join(dirname(resolve(place[0])), place[1]));
+    const [anchor, file = ""] = place;
+    const bytes = await readFile(fileURLToPath(new URL(file, import.meta.resolve(anchor))));
+    return EDITOR_PACKAGES.includes(anchor) ? withRelativeImports(bytes) : bytes;
   }
   if (!UI_FILE.test(name)) return null;
   try {
@@ -39,4 +64,21 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
     throw error;
   }
+}
+
+/** `@codemirror/view` is served as `codemirror-view.js`. */
+function fileNameOf(packageName: string): string {
+  return `${packageName.replace("@", "").replace("/", "-")}.js`;
+}
+
+/**
+ * Browsers cannot import a package by its name without an import map, which is an inline script
+ * that the Content-Security-Policy forbids.
+ */
+function withRelativeImports(module: Buffer): Uint8Array {
+  const imports = /^((?:import|export) [^;"']* from )["']([^"']+)["']/gm;
+  const text = module.toString().replace(imports, (_, start: string, name: string) => {
+    return `${start}"./${fileNameOf(name)}"`;
+  });
+  return Buffer.from(text);
 }

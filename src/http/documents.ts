@@ -63,6 +63,15 @@ export function page(type: string, body: Uint8Array): Document {
   return { status: 200, headers, body };
 }
 
+/** Lets the scripts of a page also send requests to these origins. It loads nothing from them. */
+export function withConnections(document: Document, origins: readonly string[]): Document {
+  // The policy has no syntax for IPv6 addresses.
+  const sources = origins.filter((origin) => !origin.includes("["));
+  if (sources.length === 0) return document;
+  const policy = `${CONTENT_SECURITY_POLICY}; connect-src 'self' ${sources.join(" ")}`;
+  return { ...document, headers: { ...document.headers, "content-security-policy": policy } };
+}
+
 /**
  * Makes a document on first use, and tries again after a failure. A missing file must not end the
  * node, as it works without its documents.

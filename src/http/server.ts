@@ -9,7 +9,7 @@ import type { Turns } from "../lib/turns.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
-import { Access, type AccessRules } from "./access.ts";
+import { Access, type AccessRules, memberOrigins } from "./access.ts";
 import { BodyReceiver } from "./body-receiver.ts";
 import { answerParserError, rawAnswer, refuseExpectations, refuseRequest } from "./connections.ts";
 import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
@@ -91,7 +91,7 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
     responder.fail(request, reply, known ?? bug);
   };
   const answerTo = (error: Failure) => responder.outsideRoutes(error, nextId());
-  const access = new Access(options.access);
+  const access = new Access(options.access, () => memberOrigins(gate));
   const isRefused: IsRefused = (request, reply) => {
     const error = tlsRefusal(request.raw) ?? access.check(request.raw, reply.raw);
     if (error === null) return false;
@@ -153,7 +153,12 @@ export function routesOf(
       ...adminRoutes,
       ...userRoutes,
     ],
-    ofNode: [...statusRoutes(gate, about), overviewRoute(gate, about), ...docsRoutes, ...uiRoutes],
+    ofNode: [
+      ...statusRoutes(gate, about),
+      overviewRoute(gate, about),
+      ...docsRoutes,
+      ...uiRoutes(gate),
+    ],
   };
 }
 

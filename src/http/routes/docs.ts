@@ -12,7 +12,7 @@ const PAGE = `<!doctype html>
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
-<title>Quorate</title>
+<title>Quorate API</title>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="/docs/swagger-ui.css">
 </head>
@@ -47,11 +47,11 @@ const ROUTES = `Quorate keeps keys and their values. /ui shows the cluster, and 
 
 /** These routes work at any time, and are never forwarded. */
 const routes: readonly NodeRoute[] = [
-  nodeRoute("/", "The most important routes", {
+  nodeRoute("/", "List the main routes", {
     id: "getStartPage",
     successes: {
-      200: text("text/plain", [], "some lines, for clients that are no browser"),
-      302: { description: "browsers are led to /ui", headers: ["Location"], content: {} },
+      200: text("text/plain", [], "a short list, for clients other than browsers"),
+      302: { description: "browsers are redirected to /ui", headers: ["Location"], content: {} },
     },
     answer({ headers: { accept } }) {
       const isBrowser = accept?.includes("text/html") === true;
@@ -59,7 +59,7 @@ const routes: readonly NodeRoute[] = [
       return { status: 200, headers: TEXT, body: ROUTES };
     },
   }),
-  nodeRoute("/openapi.json", "This document", {
+  nodeRoute("/openapi.json", "Get the OpenAPI document", {
     successes: { 200: json(z.looseObject({ openapi: z.string() }), ["Content-Encoding"]) },
     answer: documentOf(async () => {
       const { default: document } = await import("../../../docs/openapi.json", {
@@ -68,20 +68,20 @@ const routes: readonly NodeRoute[] = [
       return { status: 200, headers: {}, body: Buffer.from(JSON.stringify(document)) };
     }),
   }),
-  nodeRoute("/docs", "This document, to browse", {
+  nodeRoute("/docs", "Browse the API reference", {
     successes: { 200: text("text/html", PAGE_HEADERS, "a page") },
     answer: documentOf(async () => page("text/html", Buffer.from(PAGE))),
   }),
-  nodeRoute("/docs/start.js", "What the page runs", {
+  nodeRoute("/docs/start.js", "Get the start script of the API reference", {
     successes: { 200: text("text/javascript", PAGE_HEADERS, "a program") },
     answer: documentOf(async () => page("text/javascript", Buffer.from(START))),
   }),
-  nodeRoute("/docs/swagger-ui-bundle.js", "What the page is made with", {
+  nodeRoute("/docs/swagger-ui-bundle.js", "Get the script of Swagger UI", {
     successes: { 200: text("text/javascript", FILE_HEADERS, "a program") },
     errors: [...ANY_ERRORS, "NOT_READY"],
     answer: assetOf("swagger-ui-bundle.js"),
   }),
-  nodeRoute("/docs/swagger-ui.css", "How the page looks", {
+  nodeRoute("/docs/swagger-ui.css", "Get the style sheet of Swagger UI", {
     successes: { 200: text("text/css", FILE_HEADERS, "a style") },
     errors: [...ANY_ERRORS, "NOT_READY"],
     answer: assetOf("swagger-ui.css"),

@@ -6,7 +6,7 @@ import type { ListRange } from "../../kv/range.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Reading } from "../../service/reads.ts";
 import type { ReadCall } from "../../request/call.ts";
-import { keyFrom } from "../body.ts";
+import { keyFrom, prefixFrom } from "../body.ts";
 import { jsonOf } from "../json-pieces.ts";
 import {
   BATCH_BYTES_MAX,
@@ -36,9 +36,11 @@ const listParams = {
   ...readParams,
   ...waitParams,
   prefix: keyText().optional(),
+  from: keyText().optional(),
   start: keyText().optional(),
   end: keyText({ bytesMin: 1 }).optional(),
   delimiter: keyText({ bytesMin: 1 }).optional(),
+  key_encoding: encoding.optional(),
   revision: wholeNumber().optional(),
   ...pageParams,
   reverse: flag(),
@@ -73,12 +75,13 @@ export const manyRoutes = [
     query: listParams,
     headers: [...REQUEST, "Prefer"],
     successes: { 200: json(list, READ_ANSWER), 304: notModified(READ_ANSWER) },
-    errors: [...READ_ERRORS, "NOT_ACCEPTABLE", "TOO_MANY_WATCHERS"],
+    errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "NOT_ACCEPTABLE", "TOO_MANY_WATCHERS"],
     example: { url: "/v1/kv?prefix=app/&limit=10" },
     async handle(context) {
-      const { service, query } = context;
+      const { service } = context;
+      const query = decoded(context.query);
       const wanted = wantedBy(query, readCall(context));
-      const quiet = await newsOrTimeout(context, wanted);
+      const quiet = await newsOrTimeout({ ...context, query }, wanted);
       if (quiet !== null) return nothingNew(service, quiet);
       return query.count_only ? countAnswer(service, wanted) : pageAnswer(service, wanted, query);
     },
@@ -130,9 +133,9 @@ async function newsOrTimeout(
   { service, request, query }: RouteContext<ListQuery>,
   { call }: Wanted,
 ): Promise<Quiet | null> {
-  const { prefix, since, start, end, revision, cursor } = query;
+  const { prefix, since, from, start, end, revision, cursor } = query;
   // Unlike `wait`, the header is ignored where it does not apply.
-  const canWait = since !== undefined && (start ?? end ?? revision ?? cursor) === undefined;
+  const canWait = since !== undefined && (from ?? start ?? end ?? revision ?? cursor) === undefined;
   const waitMs = query.wait ?? (canWait ? preferredWaitMs(request.headers) : 0);
   if (query.wait === undefined && waitMs === 0) return null;
   if (since === undefined) throw invalid('"wait" needs "since"');
@@ -189,6 +192,14 @@ function describePrefix(prefix: Key) {
   return of === undefined ? key : { key, encoding: of };
 }
 
+/** Decodes the parameters that are keys, if they are in base64. Throws ServiceError. */
+function decoded(query: ListQuery): ListQuery {
+  if (query.key_encoding !== "base64") return query;
+  const names = ["prefix", "from", "start", "end", "delimiter"] as const;
+  const keys = names.map((name) => [name, query[name] && prefixFrom(query[name], "base64")]);
+  return { ...query, ...Object.fromEntries(keys) };
+}
+
 function wantedBy(query: ListQuery, asked: ReadCall): Wanted {
   checkTogether(query);
   const range = rangeOf(query);
@@ -205,9 +216,9 @@ function wantedBy(query: ListQuery, asked: ReadCall): Wanted {
   return { range, rest, revision: place.revision, call: { ...asked, since: place.revision } };
 }
 
-function rangeOf({ prefix, start, end, delimiter, reverse, since }: ListQuery): ListRange {
+function rangeOf({ prefix, from, start, end, delimiter, reverse, since }: ListQuery): ListRange {
   return {
-    start: prefix ?? start ?? FIRST_KEY,
+    start: from ?? prefix ?? start ?? FIRST_KEY,
     end: prefix === undefined ? (end ?? null) : prefixEnd(prefix),
     isReverse: reverse,
     since: since ?? 0,
@@ -224,12 +235,15 @@ function checkTogether(query: ListQuery): void {
     if (other === undefined) continue;
     throw invalid(`the parameters "${one}" and "${other}" cannot be used together`);
   }
-  const { since = 0, revision = since } = query;
+  const { prefix, from, since = 0, revision = since } = query;
+  if (from !== undefined && (prefix === undefined || !from.startsWith(prefix))) {
+    throw invalid('"from" needs "prefix", and must begin with it');
+  }
   if (since > revision) throw invalid('"since" must not be greater than "revision"');
 }
 
 const APART: readonly (readonly [keyof ListQuery, readonly (keyof ListQuery)[]])[] = [
   ["prefix", ["start", "end"]],
-  ["wait", ["revision", "cursor"]],
+  ["wait", ["revision", "cursor", "from"]],
   ["count_only", ["limit", "cursor", "reverse", "keys_only"]],
 ];

@@ -148,8 +148,8 @@ function rangeFrom({ key, key_encoding, prefix }: z.output<typeof getSchema>): K
 }
 
 /** The range of all keys with this prefix. */
-export function prefixed(prefix: string): KeyRange {
-  const key = prefixFrom(prefix);
+export function prefixed(prefix: string, of?: z.output<typeof encoding>): KeyRange {
+  const key = prefixFrom(prefix, of);
   return { key, end: prefixEnd(key) };
 }
 

@@ -14,7 +14,7 @@ import { invalid } from "../request.ts";
 import { writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";
-import { prefixed, txnBody, txnFrom } from "./txn-body.ts";
+import { encoding, prefixed, txnBody, txnFrom } from "./txn-body.ts";
 import { describeResults } from "./txn-results.ts";
 
 export const txnRoutes = [
@@ -25,17 +25,22 @@ export const txnRoutes = [
     tag: "many keys",
     summary: "Delete many keys under one revision",
     description: "Takes a prefix that is not empty, or all=true.",
-    query: { ...anyParams, prefix: z.string().min(1).optional(), all: flag() },
+    query: {
+      ...anyParams,
+      prefix: z.string().min(1).optional(),
+      key_encoding: encoding.optional(),
+      all: flag(),
+    },
     successes: { 200: json(deleteResult, [...TXN_ANSWER, "Quorate-Deleted"]) },
-    errors: [...WRITE_ERRORS, "KEY_TOO_LONG"],
+    errors: [...WRITE_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
     example: { url: "/v1/kv?prefix=old/" },
-    async handle({ service, call, query: { prefix, all } }) {
+    async handle({ service, call, query: { prefix, key_encoding: of, all } }) {
       if ((prefix === undefined) === !all) {
         throw invalid("name a prefix that is not empty, or say all=true");
       }
       const operation = {
         type: "delete",
-        ...prefixed(prefix ?? ""),
+        ...prefixed(prefix ?? "", of),
         returnPrevious: false,
       } as const;
       const { done, result } = await runOperation(service, call, operation);
