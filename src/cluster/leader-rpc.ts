@@ -1,5 +1,5 @@
 /** A leader's answers to other nodes, which forward the requests of their clients to it. */
-import { decodeCommand } from "../kv/command.ts";
+import { checkForwarded } from "../kv/command.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
 import type { Refusal } from "../raft/message.ts";
@@ -28,7 +28,7 @@ export async function acceptForward(
   node: AskedNode,
   { from, proposals }: ForwardedProposals,
 ): Promise<ForwardReply> {
-  for (const proposal of proposals) decodeCommand(proposal);
+  for (const proposal of proposals) checkForwarded(proposal);
   const { configuration } = node.currentMembers();
   if (!isMemberAfterChange(configuration, from)) return refused(node, "not_leader");
   return new Promise((resolve) => {

@@ -1,7 +1,7 @@
 /** Transactions: etcd's rules for what a client may send, and its form of the results. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Compare, CompareTarget, Relation } from "../kv/compare.ts";
-import { validateTxn, WRITTEN_TWICE } from "../kv/txn.ts";
+import { validateTxn, WRITTEN_TWICE } from "../kv/txn-shape.ts";
 import type { Operation, Txn } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
 import type { OperationResult, TxnResult } from "../kv/result.ts";

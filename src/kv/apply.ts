@@ -4,12 +4,12 @@ import { crc32c } from "../lib/crc32c.ts";
 import { changeUsers } from "./auth/change.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
 import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
-import { type Command, encodeCommand, type PlainCommand } from "./command.ts";
+import { type Command, encodeValid, type PlainCommand } from "./command.ts";
 import { failure } from "./compare.ts";
 import { labelOf } from "./idempotency.ts";
 import { withOldTtl } from "./old-ttl.ts";
 import { NO_LEASE, type Txn } from "./operation.ts";
-import { hasRoom, responsesMax, rulesOf, type State } from "./quota.ts";
+import { hasRoom, responsesMax, rulesOf, sessionsMax, type State } from "./quota.ts";
 import type { Done, KvRefusal, KvResult } from "./result.ts";
 import { FIXED } from "./rules.ts";
 import { runTxn } from "./txn.ts";
@@ -42,11 +42,11 @@ function once(
   { label, time }: { readonly label: string; readonly time: number },
 ): KvResult {
   const { responses } = state;
-  const fingerprint = crc32c(encodeCommand(command));
+  const fingerprint = crc32c(encodeValid(command));
   const rules = rulesOf(state);
   let known = responses.find(label, fingerprint, time);
   if (known === "conflict" && rules.matchesOldTtl) {
-    known = responses.find(label, crc32c(encodeCommand(withOldTtl(command))), time);
+    known = responses.find(label, crc32c(encodeValid(withOldTtl(command))), time);
   }
   if (known === "conflict") return refusal(state, "IDEMPOTENCY_CONFLICT", null);
   if (known !== null) return known;
@@ -90,7 +90,8 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
       state.clusterIds ??= command.clusterIds ?? null;
       return done(state, {});
     case "auth": {
-      const refused = changeUsers(state.users, command.change, time);
+      const options = { time, sessionsMax: sessionsMax(state) };
+      const refused = changeUsers(state.users, command.change, options);
       return refused === null ? done(state, {}) : refusal(state, refused, null);
     }
     default:

@@ -1,5 +1,5 @@
 /**
- * What can be asked of the store through the log, and its bytes.
+ * The bytes of commands.
  *
  * ```
  * command    = format (u8, 1 to 3: see format.ts), op (u8), then by op:
@@ -28,21 +28,12 @@
  * Commands are kept in logs and read by nodes of other versions: a change of meaning needs another
  * op or format. A node refuses an unknown command, and never skips it.
  */
-import { assert, unreachable } from "../lib/assert.ts";
+import { AssertionError, unreachable } from "../lib/assert.ts";
 import { BytePool, ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
-import type { AuthChange } from "./auth/change.ts";
 import { changeCodec } from "./auth/codec.ts";
-import { type Author, USER_BYTES_MAX } from "./auth/users.ts";
-import { type Condition, decodeConditions, encodeConditions } from "./compare.ts";
-import {
-  type ClusterIds,
-  CommandWriter,
-  decodeClusterIds,
-  encodeClusterIds,
-  FORMAT,
-  formatOf,
-} from "./format.ts";
-import type { Key } from "./key.ts";
+import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
+import { decodeConditions, encodeConditions } from "./compare.ts";
+import { CommandWriter, decodeClusterIds, encodeClusterIds, FORMAT, formatOf } from "./format.ts";
 import {
   decodeLease,
   decodeTxn,
@@ -55,86 +46,21 @@ import {
   RETURN_PREVIOUS,
   type Txn,
   VALUE_STAYS,
-  type ValueChoice,
 } from "./operation.ts";
-import { decodeFlags, decodeKey, encodeKey } from "./query.ts";
+import { decodeFlags, decodeKey } from "./query.ts";
 import { FIXED } from "./rules.ts";
-import { validateTxn } from "./txn.ts";
+import { isLargeTxn, validateTxn } from "./txn-shape.ts";
+import {
+  type CommandProblem,
+  mayBeOnce,
+  mayHaveAuthor,
+  ofAuthor,
+  ofOnce,
+  validateCommand,
+} from "./validate.ts";
 import type { LeaseId } from "./version.ts";
 
-/** A change of one key, made only if all the conditions hold. */
-interface Change {
-  readonly key: Key;
-  /** In the order in which they are judged: the first that fails decides. */
-  readonly conditions: readonly Condition[];
-  /** Whether the result shall carry what the key was before. */
-  readonly returnPrevious: boolean;
-}
-
-export type Put = Change & {
-  readonly type: "put";
-  readonly value: ValueChoice;
-  /** Left out: none. */
-  readonly lease?: LeaseChoice;
-};
-export type Delete = Change & { readonly type: "delete" };
-/** What all members have room for. */
-export interface Quota {
-  /** Of memory, as `usedBytes` in quota.ts counts it. */
-  readonly bytes: number;
-  /** The disk of a member is nearly full, so nothing may be added. */
-  readonly isDiskLow: boolean;
-  /** History counts as used until a client compacts it, as in etcd. By default it gives way. */
-  readonly keepsHistory?: true;
-  /** Above the capacity of the members, for data that the cluster held before it had a quota. */
-  readonly isInherited?: true;
-}
-
-/** A command without an idempotency key and an author. */
-export type PlainCommand =
-  | Put
-  | Delete
-  | (Txn & { readonly type: "txn" })
-  /** Makes revisions before `revision` unreadable. */
-  | { readonly type: "compact"; readonly revision: number }
-  /** Makes a lease. `id` 0: the next free one. */
-  | { readonly type: "grant"; readonly id: LeaseId; readonly ttlMs: number }
-  /** `renew`: deadlines begin anew. `expire`: leases whose deadline has come are ended. */
-  | { readonly type: "renew" | "expire"; readonly ids: readonly LeaseId[] }
-  /** Ends a lease, and deletes its keys. */
-  | { readonly type: "revoke"; readonly id: LeaseId }
-  /** Only moves cluster time on. */
-  | { readonly type: "clock" }
-  /**
-   * Raises the revision to at least `revision`, and compacts there. It is the first command after a
-   * restore, when clients know later revisions than the state has.
-   */
-  | { readonly type: "bump"; readonly revision: number }
-  /** How much the state may hold from now on. */
-  | (Quota & { readonly type: "quota" })
-  /** All members can read commands of this format: see format.ts. It never goes back. */
-  | { readonly type: "format"; readonly format: number; readonly clusterIds?: ClusterIds }
-  /** Changes users, roles or tokens. */
-  | { readonly type: "auth"; readonly change: AuthChange };
-
-/** Carried out once, however often it comes under this key. */
-export type Once = {
-  readonly type: "once";
-  /** 1 to IDEMPOTENCY_KEY_MAX characters of ASCII. */
-  readonly key: string;
-  /** None of `renew`, `expire`, `bump`, `quota`, `format` and `auth`. */
-  readonly command: PlainCommand;
-};
-
-/** A command with its author. */
-export type As = {
-  readonly type: "as";
-  readonly author: Author;
-  /** Any command that `Once` can have, a `Once`, or `auth`. */
-  readonly command: PlainCommand | Once;
-};
-
-export type Command = PlainCommand | Once | As;
+export type { As, Command, Delete, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 
 /** An idempotency key is no longer than that. */
 export const IDEMPOTENCY_KEY_MAX = FIXED.idempotencyKeyMax;
@@ -174,8 +100,15 @@ function usualLength(command: Command): number {
   return SMALL_BYTES + key.length + (value === "keep" ? 0 : value.length);
 }
 
-/** The bytes of a command, whose key, value and conditions must be within their limits. */
+/** The bytes of a command that the node itself has made: an invalid one is a bug. */
 export function encodeCommand(command: Command): Uint8Array {
+  const problem = validateCommand(command);
+  if (problem !== null) throw new AssertionError(`an invalid command: ${problem.message}`);
+  return encodeValid(command);
+}
+
+/** The bytes of a command that has passed `validateCommand`. */
+export function encodeValid(command: Command): Uint8Array {
   const out = new CommandWriter(pool.take(usualLength(command)));
   out.u8(0); // Replaced by the format, which is known at the end.
   out.u8(OPS.indexOf(command.type) + 1);
@@ -196,14 +129,13 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "bump":
       return out.varint(command.revision);
     case "txn":
-      assert(validateTxn(command) === null, "a transaction that no node would read");
+      if (isLargeTxn(command)) out.isNew(3);
       return encodeTxn(out, command);
     case "grant":
       out.lease(command.id);
       return out.varint(command.ttlMs);
     case "renew":
     case "expire":
-      assert(command.ids.length <= LEASES_MAX, "too many leases in one command");
       out.varint(command.ids.length);
       for (const id of command.ids) out.lease(id);
       return;
@@ -216,8 +148,6 @@ function encodeFields(out: CommandWriter, command: Command): void {
       if (command.isInherited) out.isNew(3);
       return encodeQuota(out, command);
     case "once":
-      assert(isIdempotencyKey(command.key), "an impossible idempotency key");
-      assert(mayBeOnce(command.command.type), "a command that cannot have an idempotency key");
       out.sizedString(command.key);
       return encodeInner(out, command.command);
     case "format":
@@ -229,8 +159,6 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.isNew();
       return changeCodec.encode(out, command.change);
     case "as":
-      assert(isUserSize(command.author.user.length), "an impossible name of a user");
-      assert(mayHaveAuthor(command.command.type), "a command that cannot have an author");
       out.isNew();
       out.sizedString(command.author.user);
       out.varint(command.author.authRevision);
@@ -243,7 +171,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
 
 /** A command inside another one, whose format is at least as new. */
 function encodeInner(out: CommandWriter, command: PlainCommand | Once): void {
-  const bytes = encodeCommand(command);
+  const bytes = encodeValid(command);
   out.isNew(formatOf(bytes));
   out.bytes(bytes);
 }
@@ -267,7 +195,7 @@ function encodeChange(
   );
   if (hasLease) encodeLease(out, lease);
   encodeConditions(out, conditions);
-  encodeKey(out, key);
+  out.sizedString(key);
 }
 
 /**
@@ -280,6 +208,11 @@ export function decodeCommand(bytes: Uint8Array): Command {
   const command = type === "as" ? { type, ...decodeAs(source) } : decodePlainOrOnce(type, source);
   source.end();
   return command;
+}
+
+/** Throws MalformedError unless these bytes from another node may enter the log. */
+export function checkForwarded(bytes: Uint8Array): void {
+  mustPass(validateCommand(decodeCommand(bytes)));
 }
 
 /** Reads only the type of a command; for `as`, that of the inner one. Throws MalformedError. */
@@ -379,16 +312,17 @@ function decodeIds(source: ByteReader): LeaseId[] {
 
 function decodeOnce(source: ByteReader): Omit<Once, "type"> {
   const key = source.sizedString();
-  if (!isIdempotencyKey(key)) throw new MalformedError("an impossible idempotency key");
   const type = decodeOp(source);
   // Before it is read: one in another without end would be too deep for the stack.
   if (!mayBeOnce(type)) throw new MalformedError(`once of ${type}`);
-  return { key, command: decodePlain(type, source) };
+  const once = { key, command: decodePlain(type, source) };
+  mustPass(ofOnce(once));
+  return once;
 }
 
 function decodeAuthor(source: ByteReader): As["author"] {
   const [user, authRevision, token] = [source.sizedString(), source.varint(), source.sizedString()];
-  if (!isUserSize(user.length)) throw new MalformedError("an impossible name of a user");
+  mustPass(ofAuthor({ user, authRevision }));
   return { user, authRevision, ...(token !== "" && { token }) };
 }
 
@@ -399,22 +333,8 @@ function decodeAs(source: ByteReader): Omit<As, "type"> {
   return { author, command: decodePlainOrOnce(type, source) };
 }
 
-/** Commands without an idempotency key: clients do not send them, or their result is long. */
-function mayBeOnce(type: Command["type"]): type is PlainCommand["type"] {
-  return !["once", "as", "renew", "expire", "bump", "quota", "format", "auth"].includes(type);
-}
-
-function mayHaveAuthor(type: Command["type"]): type is (PlainCommand | Once)["type"] {
-  return type === "once" || type === "auth" || mayBeOnce(type);
-}
-
-function isUserSize(bytes: number): boolean {
-  return bytes > 0 && bytes <= USER_BYTES_MAX;
-}
-
-/** Whether it can be one: 1 to 128 visible characters of ASCII. */
-export function isIdempotencyKey(text: string): boolean {
-  return text.length <= IDEMPOTENCY_KEY_MAX && /^[!-~]+$/.test(text);
+function mustPass(problem: CommandProblem | null): void {
+  if (problem !== null) throw new MalformedError(problem.message);
 }
 
 function decodePut(source: ByteReader): Put {

@@ -10,7 +10,6 @@
  * end        = see query.ts
  * ```
  */
-import { assert } from "../lib/assert.ts";
 import { type ByteReader, byteString, MalformedError, type Uint64 } from "../lib/bytes.ts";
 import type { CommandWriter } from "./format.ts";
 import { decodeRange, encodeRange, type KeyRange, oneOf } from "./query.ts";
@@ -54,15 +53,20 @@ const KINDS: readonly (Omit<Condition, "number"> & { readonly number?: number })
 /** More conditions than there are kinds, but few enough to judge at once. */
 export const CONDITIONS_MAX = FIXED.conditionsMax;
 
+/** The place of the condition in KINDS; -1: it cannot be encoded. */
+export function kindOf({ target, relation, number }: Condition): number {
+  return KINDS.findIndex(
+    (kind) =>
+      kind.target === target && kind.relation === relation && (kind.number ?? number) === number,
+  );
+}
+
 export function encodeConditions(out: CommandWriter, conditions: readonly Condition[]): void {
-  assert(conditions.length <= CONDITIONS_MAX, "too many conditions");
   out.u8(conditions.length);
-  for (const { target, relation, number } of conditions) {
-    const kind = KINDS.findIndex((each) => each.target === target && each.relation === relation);
-    const fixed = KINDS[kind]?.number;
-    assert(kind >= 0 && (fixed ?? number) === number, "a condition that has no bytes");
+  for (const condition of conditions) {
+    const kind = kindOf(condition);
     out.u8(kind + 1);
-    if (fixed === undefined) out.varint(number);
+    if (KINDS[kind]?.number === undefined) out.varint(condition.number);
   }
 }
 

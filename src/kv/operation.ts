@@ -18,7 +18,7 @@
  * flags      = 1: return what was before; 4: no value follows, it stays (put)
  * ```
  */
-import { assert, unreachable } from "../lib/assert.ts";
+import { unreachable } from "../lib/assert.ts";
 import { type ByteReader, type ByteWriter, MalformedError } from "../lib/bytes.ts";
 import { type Compare, decodeCompare, encodeCompare } from "./compare.ts";
 import type { CommandWriter } from "./format.ts";
@@ -28,7 +28,6 @@ import {
   decodeKey,
   decodeQuery,
   decodeRange,
-  encodeKey,
   encodeQuery,
   encodeRange,
   type KeyRange,
@@ -79,10 +78,20 @@ export interface Txn {
   readonly failure: readonly Operation[];
 }
 
-/** In each list of a transaction, with those of the transactions in it. */
+/** The transaction and all that are nested in it, in either branch; each before its nested ones. */
+export function txnsIn(txn: Txn): readonly Txn[] {
+  const all = [txn];
+  for (const { success, failure } of all) {
+    for (const each of success) if (each.type === "txn") all.push(each);
+    for (const each of failure) if (each.type === "txn") all.push(each);
+  }
+  return all;
+}
+
+/** In each list of a transaction. */
 export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
 /** Transactions in transactions. */
-export const DEPTH_MAX = FIXED.txnDepthMax;
+export const DEPTH_MAX = FIXED.largeTxnDepthMax;
 
 export const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
 export const RETURN_PREVIOUS = 1;
@@ -107,7 +116,7 @@ function encodeOperation(out: CommandWriter, operation: Operation): void {
           (operation.value === "keep" ? VALUE_STAYS : 0),
       );
       encodeLease(out, operation.lease);
-      encodeKey(out, operation.key);
+      out.sizedString(operation.key);
       return encodeValue(out, operation.value);
     case "delete":
       out.u8(operation.returnPrevious ? RETURN_PREVIOUS : 0);
@@ -115,7 +124,7 @@ function encodeOperation(out: CommandWriter, operation: Operation): void {
     case "get":
       return encodeQuery(out, operation);
     case "increment":
-      encodeKey(out, operation.key);
+      out.sizedString(operation.key);
       encodeSigned(out, operation.by);
       return encodeSigned(out, operation.initial);
     case "txn":
@@ -135,13 +144,11 @@ export function encodeLease(out: CommandWriter, lease: LeaseChoice): void {
 /** Nothing where it stays, which the flags say. */
 export function encodeValue(out: CommandWriter, value: ValueChoice): void {
   if (value === "keep") return out.isNew();
-  assert(value.length <= VALUE_BYTES_MAX, "the value is too large");
   if (value.length > FIXED.format1ValueBytesMax) out.isNew();
   out.sized(value);
 }
 
 export function encodeSigned(out: ByteWriter, value: number): void {
-  assert(Number.isSafeInteger(value), () => `not a whole number: ${value}`);
   out.u8(value < 0 ? 1 : 0);
   out.varint(Math.abs(value));
 }

@@ -9,7 +9,6 @@
  * bounds = the least and the greatest mod revision, and the same of the create revision (varints)
  * ```
  */
-import { assert } from "../lib/assert.ts";
 import { type ByteReader, MalformedError, NewerError } from "../lib/bytes.ts";
 import type { CommandWriter } from "./format.ts";
 import { isKeySize, type Key, keyAfter, keyOf, prefixEnd } from "./key.ts";
@@ -109,11 +108,8 @@ export function encodeQuery(out: CommandWriter, query: Query): void {
 }
 
 export function encodeRange(out: CommandWriter, { key, end }: KeyRange): void {
-  if (end === undefined) {
-    encodeKey(out, key);
-    return out.u8(SINGLE);
-  }
   out.sizedString(key);
+  if (end === undefined) return out.u8(SINGLE);
   if (end === null) return out.u8(FROM);
   // Version 0.1 takes this end for the mark of a single key.
   if (end === "single") out.isNew();
@@ -166,12 +162,6 @@ export function decodeRange(source: ByteReader): KeyRange {
   if (kind === FROM) return { key, end: null };
   if (kind !== UP_TO) throw new NewerError(`a range of kind ${kind}`);
   return { key, end: keyOf(source.sized()) };
-}
-
-/** Writes a key that can be stored. */
-export function encodeKey(out: CommandWriter, key: Key): void {
-  assert(isKeySize(key.length), () => `a key cannot have ${key.length} bytes`);
-  out.sizedString(key);
 }
 
 export function decodeKey(source: ByteReader): Key {

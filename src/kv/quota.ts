@@ -2,10 +2,11 @@
  * How much the replicated state may hold, and which commands are refused where that is not enough.
  * Deterministic: the quota comes by the log, and what is held is counted alike on every node.
  *
- * The quota is for what is there now: keys and leases. History, and responses to idempotency keys,
- * have half each of what these leave free, and an eighth and a quarter of the quota at least.
- * With `keepsHistory`, history counts like the keys.
+ * The quota is for what is there now: keys, leases and, from format 3 on, users, roles and tokens.
+ * History, and responses to idempotency keys, have half each of what these leave free, and an
+ * eighth and a quarter of the quota at least. With `keepsHistory`, history counts like the keys.
  */
+import { addedByChange } from "./auth/change.ts";
 import type { Users } from "./auth/users.ts";
 import type { Keys } from "./changes.ts";
 import type { Command, Put, Quota } from "./command.ts";
@@ -44,9 +45,10 @@ export function rulesOf(state: State): Rules {
 }
 
 /** The memory that counts against the quota, about. */
-export function usedBytes({ keyspace, leases, quota }: State): number {
+export function usedBytes({ keyspace, leases, users, quota, format }: State): number {
   const historyBytes = quota.keepsHistory ? keyspace.compactableBytes : 0;
-  return keyspace.liveBytes + historyBytes + leases.size * FIXED.leaseBytes;
+  const usersBytes = rulesOfFormat(format).countsUsers ? users.bytes : 0;
+  return keyspace.liveBytes + historyBytes + leases.size * FIXED.leaseBytes + usersBytes;
 }
 
 /** Whether there is room for any command. */
@@ -58,14 +60,21 @@ export function hasPlenty(state: State): boolean {
 /** Whether a command may be carried out: it adds nothing, or there is room for that. */
 export function hasRoom(state: State, command: Command): boolean {
   if (hasPlenty(state)) return true;
-  const { keyspace, quota } = state;
-  const added = addedBy(keyspace, command);
+  const { quota } = state;
+  const added = addedBy(state, command);
   return added === 0 || (!quota.isDiskLow && usedBytes(state) + added <= quota.bytes);
 }
 
 /** How many bytes of responses there may be. */
 export function responsesMax(state: State): number {
   return Math.min(TABLE_BYTES_MAX, besideKeys(state, FIXED.responsesShare));
+}
+
+/** How many sessions there may be. Null: the oldest one gives way to a new one. */
+export function sessionsMax(state: State): number | null {
+  if (!rulesOf(state).keepsSessions) return null;
+  const fitting = (state.quota.bytes * FIXED.sessionsShare) / FIXED.tokenBytes;
+  return Math.min(FIXED.sessionsMax, Math.max(FIXED.sessionsMin, fitting));
 }
 
 function besideKeys(state: State, leastShare: number): number {
@@ -83,15 +92,17 @@ export function trimHistory(state: State): void {
   if (revision !== null && revision > keyspace.compactRevision) keyspace.compact(revision);
 }
 
-function addedBy(keyspace: Keyspace, command: Command | Operation): number {
+function addedBy(state: State, command: Command | Operation): number {
   const { type } = command;
-  if (type === "once" || type === "as") return addedBy(keyspace, command.command);
-  if (type === "put") return addedByPut(keyspace, command);
+  if (type === "once" || type === "as") return addedBy(state, command.command);
+  if (type === "put") return addedByPut(state.keyspace, command);
+  if (type === "auth" && rulesOf(state).countsUsers)
+    return addedByChange(state.users, command.change);
   if (type === "increment") return VERSION_BYTES + command.key.length + FIXED.counterBytes;
   if (type !== "txn") return type === "grant" ? FIXED.leaseBytes : 0;
   // The larger list counts: a transaction that may put is refused before it is judged.
   const sums = [command.success, command.failure].map((list) =>
-    list.reduce((sum, each) => sum + addedBy(keyspace, each), 0),
+    list.reduce((sum, each) => sum + addedBy(state, each), 0),
   );
   return Math.max(...sums);
 }

@@ -26,6 +26,10 @@ export interface Rules {
   readonly responseLabelBytesMax: number;
   /** A retry of a put with a TTL matches a first attempt that was written in format 1. */
   readonly matchesOldTtl: boolean;
+  /** Users, roles and tokens count against the quota. */
+  readonly countsUsers: boolean;
+  /** A session lasts until it expires. Otherwise a new token may replace the oldest session. */
+  readonly keepsSessions: boolean;
 }
 
 const FORMAT_1: Rules = {
@@ -35,6 +39,8 @@ const FORMAT_1: Rules = {
   responseOverheadBytes: 400,
   responseLabelBytesMax: 128,
   matchesOldTtl: false,
+  countsUsers: false,
+  keepsSessions: false,
 };
 
 const FORMAT_2: Rules = {
@@ -50,6 +56,8 @@ const FORMAT_3: Rules = {
   txnKeysMax: 50_000,
   countsWholeRanges: false,
   matchesOldTtl: true,
+  countsUsers: true,
+  keepsSessions: true,
 };
 
 const RULES = [FORMAT_1, FORMAT_2, FORMAT_3];
@@ -66,8 +74,12 @@ export const FIXED = {
   /** A larger value needs format 2. */
   format1ValueBytesMax: MIB,
   conditionsMax: 16,
+  /** Of each list. A transaction that is longer with its nested ones, or deeper, needs format 3. */
   txnLengthMax: 128,
   txnDepthMax: 8,
+  /** Of such a transaction: the compares and operations in all branches, and its depth. */
+  largeTxnPartsMax: 16_384,
+  largeTxnDepthMax: 128,
   commandLeasesMax: 10_000,
   idempotencyKeyMax: 128,
   userBytesMax: 256,
@@ -115,7 +127,23 @@ export const FIXED = {
   usersMax: 10_000,
   /** The roles of a user, and the permissions of a role. */
   grantsMax: 1_000,
+  /** With `keepsSessions`, these two limits count only the tokens of programs. */
   tokensMax: 10_000,
   /** The tokens of one user, so that no user can take all places. */
   userTokensMax: 1_000,
+  /** Sessions may take this share of the quota, even of a full one, within the next two counts. */
+  sessionsShare: 1 / 8,
+  sessionsMin: 10_000,
+  sessionsMax: 200_000,
+  /** Each user can have so many sessions, however many the others have. */
+  userSessionsMin: 16,
+  /** Expired tokens that one command drops, in some milliseconds. */
+  tokensDroppedMax: 4_096,
+
+  // The memory of each, besides its names, keys and hashes.
+  userBytes: 400,
+  roleBytes: 600,
+  grantBytes: 80,
+  permissionBytes: 200,
+  tokenBytes: 300,
 } as const;

@@ -2,7 +2,7 @@
 import { ByteReader, bytesOf, MalformedError, NewerError } from "../lib/bytes.ts";
 import { loadRecord, recordCodec } from "./auth/codec.ts";
 import { Users } from "./auth/users.ts";
-import { decodeQuota, isIdempotencyKey, type Quota } from "./command.ts";
+import { decodeQuota, type Quota } from "./command.ts";
 import { DeletionRun } from "./deletion-run.ts";
 import { decodeDigest } from "./digest.ts";
 import { type ClusterIds, FORMAT as COMMAND_FORMAT, decodeClusterIds } from "./format.ts";
@@ -34,6 +34,7 @@ import {
   type StateFields,
   USERS,
 } from "./snapshot.ts";
+import { isIdempotencyKey } from "./validate.ts";
 import { type LeaseId, type Stored, toStored } from "./version.ts";
 
 interface Header extends StateFields {

@@ -25,7 +25,15 @@ import {
   readQuery,
   type IncrementalRead,
 } from "./range.ts";
-import { hasPlenty, hasRoom, NO_QUOTA, type State, trimHistory, usedBytes } from "./quota.ts";
+import {
+  hasPlenty,
+  hasRoom,
+  NO_QUOTA,
+  rulesOf,
+  type State,
+  trimHistory,
+  usedBytes,
+} from "./quota.ts";
 import { IdempotencyTable } from "./idempotency.ts";
 import { type KvResult, resultBytes } from "./result.ts";
 import { encodeSnapshot } from "./snapshot.ts";
@@ -33,6 +41,7 @@ import { SnapshotReader } from "./snapshot-reader.ts";
 import type { Txn } from "./operation.ts";
 import { type Query, spanOf } from "./query.ts";
 import { type Retention, Timeline } from "./retention.ts";
+import { FIXED } from "./rules.ts";
 import { isReadOnly } from "./txn.ts";
 import { type KeyValue, keyValueOf } from "./version.ts";
 
@@ -147,7 +156,7 @@ export class KvStore {
 
   /** The memory of the state, about. */
   get heldBytes(): number {
-    return this.liveBytes + this.historyBytes;
+    return this.liveBytes + this.historyBytes + this.state.users.bytes;
   }
 
   get lastDeletedBytes(): number {
@@ -295,6 +304,7 @@ export class KvStore {
     const { revision, compactRevision, users } = this;
     const authRevision = users.revision;
     this.state.leases.settle();
+    if (rulesOf(this.state).keepsSessions) users.tokens.dropEnded(time, FIXED.tokensDroppedMax);
     trimHistory(this.state);
     const result = applyCommand(this.state, decode(bytes), time);
     this.timeline.note(time, this.revision);

@@ -8,9 +8,8 @@ import { bytesOf, byteString } from "../lib/bytes.ts";
 import { answer, type RangeResult } from "./answer.ts";
 import { type Keys, problemOfPut, putKey, removeRange } from "./changes.ts";
 import { holds } from "./compare.ts";
-import type { Key } from "./key.ts";
-import { DEPTH_MAX, type Operation, type Txn, TXN_LENGTH_MAX } from "./operation.ts";
-import { isIn, type KeyRange, type Query } from "./query.ts";
+import type { Operation, Txn } from "./operation.ts";
+import type { Query } from "./query.ts";
 import { complete, readQuery } from "./range.ts";
 import { type Leaf, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
@@ -166,77 +165,6 @@ function incremented(
   if (!/^(0|-?[1-9]\d{0,15})$/.test(text)) return null;
   const value = Number(text) + by;
   return Number.isSafeInteger(value) && Number.isSafeInteger(Number(text)) ? value : null;
-}
-
-export const WRITTEN_TWICE = "a key is written twice in one transaction";
-
-/**
- * What is wrong with a transaction as such, in one sentence; null: nothing. A key that is written
- * twice under one revision would have no definite value.
- */
-export function validateTxn(txn: Txn): string | null {
-  if (depthOf(txn) > DEPTH_MAX) {
-    return `at most ${DEPTH_MAX} transactions can be in each other`;
-  }
-  if (lengthOf(txn) > TXN_LENGTH_MAX) {
-    return `a transaction has at most ${TXN_LENGTH_MAX} compares, and as many operations`;
-  }
-  for (const list of [txn.success, txn.failure]) {
-    if (touched(list) === null) return WRITTEN_TWICE;
-  }
-  return null;
-}
-
-/** How many transactions are in each other, the outermost not counted. */
-function depthOf({ success, failure }: Txn): number {
-  return [...success, ...failure].reduce(
-    (depth, each) => (each.type === "txn" ? Math.max(depth, 1 + depthOf(each)) : depth),
-    0,
-  );
-}
-
-/** Of the longest list; a transaction in it counts, and what is in that does too. */
-function lengthOf({ compares, success, failure }: Txn): number {
-  const lengths = [success, failure].map((list) =>
-    list.reduce((sum, each) => sum + 1 + (each.type === "txn" ? lengthOf(each) : 0), 0),
-  );
-  return Math.max(compares.length, ...lengths);
-}
-
-interface Touched {
-  readonly puts: ReadonlySet<Key>;
-  readonly deletes: readonly KeyRange[];
-}
-
-/** What a list writes; null: something twice. Of a transaction in it, only one list counts. */
-function touched(list: readonly Operation[]): Touched | null {
-  const puts = new Set<Key>();
-  const deletes: KeyRange[] = [];
-  for (const operation of list) {
-    const more = touchedBy(operation);
-    if (more === null) return null;
-    for (const key of more.puts) {
-      if (puts.has(key) || deletes.some((range) => isIn(key, range))) return null;
-    }
-    for (const range of more.deletes) {
-      if ([...puts].some((key) => isIn(key, range))) return null;
-    }
-    for (const key of more.puts) puts.add(key);
-    deletes.push(...more.deletes);
-  }
-  return { puts, deletes };
-}
-
-function touchedBy(operation: Operation): Touched | null {
-  if (operation.type !== "txn") {
-    const isPut = operation.type === "put" || operation.type === "increment";
-    const deletes = operation.type === "delete" ? [operation] : [];
-    return { puts: new Set(isPut ? [operation.key] : []), deletes };
-  }
-  const [success, failure] = [touched(operation.success), touched(operation.failure)];
-  if (success === null || failure === null) return null;
-  const puts = new Set([...success.puts, ...failure.puts]);
-  return { puts, deletes: [...success.deletes, ...failure.deletes] };
 }
 
 /** Whether nothing of it would be written, whichever list is carried out. */

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
-import { KeyRanges } from "../../src/kv/auth/key-ranges.ts";
+import { KeyRanges, spansOf } from "../../src/kv/auth/key-ranges.ts";
 import type { Author, Permission } from "../../src/kv/auth/users.ts";
 import { type Command, encodeCommand, type Once, type PlainCommand } from "../../src/kv/command.ts";
 import type { Operation, Txn } from "../../src/kv/operation.ts";
@@ -204,7 +204,7 @@ describe("rights", () => {
   });
 });
 
-test("one user cannot take the places of all tokens", () => {
+test("in format 2, one user cannot take the places of all tokens", () => {
   withAnn();
   const add = (user: string, at: number, purpose: string | null) => {
     const about = { type: "addToken", user, hash: `${user}-${at}`, purpose, ttlMs: 1e9 } as const;
@@ -274,6 +274,11 @@ const someRange: fc.Arbitrary<KeyRange> = fc.oneof(
   fc.record({ key: someKey, end: fc.oneof(fc.constant(null), someKey) }),
 );
 
+/** As two roles would grant them. */
+function unionOf(ranges: readonly KeyRange[]): KeyRanges {
+  return new KeyRanges([0, 1].map((role) => spansOf(ranges.filter((_, at) => at % 2 === role))));
+}
+
 test("ranges cover another where all of its keys are in one of them", () => {
   const all = [
     "\0",
@@ -296,9 +301,9 @@ test("ranges cover another where all of its keys are in one of them", () => {
         .filter((each) => isIn(each, wanted))
         .every((each) => ranges.some((range) => isIn(each, range)));
       // An empty range may be refused.
-      if (!isCovered) expect(new KeyRanges(ranges).covers(wanted)).toBe(false);
+      if (!isCovered) expect(unionOf(ranges).covers(wanted)).toBe(false);
       else if (all.some((each) => isIn(each, wanted))) {
-        expect(new KeyRanges(ranges).covers(wanted)).toBe(true);
+        expect(unionOf(ranges).covers(wanted)).toBe(true);
       }
     }),
   );
@@ -328,7 +333,7 @@ test("ranges cover keys where each is in one of them", () => {
       const keys = found.filter((each) => each !== "").toSorted();
       const firstFrom = (start: string) => keys.find((each) => each >= start) ?? null;
       const areCovered = keys.every((each) => ranges.some((range) => isIn(each, range)));
-      expect(new KeyRanges(ranges).coversEach(firstFrom)).toBe(areCovered);
+      expect(unionOf(ranges).coversEach(firstFrom)).toBe(areCovered);
     }),
   );
 });

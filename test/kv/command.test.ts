@@ -5,7 +5,9 @@ import { AssertionError } from "../../src/lib/assert.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import {
   type Command,
+  checkForwarded,
   decodeCommand,
+  encodeValid,
   encodeCommand,
   LEASES_MAX,
   type PlainCommand,
@@ -14,7 +16,9 @@ import {
 import { ABSENT, type Condition, CONDITIONS_MAX, EXISTS } from "../../src/kv/compare.ts";
 import { type Key, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../src/kv/key.ts";
 import type { Operation, Txn } from "../../src/kv/operation.ts";
-import { validateTxn } from "../../src/kv/txn.ts";
+import { isIn } from "../../src/kv/query.ts";
+import { validateCommand } from "../../src/kv/validate.ts";
+import { validateTxn } from "../../src/kv/txn-shape.ts";
 import { commandOf, someLeases } from "./commands.ts";
 import { compact, del, isMalformed, key, put } from "./fixtures.ts";
 
@@ -122,6 +126,11 @@ const txn = (success: readonly Operation[], failure: readonly Operation[] = []) 
 const nested = (depth: number): ReturnType<typeof txn> => {
   return depth === 0 ? txn([GET]) : txn([nested(depth - 1)]);
 };
+const times = (length: number, operation: Operation) => Array.from({ length }, () => operation);
+const branching = (depth: number, list: readonly Operation[]): ReturnType<typeof txn> => {
+  const inner = depth === 0 ? list : [branching(depth - 1, list)];
+  return txn(inner, inner);
+};
 const once = (name: string): Command => ({
   type: "once",
   key: name,
@@ -137,17 +146,54 @@ test.each<[string, boolean, Txn]>([
   ["put in a transaction in it too", false, txn([putOf("k"), txn([], [putOf("k")])])],
   ["in the failure list", false, txn([], [putOf("k"), putOf("k")])],
   ["deleted in one, put in a later one", false, txn([txn([delOf("k", null)]), txn([putOf("k")])])],
-  ["129 with those within", false, txn([txn(Array.from({ length: 128 }, () => GET))])],
-  ["128 with those within", true, txn([txn(Array.from({ length: 127 }, () => GET))])],
-  ["129 empty ones", false, txn([txn(Array.from({ length: 128 }, () => txn([])))])],
-  ["nine in each other", false, nested(9)],
-  ["eight in each other", true, nested(8)],
+  ["129 in one list", false, txn([txn(times(129, GET))])],
+  ["64 of 64, as etcd allows", true, txn(times(64, txn(times(64, GET))))],
+  ["128 of 128", false, txn(times(128, txn(times(128, GET))))],
+  ["many in branches that exclude each other", true, branching(8, times(100, GET))],
+  ["129 in each other", false, nested(129)],
+  ["128 in each other", true, nested(128)],
   ["deleted twice", true, txn([delOf("k", null), delOf("k")])],
   ["put in one list and in the other", true, txn([putOf("k")], [putOf("k")])],
   ["put, and deleted in the other list within", true, txn([txn([putOf("k")], [delOf("k", null)])])],
   ["put at the end of a deleted range", true, txn([delOf("a", key("k")), putOf("k")])],
 ])("a transaction: %s; well-formed: %s", (_, isFine, given) => {
   expect(validateTxn(given) === null).toBe(isFine);
+});
+
+test("only a transaction beyond the limits of format 2 needs format 3", () => {
+  const all = [nested(8), nested(9), txn([txn(times(127, GET))]), txn([txn(times(128, GET))])];
+  expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 3, 1, 3]);
+  for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
+});
+
+test("a key is written twice exactly if some choice of branches does that", () => {
+  const name = fc.constantFrom(..."abcdefgh");
+  const { whole } = fc.letrec((tie) => {
+    const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
+    const leaves = [name.map(putOf), name.map(putOf), ranges.map((each) => delOf(...each))];
+    const list = fc.array(fc.oneof({ maxDepth: 3 }, ...leaves, tie("whole")), { maxLength: 3 });
+    return { whole: fc.tuple(list, list).map(([success, failure]) => txn(success, failure)) };
+  });
+  const runsOf = (each: Operation): Operation[][] => {
+    if (each.type !== "txn") return [[each]];
+    const extend = (runs, next) => runs.flatMap((run) => runsOf(next).map((r) => [...run, ...r]));
+    return [each.success, each.failure].flatMap((list) => list.reduce(extend, [[]]));
+  };
+  const writesTwice = (run) =>
+    run.some((a, at) => a.type === "put" && run.some((b, other) => other !== at && isIn(a.key, b)));
+  fc.assert(
+    fc.property(
+      whole,
+      (given) => (validateTxn(given) !== null) === runsOf(given).some(writesTwice),
+    ),
+    { numRuns: 1_000 },
+  );
+});
+
+test("a forwarded command passes the same gate as a local one", () => {
+  const bytes = encodeValid({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } });
+  expect(() => decodeCommand(bytes)).not.toThrow();
+  expect(() => checkForwarded(bytes)).toThrow("a name has at most 256 bytes");
 });
 
 describe("limits", () => {
@@ -174,10 +220,18 @@ describe("limits", () => {
     ["an idempotency key with a space", () => once("a b")],
     ["a long idempotency key", () => once("k".repeat(129))],
     ["a transaction that is too long", () => txn(Array.from({ length: 129 }, () => GET))],
-    ["a transaction that is too deep", () => nested(9)],
+    ["a transaction that is too deep", () => nested(129)],
     ["a put without a key in a transaction", () => txn([putOf("")])],
     ["a key that is put twice", () => txn([putOf("k"), putOf("k")])],
-  ])("%s is a bug of the caller", (_, make) => {
+    ["half a millisecond", () => ({ type: "grant", id: 0, ttlMs: 0.5 })],
+    ["a negative lease id", () => ({ type: "revoke", id: -1n })],
+    ["a negative limit", () => txn([txn([], [{ ...GET, limit: -1 }])])],
+    ["half an increment", () => txn([{ ...incrementOf("k"), by: 0.5 }])],
+    ["a condition without a code", () => del("k", { ...EXISTS, number: 1 })],
+    ["an idempotency key on a large transaction", () => ({ ...once("k"), command: nested(9) })],
+    ["a long name", () => ({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } })],
+  ])("%s is refused before the log", (_, make) => {
+    expect(validateCommand(make())).not.toBeNull();
     expect(() => encodeCommand(make())).toThrow(AssertionError);
   });
 

@@ -5,7 +5,7 @@ import type { Command, PlainCommand } from "../../src/kv/command.ts";
 import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
 import type { LeaseChoice, Operation, Txn } from "../../src/kv/operation.ts";
 import type { Query } from "../../src/kv/query.ts";
-import { validateTxn } from "../../src/kv/txn.ts";
+import { validateTxn } from "../../src/kv/txn-shape.ts";
 import { key } from "./fixtures.ts";
 
 /** Few names and ids, so that commands meet. */

@@ -55,6 +55,21 @@ const FORMAT_1 = {
   grantsMax: 1_000,
   tokensMax: 10_000,
   userTokensMax: 1_000,
+  countsUsers: false,
+  keepsSessions: false,
+  // Only format 3 uses these.
+  largeTxnPartsMax: 16_384,
+  largeTxnDepthMax: 128,
+  sessionsShare: 0.125,
+  sessionsMin: 10_000,
+  sessionsMax: 200_000,
+  userSessionsMin: 16,
+  tokensDroppedMax: 4_096,
+  userBytes: 400,
+  roleBytes: 600,
+  grantBytes: 80,
+  permissionBytes: 200,
+  tokenBytes: 300,
 };
 const FORMAT_2 = {
   ...FORMAT_1,
@@ -69,6 +84,8 @@ const FORMAT_3 = {
   txnKeysMax: 50_000,
   countsWholeRanges: false,
   matchesOldTtl: true,
+  countsUsers: true,
+  keepsSessions: true,
 };
 
 /** Numbers in src/kv that are not in rules.ts, and why they are no rules. */

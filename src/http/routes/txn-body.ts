@@ -4,7 +4,7 @@ import { prefixEnd } from "../../kv/key.ts";
 import type { Compare } from "../../kv/compare.ts";
 import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/operation.ts";
 import type { KeyRange } from "../../kv/query.ts";
-import { validateTxn } from "../../kv/txn.ts";
+import { validateTxn } from "../../kv/txn-shape.ts";
 import { keyFrom, prefixFrom, valueFrom } from "../body.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
 import { invalid } from "../request.ts";

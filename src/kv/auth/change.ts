@@ -1,8 +1,18 @@
 /** Changes of users, roles and tokens. `needs.ts` has checked the rights of the author before. */
 import type { KeyRange } from "../query.ts";
 import { FIXED } from "../rules.ts";
-import type { Token } from "./tokens.ts";
-import { type Permission, type Role, ROOT, type User, type Users } from "./users.ts";
+import { bytesOfToken, type NewToken } from "./tokens.ts";
+import {
+  bytesOfGrant,
+  bytesOfPermission,
+  bytesOfRole,
+  bytesOfUser,
+  type Permission,
+  type Role,
+  ROOT,
+  type User,
+  type Users,
+} from "./users.ts";
 
 /** Makes the user, or changes what is not null. */
 interface UserPut {
@@ -26,7 +36,7 @@ type RoleChange = { readonly role: string } & (
 );
 
 type TokenChange =
-  | (Omit<Token, "endsAt"> & { readonly type: "addToken" })
+  | (NewToken & { readonly type: "addToken" })
   | { readonly type: "renewToken" | "deleteToken"; readonly hash: string };
 
 export type AuthChange =
@@ -54,20 +64,63 @@ const NO_RIGHTS = { permissions: [], isOperator: false } as const;
 
 type Outcome = AuthRefusal | "NO_CHANGE" | null;
 
+export interface ChangeOptions {
+  /** Cluster time. */
+  readonly time: number;
+  /** How many sessions there may be. Null: the rule of format 2, see `Tokens.addOrReplace`. */
+  readonly sessionsMax: number | null;
+}
+
+/**
+ * At most how much the change adds to `users.bytes`, for the quota. A full cluster must let its
+ * users sign in, and let its operator enable authentication: these changes count as nothing.
+ */
+export function addedByChange({ users, roles }: Users, change: AuthChange): number {
+  const user = "user" in change ? users.get(change.user) : undefined;
+  const role = "role" in change ? roles.get(change.role) : undefined;
+  const { type } = change;
+  if (type === "addToken") return change.purpose === null ? 0 : bytesOfToken(change);
+  if (type === "grantRole")
+    return user?.roles.includes(change.role) ? 0 : bytesOfGrant(change.role);
+  if (type === "addUser" || type === "putUser" || type === "setPassword") {
+    const passwordHash = change.passwordHash ?? user?.passwordHash ?? null;
+    const granted = (type === "putUser" ? change.newRoles : null) ?? user?.roles ?? [];
+    const after = bytesOfUser({ name: change.user, passwordHash, roles: granted });
+    return Math.max(0, after - (user === undefined ? 0 : bytesOfUser(user)));
+  }
+  if (type === "grantPermission") {
+    const isKnown = role?.permissions.some((each) => isSameRange(each, change.permission));
+    return isKnown ? 0 : bytesOfPermission(change.permission);
+  }
+  if (type !== "addRole" && type !== "putRole") return 0;
+  const { permissions } = type === "putRole" ? change : NO_RIGHTS;
+  const after = bytesOfRole({ name: change.role, permissions });
+  return Math.max(0, after - (role === undefined ? 0 : bytesOfRole(role)));
+}
+
 /** Makes the change, or says why not. */
-export function changeUsers(users: Users, change: AuthChange, time: number): AuthRefusal | null {
-  if ("hash" in change) return changeToken(users, change, time);
+export function changeUsers(
+  users: Users,
+  change: AuthChange,
+  options: ChangeOptions,
+): AuthRefusal | null {
+  if ("hash" in change) return changeToken(users, change, options);
   const refusal = make(users, change);
   if (refusal === null) users.changed();
   return refusal === "NO_CHANGE" ? null : refusal;
 }
 
-function changeToken(users: Users, change: TokenChange, time: number): AuthRefusal | null {
+function changeToken(
+  users: Users,
+  change: TokenChange,
+  { time, sessionsMax }: ChangeOptions,
+): AuthRefusal | null {
   const { tokens } = users;
   switch (change.type) {
     case "addToken":
       if (!users.users.has(change.user)) return "USER_NOT_FOUND";
-      return tokens.add(change, time) ? null : "TOO_MANY_USERS";
+      if (sessionsMax === null) return tokens.addOrReplace(change, time) ? null : "TOO_MANY_USERS";
+      return tokens.add(change, time, sessionsMax) ? null : "TOO_MANY_USERS";
     case "renewToken":
       return tokens.renew(change.hash, time) ? null : "TOKEN_NOT_FOUND";
     case "deleteToken":
@@ -106,7 +159,7 @@ function replaceUser(
   { name, roles }: Pick<User, "name" | "roles">,
   passwordHash: string | null,
 ): void {
-  users.users.set(name, { name, roles, passwordHash, authRevision: users.revision + 1 });
+  users.setUser({ name, roles, passwordHash, authRevision: users.revision + 1 });
   users.tokens.deleteOf(name);
 }
 
@@ -124,8 +177,7 @@ function changeUser(users: Users, change: UserChange): Outcome {
   if (user === undefined) return "USER_NOT_FOUND";
   switch (type) {
     case "deleteUser":
-      users.users.delete(name);
-      users.tokens.deleteOf(name);
+      users.deleteUser(name);
       return null;
     case "setPassword":
       replaceUser(users, user, user.passwordHash === null ? null : change.passwordHash);
@@ -134,12 +186,12 @@ function changeUser(users: Users, change: UserChange): Outcome {
       if (change.role !== ROOT && !users.roles.has(change.role)) return "ROLE_NOT_FOUND";
       if (user.roles.includes(change.role)) return "NO_CHANGE";
       if (user.roles.length >= FIXED.grantsMax) return "TOO_MANY_USERS";
-      users.users.set(name, { ...user, roles: [...user.roles, change.role].toSorted() });
+      users.setUser({ ...user, roles: [...user.roles, change.role].toSorted() });
       return null;
     }
     case "revokeRole":
       if (!user.roles.includes(change.role)) return "ROLE_NOT_GRANTED";
-      revokeRole(users, user, change.role);
+      users.setUser({ ...user, roles: user.roles.filter((each) => each !== change.role) });
       return null;
   }
 }
@@ -153,12 +205,8 @@ function putUser(users: Users, { user: name, passwordHash, newRoles }: UserPut):
   if (isTooMany || roles.length > FIXED.grantsMax) return "TOO_MANY_USERS";
   if (known === undefined || passwordHash !== null)
     replaceUser(users, { name, roles }, passwordHash);
-  else users.users.set(name, { ...known, roles });
+  else users.setUser({ ...known, roles });
   return null;
-}
-
-function revokeRole(users: Users, user: User, role: string): void {
-  users.users.set(user.name, { ...user, roles: user.roles.filter((each) => each !== role) });
 }
 
 function changeRole(users: Users, change: RoleChange): Outcome {
@@ -172,10 +220,7 @@ function changeRole(users: Users, change: RoleChange): Outcome {
   if (role === undefined) return "ROLE_NOT_FOUND";
   switch (change.type) {
     case "deleteRole":
-      users.roles.delete(name);
-      for (const user of users.users.values()) {
-        if (user.roles.includes(name)) revokeRole(users, user, name);
-      }
+      users.deleteRole(role);
       return null;
     case "grantPermission": {
       // One range has one permission: a new one replaces it.
@@ -194,13 +239,17 @@ function changeRole(users: Users, change: RoleChange): Outcome {
 function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome {
   const isTooMany = !users.roles.has(name) && users.roles.size >= FIXED.usersMax;
   if (isTooMany || permissions.length > FIXED.grantsMax) return "TOO_MANY_USERS";
-  users.roles.set(name, { name, permissions: permissions.toSorted(byKey), isOperator });
+  users.setRole({ name, permissions: permissions.toSorted(byKey), isOperator });
   return null;
 }
 
 /** The permissions of the role, without that for just this range. */
-function permissionsBut({ permissions }: Role, { key, end }: KeyRange): readonly Permission[] {
-  return permissions.filter((each) => each.key !== key || each.end !== end);
+function permissionsBut({ permissions }: Role, range: KeyRange): readonly Permission[] {
+  return permissions.filter((each) => !isSameRange(each, range));
+}
+
+function isSameRange(a: KeyRange, b: KeyRange): boolean {
+  return a.key === b.key && a.end === b.end;
 }
 
 function byKey(a: Permission, b: Permission): number {

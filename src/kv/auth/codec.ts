@@ -158,7 +158,7 @@ export function recordsOf({ isEnabled, revision, users, roles, tokens }: Users):
 
 export function loadRecord(users: Users, { type, ...record }: UsersRecord): void {
   if (type === "users") Object.assign(users, record);
-  else if (type === "user") users.users.set((record as User).name, record as User);
-  else if (type === "role") users.roles.set((record as Role).name, record as Role);
+  else if (type === "user") users.setUser(record as User);
+  else if (type === "role") users.setRole(record as Role);
   else users.tokens.load(record as Token);
 }

@@ -2,7 +2,7 @@
 import { unreachable } from "../../lib/assert.ts";
 import type { Once, PlainCommand } from "../command.ts";
 import { type Key, keyAfter } from "../key.ts";
-import { type LeaseChoice, NO_LEASE, type Operation, type Txn } from "../operation.ts";
+import { type Operation, type Txn, txnsIn } from "../operation.ts";
 import type { State } from "../quota.ts";
 import type { LeaseId } from "../version.ts";
 import type { KeyRange } from "../query.ts";
@@ -50,7 +50,9 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
       if (command.returnPrevious || command.conditions.length > 0) {
         yield { key: command.key, right: "read" };
       }
-      if (command.type === "put") yield* needsOfLease(state, command.lease ?? NO_LEASE);
+      if (command.type === "put" && command.lease?.kind === "lease") {
+        yield* needsOfKeys(state, command.lease.id);
+      }
       return;
     case "txn":
       return yield* needsOfTxn(state, command);
@@ -82,22 +84,23 @@ function needOfChange({ tokens }: Users, change: AuthChange): Need {
 }
 
 /** Both lists count, as the answer would tell which compares hold. */
-function* needsOfTxn(state: State, { compares, success, failure }: Txn): Generator<Need> {
-  for (const compare of compares) yield needFor(compare, "read");
-  for (const operation of [...success, ...failure]) yield* needsOfOperation(state, operation);
+function* needsOfTxn(state: State, txn: Txn): Generator<Need> {
+  const leases = new Set<LeaseId>();
+  for (const { compares, success, failure } of txnsIn(txn)) {
+    for (const compare of compares) yield needFor(compare, "read");
+    for (const operation of [...success, ...failure]) yield* needsOfOperation(operation, leases);
+  }
+  for (const id of leases) yield* needsOfKeys(state, id);
 }
 
-function* needsOfOperation(state: State, operation: Operation): Generator<Need> {
-  if (operation.type === "txn") return yield* needsOfTxn(state, operation);
+/** Adds the lease of a put to `leases`, so that the keys of each lease are checked once. */
+function* needsOfOperation(operation: Operation, leases: Set<LeaseId>): Generator<Need> {
+  if (operation.type === "txn") return;
   const { type } = operation;
   const isRead = type === "get" || type === "increment" || operation.returnPrevious;
   if (type !== "get") yield needFor(operation, "write");
   if (isRead) yield needFor(operation, "read");
-  if (type === "put") yield* needsOfLease(state, operation.lease);
-}
-
-function* needsOfLease(state: State, lease: LeaseChoice): Generator<Need> {
-  if (lease.kind === "lease") yield* needsOfKeys(state, lease.id);
+  if (type === "put" && operation.lease.kind === "lease") leases.add(operation.lease.id);
 }
 
 /**

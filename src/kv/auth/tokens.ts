@@ -1,5 +1,6 @@
 /** Tokens, by which clients prove who they are. Only their hashes are known here. */
 import { FIXED } from "../rules.ts";
+import { BTree } from "../tree.ts";
 
 export interface Token {
   /** SHA-256 of the token, as a byte string. */
@@ -12,9 +13,26 @@ export interface Token {
   readonly endsAt: number;
 }
 
+export type NewToken = Omit<Token, "endsAt">;
+
+export function bytesOfToken({ hash, user, purpose }: NewToken): number {
+  return FIXED.tokenBytes + hash.length + user.length + (purpose?.length ?? 0);
+}
+
+type End = Pick<Token, "endsAt" | "hash">;
+
+function compareEnds(a: End, b: End): number {
+  return a.endsAt - b.endsAt || Number(a.hash > b.hash) - Number(a.hash < b.hash);
+}
+
 /** In the order in which they were made or renewed. */
 export class Tokens {
+  /** The memory of all, as the quota counts it. */
+  bytes = 0;
   private readonly all = new Map<string, Token>();
+  private readonly ofPrograms = new Set<Token>();
+  private readonly byUser = new Map<string, { readonly all: Set<Token>; sessions: number }>();
+  private readonly byEnd = new BTree<End, true>(undefined, compareEnds);
 
   /** Also one that has ended. */
   any(hash: string): Token | null {
@@ -29,33 +47,58 @@ export class Tokens {
 
   /** When the next one ends after this time; null: none does. */
   nextEnd(time: number): number | null {
-    let next: number | null = null;
-    for (const { endsAt } of this.all.values()) {
-      if (endsAt > time && (next === null || endsAt < next)) next = endsAt;
-    }
-    return next;
+    return this.byEnd.nextHigherKey({ endsAt: time, hash: "\uffff" })?.endsAt ?? null;
   }
 
   values(): Iterable<Token> {
     return this.all.values();
   }
 
+  /** All but the sessions. */
+  forPrograms(): readonly Token[] {
+    return [...this.ofPrograms];
+  }
+
+  /** Adds a token, and never ends another one for it. Returns false if there are too many. */
+  add(token: NewToken, time: number, sessionsMax: number): boolean {
+    const own = this.byUser.get(token.user);
+    const sessions = own?.sessions ?? 0;
+    const programs = this.ofPrograms.size;
+    const hasRoom =
+      token.purpose === null
+        ? this.all.size - programs < sessionsMax || sessions < FIXED.userSessionsMin
+        : programs < FIXED.tokensMax && (own?.all.size ?? 0) - sessions < FIXED.userTokensMax;
+    if (hasRoom) this.begin(token, time);
+    return hasRoom;
+  }
+
   /**
-   * Adds a token. If there are too many, the oldest session is deleted for it. Returns false, and
-   * adds nothing, if all tokens are for programs.
+   * The rule of format 2: if there are too many tokens, the oldest session is deleted, of this user
+   * if that is who has too many. Returns false, and adds nothing, if all tokens are for programs.
    */
-  add(token: Omit<Token, "endsAt">, time: number): boolean {
-    const { user } = token;
-    if (!this.hasRoom(user)) this.forgetEnded(time);
-    if (!this.hasRoom(user)) this.dropSession(user);
-    if (!this.hasRoom(user)) return false;
+  addOrReplace(token: NewToken, time: number): boolean {
+    const own = () => this.byUser.get(token.user)?.all ?? new Set<Token>();
+    const hasRoom = () => this.all.size < FIXED.tokensMax && own().size < FIXED.userTokensMax;
+    if (!hasRoom()) this.dropEnded(time, Number.POSITIVE_INFINITY);
+    if (!hasRoom()) {
+      const candidates = own().size < FIXED.userTokensMax ? this.all.values() : own().values();
+      for (const { hash, purpose } of candidates) if (purpose === null && this.delete(hash)) break;
+    }
+    if (!hasRoom()) return false;
     this.begin(token, time);
     return true;
   }
 
   load(token: Token): void {
-    this.all.delete(token.hash);
+    this.delete(token.hash);
+    const own = this.byUser.get(token.user) ?? { all: new Set<Token>(), sessions: 0 };
+    this.byUser.set(token.user, own);
+    own.all.add(token);
+    if (token.purpose === null) own.sessions += 1;
+    else this.ofPrograms.add(token);
     this.all.set(token.hash, token);
+    this.byEnd.set(token, true);
+    this.bytes += bytesOfToken(token);
   }
 
   /** Restarts its time to live. Returns false if there is no such token. */
@@ -66,38 +109,34 @@ export class Tokens {
   }
 
   delete(hash: string): boolean {
-    return this.all.delete(hash);
+    const token = this.all.get(hash);
+    const own = token && this.byUser.get(token.user);
+    if (token === undefined || own === undefined) return false;
+    own.all.delete(token);
+    if (own.all.size === 0) this.byUser.delete(token.user);
+    if (token.purpose === null) own.sessions -= 1;
+    else this.ofPrograms.delete(token);
+    this.all.delete(hash);
+    this.byEnd.delete(token);
+    this.bytes -= bytesOfToken(token);
+    return true;
   }
 
   deleteOf(user: string): void {
-    for (const token of this.all.values()) if (token.user === user) this.all.delete(token.hash);
+    for (const { hash } of this.byUser.get(user)?.all ?? []) this.delete(hash);
   }
 
-  private begin({ hash, user, purpose, ttlMs }: Omit<Token, "endsAt">, time: number): void {
+  /** Drops up to `count` tokens that have expired, the first to expire first. */
+  dropEnded(time: number, count: number): void {
+    for (let dropped = 0; dropped < count; dropped++) {
+      const first = this.byEnd.minKey();
+      if (first === undefined || first.endsAt > time) return;
+      this.delete(first.hash);
+    }
+  }
+
+  private begin({ hash, user, purpose, ttlMs }: NewToken, time: number): void {
     const endsAt = Math.min(time + ttlMs, Number.MAX_SAFE_INTEGER);
     this.load({ hash, user, purpose, ttlMs, endsAt });
-  }
-
-  private hasRoom(user: string): boolean {
-    return this.all.size < FIXED.tokensMax && this.countOf(user) < FIXED.userTokensMax;
-  }
-
-  private countOf(user: string): number {
-    let count = 0;
-    for (const token of this.all.values()) if (token.user === user) count += 1;
-    return count;
-  }
-
-  private forgetEnded(time: number): void {
-    for (const { hash, endsAt } of this.all.values()) if (endsAt <= time) this.all.delete(hash);
-  }
-
-  /** The oldest: of this user, if that is who has too many. */
-  private dropSession(user: string): void {
-    const isOwn = this.countOf(user) >= FIXED.userTokensMax;
-    for (const token of this.all.values()) {
-      const isSession = token.purpose === null && (!isOwn || token.user === user);
-      if (isSession) return void this.all.delete(token.hash);
-    }
   }
 }

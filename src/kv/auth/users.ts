@@ -4,9 +4,10 @@
  *
  * Names are byte strings, as keys are. Passwords and tokens are here as hashes only.
  */
+import { must } from "../../lib/assert.ts";
 import type { Key } from "../key.ts";
 import type { KeyRange } from "../query.ts";
-import { KeyRanges } from "./key-ranges.ts";
+import { KeyRanges, type Spans, spansOf } from "./key-ranges.ts";
 import { FIXED } from "../rules.ts";
 import { Tokens } from "./tokens.ts";
 
@@ -68,21 +69,94 @@ export type AccessRefusal = "AUTH_REQUIRED" | "AUTH_OUTDATED" | "PERMISSION_DENI
 export const ROOT = "root";
 
 interface Rights {
+  readonly user: User;
   readonly isRoot: boolean;
   readonly isOperator: boolean;
   readonly read: KeyRanges;
   readonly write: KeyRanges;
 }
 
+export function bytesOfUser({ name, passwordHash, roles }: Omit<User, "authRevision">): number {
+  const own = FIXED.userBytes + name.length + (passwordHash?.length ?? 0);
+  return roles.reduce((sum, role) => sum + bytesOfGrant(role), own);
+}
+
+export function bytesOfGrant(role: string): number {
+  return FIXED.grantBytes + role.length;
+}
+
+export function bytesOfRole({ name, permissions }: Omit<Role, "isOperator">): number {
+  const own = FIXED.roleBytes + name.length;
+  return permissions.reduce((sum, each) => sum + bytesOfPermission(each), own);
+}
+
+/** The span of a single key has an end, too. */
+export function bytesOfPermission({ key, end = key }: KeyRange): number {
+  return FIXED.permissionBytes + key.length + (end?.length ?? 0);
+}
+
 export class Users {
   isEnabled = false;
   /** Grows with each change, but not with new tokens. */
   revision = 1;
-  readonly users = new Map<string, User>();
-  readonly roles = new Map<string, Role>();
   readonly tokens = new Tokens();
-  /** A cache by the names of users. Each change clears it. */
-  private readonly rights = new Map<string, Rights>();
+  private readonly userMap = new Map<string, User>();
+  private readonly roleMap = new Map<string, Role>();
+  /** For each role, the names of its users. */
+  private readonly holders = new Map<string, Set<string>>();
+  private ownBytes = 0;
+  /** Made when a role is first used. The quota counts them with the role. */
+  private readonly spans = new WeakMap<Role, Readonly<Record<"read" | "write", Spans>>>();
+  /** Of the user who was checked last: a command may need thousands of checks. */
+  private lastRights: Rights | null = null;
+
+  get users(): ReadonlyMap<string, User> {
+    return this.userMap;
+  }
+
+  get roles(): ReadonlyMap<string, Role> {
+    return this.roleMap;
+  }
+
+  /** The memory of users, roles and tokens, as the quota counts it. */
+  get bytes(): number {
+    return this.ownBytes + this.tokens.bytes;
+  }
+
+  /** Adds the user, or replaces the one of this name. */
+  setUser(user: User): void {
+    this.uncount(user.name);
+    this.userMap.set(user.name, user);
+    this.ownBytes += bytesOfUser(user);
+    for (const role of user.roles) {
+      this.holders.set(role, (this.holders.get(role) ?? new Set<string>()).add(user.name));
+    }
+  }
+
+  deleteUser(name: string): void {
+    this.uncount(name);
+    this.userMap.delete(name);
+    this.tokens.deleteOf(name);
+  }
+
+  /** Adds the role, or replaces the one of this name. */
+  setRole(role: Role): void {
+    const before = this.roleMap.get(role.name);
+    this.ownBytes += bytesOfRole(role) - (before === undefined ? 0 : bytesOfRole(before));
+    this.roleMap.set(role.name, role);
+  }
+
+  /** Also takes the role from its users. */
+  deleteRole(role: Role): void {
+    for (const name of this.holders.get(role.name) ?? []) {
+      const user = must(this.userMap.get(name), "the holder of a role exists");
+      this.userMap.set(name, { ...user, roles: user.roles.filter((each) => each !== role.name) });
+      this.ownBytes -= bytesOfGrant(role.name);
+    }
+    this.holders.delete(role.name);
+    this.roleMap.delete(role.name);
+    this.ownBytes -= bytesOfRole(role);
+  }
 
   /** Null: the author may do it. */
   refusalOf(author: Author | null, need: Need): AccessRefusal | null {
@@ -100,23 +174,38 @@ export class Users {
   /** To be called after each change. */
   changed(): void {
     this.revision += 1;
-    this.rights.clear();
+    this.lastRights = null;
   }
 
-  private rightsOf({ name, roles }: User): Rights {
-    const known = this.rights.get(name);
-    if (known !== undefined) return known;
-    const granted = roles.flatMap((role) => this.roles.get(role) ?? []);
-    const permissions = granted.flatMap((role) => role.permissions);
-    const isRoot = roles.includes(ROOT);
-    const rights = {
+  private uncount(name: string): void {
+    const user = this.userMap.get(name);
+    if (user === undefined) return;
+    this.ownBytes -= bytesOfUser(user);
+    for (const role of user.roles) this.holders.get(role)?.delete(name);
+  }
+
+  private rightsOf(user: User): Rights {
+    if (this.lastRights?.user === user) return this.lastRights;
+    const granted = user.roles.flatMap((role) => this.roleMap.get(role) ?? []);
+    const spans = granted.map((role) => this.spansOf(role));
+    const isRoot = user.roles.includes(ROOT);
+    this.lastRights = {
+      user,
       isRoot,
       isOperator: isRoot || granted.some(({ isOperator }) => isOperator),
-      read: new KeyRanges(permissions.filter(({ right }) => right !== "write")),
-      write: new KeyRanges(permissions.filter(({ right }) => right !== "read")),
+      read: new KeyRanges(spans.map(({ read }) => read)),
+      write: new KeyRanges(spans.map(({ write }) => write)),
     };
-    this.rights.set(name, rights);
-    return rights;
+    return this.lastRights;
+  }
+
+  private spansOf(role: Role): Readonly<Record<"read" | "write", Spans>> {
+    const known = this.spans.get(role);
+    if (known !== undefined) return known;
+    const read = spansOf(role.permissions.filter(({ right }) => right !== "write"));
+    const write = spansOf(role.permissions.filter(({ right }) => right !== "read"));
+    this.spans.set(role, { read, write });
+    return { read, write };
   }
 }
 

@@ -125,7 +125,7 @@ export class UserAdmin {
   /** Those that programs have: the client's own, or all for root. */
   async tokens(call: Call): Promise<readonly TokenView[]> {
     const { node, permissions } = this.#deps;
-    const all = await this.#read("user", call, ({ tokens }) => [...tokens.values()]);
+    const all = await this.#read("user", call, ({ tokens }) => tokens.forPrograms());
     return all.flatMap(({ hash, user, purpose, endsAt }) => {
       const isHidden = purpose === null || permissions.refusalOf(call, { user }) !== null;
       const leftMs = endsAt - node.clusterTime();
@@ -135,7 +135,7 @@ export class UserAdmin {
   }
 
   async revokeToken(id: string, call: Call): Promise<void> {
-    const all = await this.#read("user", call, ({ tokens }) => [...tokens.values()]);
+    const all = await this.#read("user", call, ({ tokens }) => tokens.forPrograms());
     const found = all.find(({ hash }) => tokenId(hash) === id);
     if (found === undefined) throw accessRefused("TOKEN_NOT_FOUND");
     await this.change({ type: "deleteToken", hash: found.hash }, call);
