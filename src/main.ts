@@ -26,6 +26,7 @@ import { addUserCommands } from "./cli/user-commands.ts";
 import { normalizeVariables, variableWarnings } from "./cli/variables.ts";
 import { addWatchCommand } from "./cli/watch-command.ts";
 import { InputError } from "./lib/node-text.ts";
+import { addEtcdCommand, etcdArguments, runAsEtcd } from "./server/as-etcd/etcd-command.ts";
 import { addInspectCommand } from "./server/offline/inspect-command.ts";
 import { addRecoverCommand } from "./server/offline/recover-command.ts";
 import { addRestoreCommand } from "./server/offline/restore-command.ts";
@@ -39,6 +40,7 @@ const program = new AdvisingCommand("quorate")
   .exitOverride();
 const commands = [
   addServeCommand,
+  addEtcdCommand,
   addKeyCommands,
   addDeleteCommand,
   addListCommand,
@@ -73,7 +75,8 @@ program.hook("preAction", (_program, command) => {
 });
 process.once("beforeExit", exitUnfinished);
 try {
-  await program.parseAsync();
+  const ofEtcd = etcdArguments(process);
+  await (ofEtcd === null ? program.parseAsync() : runAsEtcd(ofEtcd, program));
 } catch (error) {
   // A misspelled variable may be the cause.
   if (error instanceof InputError) warnings.forEach(warn);

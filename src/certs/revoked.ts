@@ -8,11 +8,17 @@ const LIST_LABEL = "X509 CRL";
 /** The operator gives the lists. By default, the parser refuses more than about 1,000 entries. */
 const ANY_SIZE = { berOptions: { maxNodes: Infinity, maxContentLength: Infinity } };
 
+export interface RevocationCheck {
+  (certificate: NodeCertificate): boolean;
+  /** When the first list is due to be replaced, in milliseconds since 1970. */
+  readonly expiresAt: number;
+}
+
 /**
  * `pem` may have the lists of several authorities, also of some with the same name. The check does
  * not verify signatures. What it cannot read counts as revoked.
  */
-export function revokedBy(pem: string): (certificate: NodeCertificate) => boolean {
+export function revokedBy(pem: string): RevocationCheck {
   const blocks = PemConverter.decodeWithHeaders(pem).filter(({ type }) => type === LIST_LABEL);
   const lists = blocks.map(({ rawData }) => new X509Crl(rawData, ANY_SIZE));
   const revoked = new Set(
@@ -20,10 +26,12 @@ export function revokedBy(pem: string): (certificate: NodeCertificate) => boolea
       entries.map(({ serialNumber }) => idOf(issuer, serialNumber)),
     ),
   );
-  return ({ raw }) => {
+  const isRevoked = ({ raw }: NodeCertificate) => {
     const id = idIn(raw);
     return id === null || revoked.has(id);
   };
+  const expiresAt = Math.min(...lists.map(({ nextUpdate }) => nextUpdate?.getTime() ?? Infinity));
+  return Object.assign(isRevoked, { expiresAt });
 }
 
 /** Null: OpenSSL takes the certificate, but it is malformed, as its owner may have asked for. */

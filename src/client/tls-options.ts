@@ -24,7 +24,8 @@ export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | 
     throw new TypeError("a certificate needs its private key, and a key its certificate");
   }
   try {
-    return createSecureContext(Object.fromEntries(given));
+    // An intermediate authority is trusted without its root, as by clients in Go.
+    return createSecureContext({ ...Object.fromEntries(given), allowPartialTrustChain: true });
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     const isOther = code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH";

@@ -16,8 +16,11 @@ export interface TlsOptions {
   readonly credentials: {
     readonly current: Credentials;
     onChange(listener: (current: Credentials) => void): void;
-    readonly revocations: { watch(socket: TLSSocket, certificate: X509Certificate): void };
   };
+  /** Why a certificate that OpenSSL has verified is refused, such as "was revoked", or null. */
+  readonly check: (socket: TLSSocket, certificate: X509Certificate) => string | null;
+  /** False: a valid certificate admits the client, and the server does not see its names. */
+  readonly identifies: boolean;
   /** `ignored`: clients are not asked for one. `optional`: one that is shown must be valid. */
   readonly clientCertificates: "ignored" | "optional" | "required";
   /** Serves connections without TLS, too. */
@@ -48,10 +51,10 @@ export function handshaker(
     const tcp = socketBelow(socket);
     if (tcp.destroyed) return void socket.destroy();
     const shown = socket.getPeerX509Certificate() ?? null;
-    const refusal = shown === null ? refusalOfNone(options) : refusalOfShown(socket);
-    const certificate = refusal === null ? shown : null;
+    const refusal =
+      shown === null ? refusalOfNone(options) : refusalOfShown(socket, shown, options);
+    const certificate = refusal === null && options.identifies ? shown : null;
     noteTlsConnection(socket, { tcp, refusal, certificate });
-    if (certificate !== null) credentials.revocations.watch(socket, certificate);
     // Health checks often show no certificate, which is not worth a warning.
     if (refusal !== null && shown !== null) options.onRefused(addressOf(socket), refusal.text);
     onSecure(socket, tcp);
@@ -70,9 +73,15 @@ function refusalOfNone({ clientCertificates }: TlsOptions): TlsRefusal | null {
   return clientCertificates === "required" ? { code: "CERTIFICATE_REFUSED", text } : null;
 }
 
-function refusalOfShown(socket: TLSSocket): TlsRefusal | null {
-  if (socket.authorized) return null;
-  const problem = certificateProblem(String(socket.authorizationError));
+function refusalOfShown(
+  socket: TLSSocket,
+  shown: X509Certificate,
+  { check }: TlsOptions,
+): TlsRefusal | null {
+  const problem = socket.authorized
+    ? check(socket, shown)
+    : certificateProblem(String(socket.authorizationError));
+  if (problem === null) return null;
   return { code: "CERTIFICATE_REFUSED", text: `the client's certificate ${problem}` };
 }
 

@@ -5,6 +5,7 @@ import { etcdApi } from "../etcd/api.ts";
 import { Backend, ETCD_VERSION } from "../etcd/backend.ts";
 import { addGateway } from "../etcd/gateway.ts";
 import { GrpcServer } from "../grpc/server.ts";
+import type { AccessRules } from "../http/access.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
 import { type ClientServer, type ClientServerOptions, createClientServer } from "../http/server.ts";
@@ -12,6 +13,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Turns } from "../lib/turns.ts";
+import type { TlsOptions } from "../net/tls.ts";
 import { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
@@ -19,8 +21,9 @@ import { addressText, asAddress, isLoopback } from "./config-values.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { failStop } from "./lifetime.ts";
 import { clientMemoryBytes } from "./limits.ts";
-import { drainable, listen, type ListenAddress } from "./listen.ts";
+import { drainable, listen, withTls } from "./listen.ts";
 import type { Log } from "./log.ts";
+import { metricsListener } from "./metrics-listener.ts";
 import { addGrpcMetrics, addHttpMetrics } from "./monitoring/request-metrics.ts";
 import { throttled } from "./report.ts";
 
@@ -32,18 +35,13 @@ export interface ClientListenerOptions extends Pick<About, "cluster"> {
   readonly connectionsMax: number;
 }
 
-/**
- * How often an idle watch of etcd that wants it is told how far it is. Kubernetes sets as much for
- * its etcd: after a restart, an API server goes on with watches only from a recent revision.
- */
-const WATCH_PROGRESS_MS = 5_000;
-
 /** As in etcd: `HealthInterval`. */
 const HEALTHY_MS = 5_000;
 
 export class ClientListener {
   readonly #grpc: GrpcServer;
   readonly #http: ClientServer;
+  readonly #metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
   readonly #drain: (timeoutMs: number) => Promise<void>;
 
   constructor(gate: Gate, options: ClientListenerOptions) {
@@ -52,7 +50,7 @@ export class ClientListener {
     const limits = { bytesMax: clientMemoryBytes(), patienceMs: clientServerLimits.patienceMs };
     const memory = new ClientMemory(limits, nodeClock);
     const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;
-    const methods = etcdApi(backend, { progressMs: WATCH_PROGRESS_MS, healthyMs });
+    const methods = etcdApi(backend, { progressMs: config.watchProgressMs, healthyMs });
     const access = new CallAccess(gate);
     const { metrics } = options.monitoring;
     this.#grpc = new GrpcServer({
@@ -69,8 +67,9 @@ export class ClientListener {
   }
 
   /** Throws StartError if an address cannot be used. */
-  async listen(addresses: readonly ListenAddress[]): Promise<void> {
-    await listen(this.#http.listener, addresses, "--client-listen");
+  async listen({ clientListen, metricsListen }: Config, tls: TlsOptions | null): Promise<void> {
+    await listen(this.#http.listener, withTls(clientListen, tls), "--client-listen");
+    await listen(this.#metrics, withTls(metricsListen, tls), "--metrics-listen");
   }
 
   /** Closes all connections at once. */
@@ -83,7 +82,8 @@ export class ClientListener {
     const closed = this.#http.listener.close();
     this.#grpc.close(timeoutMs);
     await this.#drain(timeoutMs);
-    await closed;
+    this.#metrics.cut();
+    await Promise.all([closed, this.#metrics.close()]);
   }
 }
 
@@ -100,12 +100,10 @@ function httpServer(
   }: ClientListenerOptions & Pick<ClientServerOptions, "memory">,
   grpc: GrpcServer,
 ): ClientServer {
-  const { name, clientUrl, allowHost, allowOrigin } = config;
-  const clientListen = asAddress(config.clientListen);
+  const { name, clientUrl } = config;
   const tellRefused = throttled((address: string, why: string) => {
     log.warn(`refused: a client of gRPC at ${address}: ${why}`);
   });
-  const { hostname, origin } = new URL(clientUrl);
   const { version } = packageJson;
   const server = createClientServer({
     about: {
@@ -131,13 +129,27 @@ function httpServer(
       gate.whenStarted(() => grpc.accept(socket));
     },
     limits: { ...clientServerLimits, connectionsMax },
-    access: {
-      hosts: [new URL(`http://${addressText(clientListen)}`).hostname, hostname, ...allowHost],
-      allowPrivateHosts: !isLoopback(clientListen.host),
-      origins: [origin, ...allowOrigin],
-    },
+    access: accessRules(config),
     fatal: (error) => failStop(log, error),
   });
   server.app.server.prependListener("request", () => turns.begin("a request of a client"));
   return server;
+}
+
+function accessRules({
+  clientListen,
+  clientUrls,
+  allowHost,
+  allowOrigin,
+  isEtcd,
+}: Config): AccessRules {
+  const listening = clientListen.map(asAddress);
+  const advertised = clientUrls.map((url) => new URL(url));
+  const own = [...listening.map((at) => new URL(`http://${addressText(at)}`)), ...advertised];
+  return {
+    hosts: [...own.map(({ hostname }) => hostname), ...allowHost],
+    // etcd's --host-whitelist makes no exception for private names.
+    allowPrivateHosts: !isEtcd && listening.some(({ host }) => !isLoopback(host)),
+    origins: [...advertised.map(({ origin }) => origin), ...allowOrigin],
+  };
 }

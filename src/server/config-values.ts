@@ -11,6 +11,8 @@ import {
   UNIT_MS,
 } from "../lib/parse.ts";
 import { isNodeId, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
+import type { CompactionPolicy } from "../service/auto-compaction.ts";
+import { isCipherSuite } from "./tls/cipher-suites.ts";
 
 /** Where to listen. */
 export interface Address {
@@ -22,6 +24,10 @@ export interface Address {
 export interface SocketFile {
   readonly path: string;
 }
+
+/** An address to listen on. `isTls` is null if the operator has given no scheme. */
+export type Listen<Where, IsTls = boolean> = Where & { readonly isTls: IsTls };
+export type ListenAddress = Listen<Address | SocketFile>;
 
 export function nodeName() {
   return z.string().refine(isNodeId, `use ${NODE_ID_RULE}`);
@@ -100,10 +106,6 @@ export function yesOrNo() {
   return parsedBy(parseBoolean, "use true or false");
 }
 
-export function address() {
-  return parsedBy(addressIn, "use host:port, such as 127.0.0.1:4001");
-}
-
 /** Reads `host:port`, with IPv6 hosts in brackets. `:port` stands for all IPv4 addresses. */
 function addressIn(text: string): Address | null {
   const [, inBrackets, plain, digits] =
@@ -112,16 +114,39 @@ function addressIn(text: string): Address | null {
   return port === null ? null : { host: inBrackets ?? plain ?? "0.0.0.0", port };
 }
 
-/** Reads `unix:path`, or else as `address`. */
-export function addressOrSocket() {
-  const parse = (text: string): Address | SocketFile | null => {
-    const [, path] = /^unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
-    return path === undefined ? addressIn(text) : { path };
+/** Reads `host:port` or a URL. */
+function listenPortIn(text: string): Listen<Address, boolean | null> | null {
+  const [, scheme, rest = ""] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(text) ?? [];
+  const where = addressIn(rest);
+  return where && { ...where, isTls: scheme === undefined ? null : scheme === "https" };
+}
+
+/** Also reads `unix:path`, `http+unix:path` and `https+unix:path`. */
+function listenAddressIn(text: string): Listen<Address | SocketFile, boolean | null> | null {
+  const [, scheme, path] = /^(?:(https?)\+)?unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
+  if (path === undefined) return listenPortIn(text);
+  return { path, isTls: scheme === undefined ? null : scheme === "https" };
+}
+
+export function listenPorts() {
+  return list(listenPortIn, "use host:port, such as 127.0.0.1:5001");
+}
+
+export function listenAddresses() {
+  // The path of a single socket may contain commas.
+  const parse = (text: string) => {
+    const whole = /^unix:[^:]+$/.test(text) ? listenAddressIn(text) : null;
+    return whole === null ? parseList(text, listenAddressIn) : [whole];
   };
   return parsedBy(parse, "use host:port, such as 127.0.0.1:4001, or unix:path");
 }
 
-/** The reverse of `addressOrSocket`. */
+/** The reverse of `listenAddresses`. It has a scheme only if that is not the usual one. */
+export function listenText(where: ListenAddress, usual: { readonly isTls: boolean }): string {
+  const scheme = `${where.isTls ? "https" : "http"}${"path" in where ? "+" : "://"}`;
+  return `${where.isTls === usual.isTls ? "" : scheme}${addressText(where)}`;
+}
+
 export function addressText(where: Address | SocketFile): string {
   if ("path" in where) return `unix:${where.path}`;
   const { host, port } = where;
@@ -138,15 +163,9 @@ export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
 
-/** Reads a URL without a path. */
-export function peerUrl() {
-  return parsedBy(originIn, "use a URL without a path, such as http://127.0.0.1:5001");
-}
-
-/** Reads a URL that may have a path, as the node may be behind a proxy. */
-export function clientUrl() {
-  const must = "use a URL such as http://127.0.0.1:4001 or https://kv.example.org/n1";
-  return parsedBy(clientUrlIn, must);
+/** Reads URLs without a path. */
+export function peerUrls() {
+  return list(originIn, "use URLs without a path, such as http://127.0.0.1:5001");
 }
 
 /** A URL without a scheme stays as it is: config.ts adds the scheme that the TLS settings imply. */
@@ -154,8 +173,14 @@ function clientUrlIn(text: string): string | null {
   return urlIn(withScheme(text, "http")) === null ? null : text;
 }
 
+/** Reads URLs that may have a path, as a node may be behind a proxy. */
 export function clientUrls() {
-  return list(clientUrlIn, "use URLs such as http://127.0.0.1:4001, separated by commas");
+  const parse = (text: string): readonly string[] | null => {
+    // The path of a single URL may contain commas.
+    const isSingle = /^https?:\/\/[^,/]+\/[^,:][^:]*[^,:]$/.test(text);
+    return isSingle && clientUrlIn(text) !== null ? [text] : parseList(text, clientUrlIn);
+  };
+  return parsedBy(parse, "use URLs such as http://127.0.0.1:4001, separated by commas");
 }
 
 export function allowedOrigins() {
@@ -164,12 +189,34 @@ export function allowedOrigins() {
 }
 
 export function allowedHosts() {
-  return list(hostOf, "use names such as quorate.example.com, without a port, and with commas");
+  const read = (text: string) => (text === "*" ? text : hostOf(text));
+  return list(read, "use names such as quorate.example.com, without a port, and with commas");
+}
+
+export function texts() {
+  return list((text) => text, "give one or more values, separated by commas");
+}
+
+export function cipherSuites() {
+  const must = "use names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, separated by commas";
+  return list((name) => (isCipherSuite(name) ? name : null), must);
+}
+
+/** Reads `periodic:8h` or `revision:1000`. */
+export function compactionPolicy() {
+  const parse = (text: string): CompactionPolicy | null => {
+    const [, mode, amount = ""] = /^(periodic|revision):(.+)$/.exec(text) ?? [];
+    const isCount = mode === "revision" && /^\d+$/.test(amount);
+    const keep = mode === "periodic" ? parseDuration(amount) : isCount ? Number(amount) : null;
+    if (keep === null || keep <= 0) return null;
+    return { mode: isCount ? "revision" : "periodic", keep };
+  };
+  return parsedBy(parse, "use periodic:<time> or revision:<count>, such as periodic:8h");
 }
 
 /** Reads a list with commas. `read` returns null for parts that are wrong. */
-function list(read: (part: string) => string | null, must: string) {
-  return parsedBy((text): readonly string[] | null => parseList(text, read), must);
+function list<T>(read: (part: string) => T | null, must: string) {
+  return parsedBy((text): readonly T[] | null => parseList(text, read), must);
 }
 
 function hostOf(text: string): string | null {

@@ -2,32 +2,60 @@
  * The configuration of a node. A flag comes before the environment variable, that before the file,
  * and that before the default.
  */
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { z } from "zod";
 import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts";
 import { urlIn, withScheme } from "../lib/node-url.ts";
 import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
-import { type Address, addressText, asAddress, type SocketFile } from "./config-values.ts";
-import { mayBeFromFirstRelease, openPortProblem } from "./open-ports.ts";
-import { schemesOf, tlsSettingsProblem } from "./tls/tls-settings.ts";
+import {
+  type Address,
+  addressText,
+  isLoopback,
+  type Listen,
+  type ListenAddress,
+  listenText,
+} from "./config-values.ts";
+import { portsWithTls, tlsSettingsProblem } from "./tls/tls-settings.ts";
 import { flagOf, type Key, keys, settings, settingsByFlag, variableOf } from "./settings.ts";
 
 type Settings = typeof settings;
 type Unset<S> = S extends { readonly unset: infer Value } ? Value : never;
 
-/** The value of each setting. */
-export type Config = {
+/** The value of each setting, as it was given. */
+type Values = {
   readonly [K in Key]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
-} & {
+};
+
+/** The values that are completed from other settings. */
+interface Derived {
+  readonly clientListen: readonly ListenAddress[];
+  readonly peerListen: readonly Listen<Address>[];
+  readonly metricsListen: readonly ListenAddress[];
+  /** The first of `clientUrls`. */
+  readonly clientUrl: string;
+  readonly clientUrls: readonly string[];
+  /** The first of `peerUrls`. */
+  readonly peerUrl: string;
+  readonly peerUrls: readonly string[];
+}
+
+/** What only `quorate etcd` sets. */
+export interface EtcdMode {
   /** Whether the node was started as `quorate etcd`. */
   readonly isEtcd: boolean;
   /** The name that clients of etcd see, which can be any text. Null: it is `name`. */
   readonly etcdName: string | null;
   /** The directory of etcd's log, if that is not in the data directory. */
   readonly walDir: string | null;
-};
+  /** Whether the node first makes itself the only member, as `quorate recover` does. */
+  readonly forcesNewCluster: boolean;
+}
+
+const NOT_ETCD: EtcdMode = { isEtcd: false, etcdName: null, walDir: null, forcesNewCluster: false };
+
+export type Config = Omit<Values, keyof Derived> & Derived & EtcdMode;
 
 /** The configuration cannot be used. The message is one line that says what to do. */
 export class ConfigError extends InputError {
@@ -35,7 +63,7 @@ export class ConfigError extends InputError {
 }
 
 /** The text of a setting, and where it was given. */
-interface Given {
+export interface Given {
   readonly text: string;
   readonly where: string;
 }
@@ -62,21 +90,26 @@ export function addSettings(command: Command, shown = [...settingsByFlag.keys()]
 
 /** Reads the options that `addSettings` has added, and the file. Throws InputError. */
 export function resolveConfig(command: Command, file: ConfigFile | null = null): Config {
-  const config = readSettings(command, file);
+  return configFrom(givenTo(command, file), NOT_ETCD);
+}
+
+/** Parses and checks the settings. `given` returns null for a default. Throws InputError. */
+export function configFrom(given: (key: Key) => Given | null, mode: EtcdMode): Config {
+  const config = readSettings(given, mode);
   checkRelations(config);
   return config;
 }
 
 /** For commands that change a data directory: they open no port, so they need no certificates. */
 export function resolveOfflineConfig(command: Command): Config {
-  const config = readSettings(command, null);
+  const config = readSettings(givenTo(command, null), NOT_ETCD);
   if (config.initialCluster !== null) checkFounders(config, config.initialCluster);
   return config;
 }
 
-function readSettings(command: Command, file: ConfigFile | null): Config {
+function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given | null {
   const inFile = file === null ? null : readFile(file);
-  const given = (key: Key): Given | null => {
+  return (key) => {
     const flag = flagOf(key);
     const text = command.getOptionValue(key) as string;
     const source = command.getOptionValueSource(key);
@@ -89,9 +122,31 @@ function readSettings(command: Command, file: ConfigFile | null): Config {
     const fromFile = inFile?.get(flag);
     return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
   };
-  const values = keys.map((key) => [key, valueOf(key, given(key))]);
-  const ofEtcd = { isEtcd: false, etcdName: null, walDir: null };
-  return withDerived({ ...Object.fromEntries(values), ...ofEtcd } as Config);
+}
+
+function readSettings(given: (key: Key) => Given | null, mode: EtcdMode): Config {
+  const values = Object.fromEntries(keys.map((key) => [key, valueOf(key, given(key))])) as Values;
+  checkDataDir(values.dataDir, given("dataDir")?.where ?? "--data-dir");
+  const { heartbeatMs, electionMs, autoCompaction, historySeconds } = values;
+  const usualMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
+  const isReplaced = autoCompaction !== null && given("historySeconds") === null;
+  return Object.freeze({
+    ...values,
+    ...mode,
+    ...addressesOf(values),
+    heartbeatMs: heartbeatMs || usualMs,
+    historySeconds: isReplaced ? 0 : historySeconds,
+  });
+}
+
+function checkDataDir(path: string, where: string): void {
+  try {
+    if (statSync(path).isDirectory()) return;
+  } catch (error) {
+    // Other errors are reported when the directory is opened.
+    if ((error as NodeJS.ErrnoException).code !== "ENOTDIR") return;
+  }
+  throw new ConfigError(`${where} must be a directory, but ${path} is a file or lies below one`);
 }
 
 function valueOf(key: Key, given: Given | null): unknown {
@@ -105,59 +160,87 @@ function valueOf(key: Key, given: Given | null): unknown {
   );
 }
 
-/** URLs and the heartbeat interval follow from the other settings if they were not given. */
-function withDerived(config: Config): Config {
-  const { name, clientListen, peerListen, initialCluster, electionMs } = config;
-  const scheme = schemesOf(config);
-  const heartbeatMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
-  const complete = (url: string) => urlIn(withScheme(url, scheme.clients)) ?? url;
-  return Object.freeze({
-    ...config,
-    heartbeatMs: config.heartbeatMs || heartbeatMs,
-    clientUrl: complete(config.clientUrl) || urlOf(clientListen, scheme.clients, "--client-url"),
-    join: config.join.map(complete),
-    peerUrl:
-      config.peerUrl ||
-      (initialCluster?.get(name) ?? urlOf(peerListen, scheme.peers, "--peer-url")),
-  });
+/** Addresses without a scheme use TLS if the node has a certificate. URLs follow from them. */
+function addressesOf(values: Values): Derived & Pick<Values, "join"> {
+  const { name, initialCluster, allowPlain } = values;
+  const hasTls = portsWithTls(values);
+  const clientListen = values.clientListen.map((at) => ({
+    ...at,
+    isTls: at.isTls ?? hasTls.clients,
+  }));
+  const peerListen = values.peerListen.map((at) => ({ ...at, isTls: at.isTls ?? hasTls.peers }));
+  const metricsListen = values.metricsListen.map((at) => ({ ...at, isTls: at.isTls ?? false }));
+  // While a cluster migrates to TLS, its URLs stay as they are.
+  const schemeOf = (isTls: boolean) => (isTls && !allowPlain ? "https" : "http");
+  const complete = (url: string) => urlIn(withScheme(url, schemeOf(hasTls.clients))) ?? url;
+  const listed = initialCluster?.get(name);
+  const [clientUrl = urlOf(clientListen, schemeOf, "--client-url"), ...moreClientUrls] =
+    values.clientUrl.map(complete);
+  const [peerUrl = listed ?? urlOf(peerListen, schemeOf, "--peer-url"), ...morePeerUrls] =
+    values.peerUrl;
+  return {
+    clientListen,
+    peerListen,
+    metricsListen,
+    clientUrl,
+    clientUrls: [...new Set([clientUrl, ...moreClientUrls])],
+    peerUrl,
+    peerUrls: [...new Set([peerUrl, ...morePeerUrls])],
+    join: values.join.map(complete),
+  };
 }
 
 /** The URL of a listener. Other nodes cannot connect to "all addresses", or to a socket. */
-function urlOf(address: Address | SocketFile, scheme: string, flag: string): string {
-  const host = "path" in address ? "a socket" : address.host;
-  const isReachable = "host" in address && host !== "0.0.0.0" && host !== "::";
-  if (isReachable) return `${scheme}://${addressText(address)}`;
+function urlOf(
+  addresses: readonly ListenAddress[],
+  schemeOf: (isTls: boolean) => string,
+  flag: string,
+): string {
+  const ports = addresses.filter((address) => "port" in address);
+  const reachable = ports.filter(({ host }) => !isAnyHost(host));
+  // Of several, other machines can use only one that is not on loopback.
+  const best = reachable.find(({ host }) => !isLoopback(host)) ?? reachable[0];
+  if (best !== undefined) return `${schemeOf(best.isTls)}://${addressText(best)}`;
+  const [first] = ports;
   // The image sets this. Unlike QUORATE_CLIENT_URL, it follows the port and overrides no setting.
   const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
-  if (byDefault && "port" in address) return `${scheme}://${byDefault}:${address.port}`;
+  if (byDefault && first) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
   throw new ConfigError(
-    `${flag} is needed where a node listens on ${host}: say how others reach it`,
+    `${flag} is needed where a node listens on ${first?.host ?? "a socket"}: say how others reach it`,
   );
+}
+
+function isAnyHost(host: string): boolean {
+  return host === "0.0.0.0" || host === "::";
 }
 
 /** The flags that make this configuration, for the log. A secret is not shown. */
 export function flagsOf(config: Config): string {
+  const { clients, peers } = portsWithTls(config);
+  const { autoCompaction: policy, initialCluster } = config;
+  const shown: Record<Key, unknown> = {
+    ...config,
+    clientListen: config.clientListen.map((at) => listenText(at, { isTls: clients })),
+    peerListen: config.peerListen.map((at) => listenText(at, { isTls: peers })),
+    metricsListen: config.metricsListen.map((at) => listenText(at, { isTls: false })),
+    clientUrl: config.clientUrls,
+    peerUrl: config.peerUrls,
+    initialCluster: [...(initialCluster ?? [])].map(([name, url]) => `${name}=${url}`),
+    joinToken: config.joinToken && "…",
+    autoCompaction:
+      policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
+  };
   return keys
-    .map((key) => ({ key, text: key === "joinToken" && config[key] ? "…" : textOf(config[key]) }))
+    .filter((key) => shown[key] !== null && !(shown[key] === false && "isSwitch" in settings[key]))
+    .map((key) => ({ key, text: [shown[key]].flat().join(",") }))
     .filter(({ text }) => text !== "")
     .map(({ key, text }) => `--${flagOf(key)} ${text}`)
     .join(" ");
 }
 
-function textOf(value: Config[Key]): string {
-  if (value === null || value === false) return "";
-  if (typeof value !== "object") return String(value);
-  if ("port" in value || "path" in value) return addressText(value);
-  if (Array.isArray(value)) return value.join(",");
-  return [...(value as ReadonlyMap<NodeId, string>)]
-    .map(([name, url]) => `${name}=${url}`)
-    .join(",");
-}
-
 /** Checks what depends on more than one setting. */
 function checkRelations(config: Config): void {
-  const openPort = mayBeFromFirstRelease(config.dataDir) ? null : openPortProblem(config);
-  const problem = tlsSettingsProblem(config) ?? openPort;
+  const problem = tlsSettingsProblem(config);
   if (problem !== null) throw new ConfigError(problem);
   const { heartbeatMs, electionMs, initialCluster } = config;
   if (electionMs < HEARTBEATS_PER_ELECTION * heartbeatMs) {
@@ -172,10 +255,21 @@ function checkRelations(config: Config): void {
       "--join and --initial-cluster cannot go together: a node joins a cluster, or founds one",
     );
   }
-  if (asAddress(config.clientListen).port === config.peerListen.port) {
-    throw new ConfigError(
-      `--client-listen and --peer-listen both use port ${config.peerListen.port}: choose two`,
-    );
+  checkPorts(config);
+}
+
+/** No two listeners can have the same port on the same host. */
+function checkPorts(config: Config): void {
+  const all = (["clientListen", "peerListen", "metricsListen"] as const).flatMap((key) => {
+    return config[key].flatMap((at) => ("port" in at ? { ...at, flag: `--${flagOf(key)}` } : []));
+  });
+  for (const [at, { host, port, flag }] of all.entries()) {
+    const other = all.slice(at + 1).find((each) => {
+      return each.port === port && (each.host === host || isAnyHost(each.host) || isAnyHost(host));
+    });
+    if (other === undefined) continue;
+    const who = other.flag === flag ? `two addresses of ${flag}` : `${flag} and ${other.flag}`;
+    throw new ConfigError(`${who} both use port ${port}: choose two`);
   }
 }
 

@@ -99,6 +99,9 @@ export function serviceSettings(config: Config) {
     isQuotaSet: config.quotaBytes !== null,
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
+    sessionMs: config.authTokenTtl * 1_000,
+    // One client can have ten elevenths: see lib/shares.ts.
+    watches: { watchersMax: config.clientWatches + Math.ceil(config.clientWatches / 10) },
   };
 }
 

@@ -4,10 +4,11 @@ import { existsSync, lstatSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname } from "node:path";
 import type { FastifyInstance } from "fastify";
+import { must } from "../lib/assert.ts";
 import type { Listener } from "../net/listener.ts";
 import type { TlsOptions } from "../net/tls.ts";
 import { isListening } from "../storage/node-lock.ts";
-import { type Address, addressText, type SocketFile } from "./config-values.ts";
+import { type Address, addressText, type Listen, type SocketFile } from "./config-values.ts";
 import { StartError } from "./lifetime.ts";
 
 /** An address of a listener. */
@@ -15,6 +16,14 @@ export interface ListenAddress {
   readonly address: Address | SocketFile;
   /** Null: the address is plain. */
   readonly tls: TlsOptions | null;
+}
+
+/** The addresses of a setting. `tls` is for those that use TLS. */
+export function withTls(
+  addresses: readonly Listen<Address | SocketFile>[],
+  tls: TlsOptions | null,
+): readonly ListenAddress[] {
+  return addresses.map((address) => ({ address, tls: address.isTls ? must(tls, "no TLS") : null }));
 }
 
 /** Listens on all addresses. Throws StartError if it cannot. `flag` is the setting with them. */

@@ -1,6 +1,8 @@
 /** The log of the server: text at a terminal, JSON in a pipe. Nothing waits for it. */
+import { openSync } from "node:fs";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
 import { prettyFactory } from "pino-pretty";
+import { InputError } from "../lib/node-text.ts";
 import { LogSink } from "./log-sink.ts";
 
 export type Log = Logger;
@@ -14,6 +16,25 @@ export interface LogOptions {
   readonly isColourful: boolean;
   /** The open file, pipe or terminal to write to. A pipe or socket must be non-blocking. */
   readonly fd: number;
+  /** Others that get the same lines. */
+  readonly moreFds?: readonly number[];
+}
+
+type Sink = DestinationStream & Pick<LogSink, "flushSync">;
+
+/** Opens a place of `--log-output`. Throws InputError. */
+export function openLogOutput(place: string): number {
+  const stream = /^(?:\/dev\/)?(stdout|stderr)$/.exec(place)?.[1] as
+    | "stdout"
+    | "stderr"
+    | undefined;
+  // Opening a stream makes Node set a pipe or socket to non-blocking, which the log relies on.
+  if (stream !== undefined) return process[stream].on("error", () => {}).fd;
+  try {
+    return openSync(place, "a", 0o640);
+  } catch (cause) {
+    throw new InputError(`cannot open the log file: ${(cause as Error).message}`, { cause });
+  }
 }
 
 /**
@@ -21,10 +42,15 @@ export interface LogOptions {
  * `fatal` is written at once, with all that waits. So are the last lines when the process ends.
  */
 export function openLog(options: LogOptions): Log {
-  const { name, level, isPretty, isColourful, fd } = options;
-  const sink = new LogSink(fd, (lines) => {
+  const { name, level, isPretty, isColourful, fd, moreFds = [] } = options;
+  const onDropped = (lines: number) => {
     log.warn(`${lines} lines were dropped: the reader of this log was too slow`);
-  });
+  };
+  const sinks = [fd, ...moreFds].map((each) => new LogSink(each, onDropped));
+  const sink: Sink = {
+    write: (line) => sinks.forEach((each) => each.write(line)),
+    flushSync: () => sinks.forEach((each) => each.flushSync()),
+  };
   const log = pino(
     {
       level,
@@ -37,10 +63,7 @@ export function openLog(options: LogOptions): Log {
   return log;
 }
 
-function readable(
-  sink: LogSink,
-  colorize: boolean,
-): DestinationStream & Pick<LogSink, "flushSync"> {
+function readable(sink: Sink, colorize: boolean): Sink {
   const format = prettyFactory({
     colorize,
     ignore: "pid,hostname,node,during",

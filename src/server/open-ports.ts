@@ -4,37 +4,64 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { RESERVE } from "../storage/disk.ts";
-import { type Address, asAddress, isLoopback, type SocketFile } from "./config-values.ts";
-import { portsWithTls, type TlsSettings } from "./tls/tls-settings.ts";
+import { decodeType } from "../kv/command.ts";
+import { mayHaveFirstRelease } from "../kv/quota.ts";
+import { asIndex } from "../raft/types.ts";
+import { replaceFile, RESERVE } from "../storage/disk.ts";
+import type { Parts } from "./assemble.ts";
+import { type Config, ConfigError } from "./config.ts";
+import { asAddress, isLoopback } from "./config-values.ts";
+import { StartError } from "./lifetime.ts";
+import type { Log } from "./log.ts";
+import { flagOf } from "./settings.ts";
 
 /** Keeps the exception across restarts, when the directory no longer looks like one of 0.1.0. */
 export const INSECURE_FILE = "allow-insecure";
+const NOTE = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
 
-interface PortSettings extends TlsSettings {
-  readonly clientListen: Address | SocketFile;
-  readonly peerListen: Address;
-  readonly insecure: boolean;
+/** Commands that 0.1.0 did not have. Every later cluster or restore starts with one of them. */
+const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"]);
+
+/**
+ * Call it before any port opens. Throws ConfigError if the node needs `--insecure`. The names of
+ * its files may show a directory of 0.1.0, which kept no reserve. Then only the data can tell: call
+ * the returned function before the node runs, which rejects with StartError.
+ */
+export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Promise<void> {
+  const problem = problemOf(config);
+  if (problem === null) return async () => {};
+  const has = (name: string) => existsSync(join(config.dataDir, name));
+  const isMarked = has(INSECURE_FILE);
+  if (!isMarked && (!has("identity.json") || has(RESERVE))) throw new ConfigError(problem);
+  return async (parts, log) => {
+    if (!isMarked) {
+      if (!isFromFirstRelease(parts)) throw new StartError(problem);
+      const file = { name: INSECURE_FILE, bytes: Buffer.from(NOTE) };
+      await new Promise<void>((resolve) => replaceFile(parts.disk, file, resolve));
+    }
+    log.warn(`${problem}. Starting anyway, because the data directory is from version 0.1.0`);
+  };
 }
 
 /** Without TLS, passwords and data can be read on their way, and nodes can be impersonated. */
-export function openPortProblem(config: PortSettings): string | null {
-  const { peerListen, insecure } = config;
-  const clientListen = asAddress(config.clientListen);
-  const hasTls = portsWithTls(config);
-  const open = [
-    !hasTls.clients && !isLoopback(clientListen.host) && `--client-listen ${clientListen.host}`,
-    !hasTls.peers && !isLoopback(peerListen.host) && `--peer-listen ${peerListen.host}`,
-  ].find((each) => each !== false);
-  if (insecure || open === undefined) return null;
+function problemOf(config: Config): string | null {
+  const [open] = (["clientListen", "peerListen"] as const).flatMap((key) => {
+    const hosts = config[key].filter(({ isTls }) => !isTls).map((at) => asAddress(at).host);
+    return hosts.filter((host) => !isLoopback(host)).map((host) => `--${flagOf(key)} ${host}`);
+  });
+  if (config.insecure || open === undefined) return null;
   return (
-    `${open} has no TLS: whoever reaches it could read and change everything. Make certificates ` +
-    "with quorate certs, or add --insecure if only machines that you trust reach it"
+    `${open} has no TLS: anyone who can reach it could read and change everything. Create ` +
+    "certificates with quorate certs, or add --insecure if only trusted machines can reach it"
   );
 }
 
-/** A first check, by file names: 0.1.0 kept no reserve. `checkOpenPorts` then checks the data. */
-export function mayBeFromFirstRelease(dataDir: string): boolean {
-  const has = (name: string) => existsSync(join(dataDir, name));
-  return has(INSECURE_FILE) || (has("identity.json") && !has(RESERVE));
+function isFromFirstRelease({ self, store, opened }: Parts): boolean {
+  if (!self.joined || !mayHaveFirstRelease(store)) return false;
+  const { log } = opened.raft.core;
+  for (let at = log.applied + 1; at <= log.lastIndex; at++) {
+    const { kind, data } = log.entryAt(asIndex(at));
+    if (kind === "command" && LATER_COMMANDS.has(decodeType(data))) return false;
+  }
+  return true;
 }

@@ -5,11 +5,10 @@ import { type Command, Option } from "commander";
 import about from "../../package.json" with { type: "json" };
 import { variableWarnings } from "../cli/variables.ts";
 import { readTextFile } from "../lib/node-text.ts";
+import { ignoredVariableWarnings } from "./as-etcd/sources.ts";
 import { addSettings, type Config, flagsOf, resolveConfig } from "./config.ts";
 import { variableOf } from "./settings.ts";
 import { portsWithTls } from "./tls/tls-settings.ts";
-
-const STDOUT = 1;
 
 const NOTES = `
 A flag comes before its environment variable, and that before the file.
@@ -34,31 +33,53 @@ export function addServeCommand(program: Command): void {
     .action(({ config: path }: { readonly config?: string }, self: Command) => {
       const text = path ? readTextFile(path, `--config ${path}`) : "";
       const config = resolveConfig(self, path ? { path, text } : null);
-      return start(config, variableWarnings(program, process.env));
+      const { env } = process;
+      return start(config, [...variableWarnings(program, env), ...ignoredVariableWarnings(env)]);
     });
 }
 
-async function start(config: Config, warnings: readonly string[]): Promise<never> {
+/**
+ * Runs a node until it is stopped. `reword` adapts the message of a failed start to the flags that
+ * the operator uses. Rejects with InputError before anything is opened.
+ */
+export async function start(
+  config: Config,
+  warnings: readonly string[],
+  reword = (message: string) => message,
+): Promise<never> {
   // Imported here, as the client commands start faster without it.
-  const [{ setGcFlags }, { openLog }, { runUntilSignal }, { serve }] = await Promise.all([
+  const [
+    { setGcFlags },
+    { openLog, openLogOutput },
+    { runUntilSignal, StartError },
+    ports,
+    { serve },
+  ] = await Promise.all([
     import("./gc-flags.ts"),
     import("./log.ts"),
     import("./lifetime.ts"),
+    import("./open-ports.ts"),
     import("./serve.ts"),
   ]);
+  const confirmOpenPorts = ports.checkOpenPorts(config);
   // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
   flushCompileCache();
   setGcFlags();
   const { name, logLevel: level, logFormat } = config;
-  // Opening this stream makes Node set a pipe or socket to non-blocking, which the log relies on.
-  process.stdout.on("error", () => {});
-  const isColourful = isatty(STDOUT);
+  const fds = config.logOutput.map(openLogOutput);
+  const isColourful = fds.every((fd) => isatty(fd));
   const isPretty = logFormat === "pretty" || (logFormat === "auto" && isColourful);
-  const log = openLog({ name, level, isPretty, isColourful, fd: STDOUT });
+  const [fd = process.stdout.fd, ...moreFds] = fds;
+  const log = openLog({ name, level, isPretty, isColourful, fd, moreFds });
   // All the settings in force are many lines of a terminal.
   log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${flagsOf(config)}`}`);
   for (const warning of warnings) log.warn(warning);
-  const begin = (signal: AbortSignal) => serve({ config, log, signal });
+  const begin = (signal: AbortSignal) => {
+    return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
+      if (error instanceof StartError) error.message = reword(error.message);
+      throw error;
+    });
+  };
   const { clients, peers } = portsWithTls(config);
   const hasTls = clients || peers;
   // Systemd sends SIGHUP to reload, and there is no terminal that could hang up.

@@ -8,6 +8,7 @@ import { recoveringIdentity } from "../node/repair.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
+import { startAutoCompaction } from "../service/auto-compaction.ts";
 import { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
 import type { Claim } from "../transport/call-codec.ts";
@@ -15,6 +16,7 @@ import type { Admission, Sender } from "../transport/identity.ts";
 import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
 import { memberOf } from "../raft/membership.ts";
 import { admission } from "../cluster/admission.ts";
+import { forceNewCluster } from "./as-etcd/force-new-cluster.ts";
 import { openTarget } from "./backup/open-target.ts";
 import type { BackupTarget } from "./backup/target.ts";
 import { startBackups } from "./backup/schedule.ts";
@@ -30,7 +32,7 @@ import { PUT_BACK, showsPutBack } from "../cluster/put-back.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import type { Running } from "./lifetime.ts";
 import { DRAIN_MS, largeQuotaLine } from "./limits.ts";
-import { listen, reserve } from "./listen.ts";
+import { listen, reserve, withTls } from "./listen.ts";
 import { processorMs } from "./long-turns.ts";
 import type { Log } from "./log.ts";
 import { findMembers, heedInitialCluster } from "./members/moved-members.ts";
@@ -46,7 +48,7 @@ import {
 import { statusLine, throttled } from "./report.ts";
 import { openSignedTokens } from "./signed-tokens.ts";
 import { openSecurity, type Security } from "./tls/security.ts";
-import { checkOpenPorts } from "./upgraded-ports.ts";
+import { announceReady } from "./ready.ts";
 import { watchSpace } from "./space-watch.ts";
 import { openGate } from "./open-gate.ts";
 
@@ -55,6 +57,8 @@ export interface ServeOptions {
   readonly log: Log;
   /** Fires when the start should be given up. */
   readonly signal: AbortSignal;
+  /** The result of `checkOpenPorts`. */
+  readonly confirmOpenPorts: (parts: Parts, log: Log) => Promise<void>;
 }
 
 interface Options extends ServeOptions {
@@ -94,12 +98,12 @@ export async function serve(given: ServeOptions): Promise<Running> {
     cluster: () => (parts === null ? null : publicClusterId(parts)),
   });
   // It answers clients at once, also while it waits for a cluster to join.
-  await clients.listen([{ address: config.clientListen, tls: security.clientPort }]);
-  const release = await reserve(config.peerListen, "--peer-listen");
+  await clients.listen(config, security.clientPort);
+  const reserved = await Promise.all(config.peerListen.map((at) => reserve(at, "--peer-listen")));
   const onJoining = () => void (gate.waitsFor = "a member to let this node join");
   const onRemoved = (why: string) => depart({ parts, gate }, why, log);
   parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining });
-  await checkOpenPorts(parts, config, log);
+  await options.confirmOpenPorts(parts, log);
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
   // It is set when the node begins to run.
@@ -111,9 +115,8 @@ export async function serve(given: ServeOptions): Promise<Running> {
     isRunning: () => quarantine !== null,
     onPutBack: () => quarantine?.(PUT_BACK),
   });
-  await release();
-  const peerAddresses = [{ address: config.peerListen, tls: security.peerPort }];
-  await listen(peers.listener, peerAddresses, "--peer-listen");
+  await Promise.all(reserved.map((release) => release()));
+  await listen(peers.listener, withTls(config.peerListen, security.peerPort), "--peer-listen");
   log.info(`clients: ${config.clientUrl}, peers: ${config.peerUrl}, data: ${config.dataDir}`);
   if (!self.joined) await firstStart(parts, options);
   signal.throwIfAborted();
@@ -125,7 +128,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
     service.start(),
     startDivergenceCheck(parts, log),
     findMembers(parts, config, security.dispatcher),
-    ...startReports(parts, { ...options, monitoring, turns }),
+    ...startReports(parts, { ...options, monitoring, turns, gate }),
   ];
   return {
     async stop() {
@@ -155,6 +158,7 @@ async function prepare(given: ServeOptions): Promise<Options> {
   const signedTokens = await openSignedTokens(given.config.authToken);
   const options = { ...given, security, signedTokens, backupTarget, files: filesMax() };
   warnOfSettings(options);
+  if (given.config.forcesNewCluster) await forceNewCluster(given.config, given.log);
   return options;
 }
 
@@ -294,7 +298,7 @@ function admissionOf(
 /** Starts what is repeated. Returns how to stop it. */
 function startReports(
   parts: Parts,
-  options: Options & WatchMembersOptions & { readonly turns: Turns },
+  options: Options & WatchMembersOptions & { readonly turns: Turns; readonly gate: Gate },
 ): (() => void)[] {
   const { config, log, backupTarget } = options;
   const { opened, service, peers } = parts;
@@ -302,14 +306,17 @@ function startReports(
     for (const { id } of peers.members) void peers.ask(id);
   };
   const tellStatus = () => log.info(statusLine(opened.node.status(), service.storeStatus()));
-  const { statusSeconds } = config;
+  const { statusSeconds, autoCompaction } = config;
+  const compaction = { ...parts, node: opened.node, clock: nodeClock };
   askAll();
   return [
+    announceReady(() => options.gate.service !== null && parts.leaders.leader !== null, log),
     keepPeerUrl(parts, log),
     watchMembers(parts, options),
     watchSpace(parts, options),
     nodeClock.every(SCRUB_STEP_MS, () => opened.scrub.step()),
     ...(config.join.length > 0 ? [awaitLeader(parts, log)] : []),
+    ...(autoCompaction === null ? [] : [startAutoCompaction(compaction, autoCompaction)]),
     nodeClock.every(CLIENT_URLS_MS, askAll),
     ...(backupTarget === null ? [] : [startBackups(parts, backupTarget, options)]),
     ...(statusSeconds > 0 ? [nodeClock.every(1_000 * statusSeconds, tellStatus)] : []),

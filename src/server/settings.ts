@@ -3,20 +3,22 @@ import { resolve } from "node:path";
 import { z } from "zod";
 import { VALUE_BYTES_MAX } from "../kv/key.ts";
 import {
-  address,
-  addressOrSocket,
   allowedHosts,
   allowedOrigins,
   backupPlace,
-  clientUrl,
+  cipherSuites,
   clientUrls,
   cluster,
+  compactionPolicy,
   duration,
   filePath,
+  listenAddresses,
+  listenPorts,
   nodeName,
   oneOf,
-  peerUrl,
+  peerUrls,
   size,
+  texts,
   timeIn,
   yesOrNo,
   wholeNumber,
@@ -25,13 +27,14 @@ import {
 export interface Setting {
   /** The placeholder in the help. In the file, `bool` takes a boolean, and `…` an array. */
   readonly value: string;
+  /** One sentence, for `--help` and the manual. */
   readonly help: string;
   /** Text that `parse` reads. If the setting has an `unset` value, a description of it. */
   readonly byDefault: string;
   /** Reads the value from text. */
   readonly parse: z.ZodType;
-  /** The value if the operator gives none. The empty text is replaced in config.ts. */
-  readonly unset?: null | "" | 0 | readonly [];
+  /** The value if the operator gives none. config.ts derives some of these. */
+  readonly unset?: null | 0 | readonly [];
   /** The flag alone means `true`. */
   readonly isSwitch?: true;
 }
@@ -41,7 +44,17 @@ function file(help: string) {
   return { value: "path", help, byDefault: "none", parse: filePath(), unset: null } as const;
 }
 
-/** Something that a node does only if it is told to. */
+/** A restriction to some names. Empty: there is none. */
+function names(help: string) {
+  return { value: "name,…", help, byDefault: "any", parse: texts(), unset: [] } as const;
+}
+
+function tlsVersion(help: string, byDefault: string) {
+  const parse = z.enum(["TLS1.2", "TLS1.3"], "use TLS1.2 or TLS1.3");
+  return { value: "version", help, byDefault, parse } as const;
+}
+
+/** A feature that is off by default. */
 function aSwitch(help: string) {
   return { value: "bool", help, byDefault: "false", parse: yesOrNo(), isSwitch: true } as const;
 }
@@ -53,13 +66,13 @@ const LOG_FORMATS = ["auto", "pretty", "json"] as const;
 export const settings = {
   name: {
     value: "name",
-    help: "this node's name, unlike that of any other member",
+    help: "The name of this node, which must be unique in the cluster.",
     byDefault: "n1",
     parse: nodeName(),
   },
   dataDir: {
     value: "path",
-    help: "where this node alone keeps its data",
+    help: "The directory in which this node stores its data.",
     byDefault: "./quorate-data",
     parse: z
       .string()
@@ -67,114 +80,149 @@ export const settings = {
       .transform((path) => resolve(path)),
   },
   clientListen: {
-    value: "host:port",
-    help: "the address to serve clients on, or unix:<path> for a socket",
+    value: "host:port,…",
+    help: "The addresses to listen on for clients, as host:port, unix:path or URLs.",
     byDefault: "127.0.0.1:4001",
-    parse: addressOrSocket(),
+    parse: listenAddresses(),
   },
   clientUrl: {
-    value: "url",
-    help: "how clients reach this very node, also through a proxy: https and a path may be in it",
+    value: "url,…",
+    help: "The URLs at which clients reach this node, which may have a path behind a proxy.",
     byDefault: "http://<client-listen>",
-    parse: clientUrl(),
-    unset: "",
+    parse: clientUrls(),
+    unset: [],
   },
   allowHost: {
     value: "name,…",
-    help: "more names that clients may reach this node by",
+    help: "Additional host names that clients may use for this node, or * for any name.",
     byDefault: "none",
     parse: allowedHosts(),
     unset: [],
   },
   allowOrigin: {
     value: "origin,…",
-    help: "let web pages of these origins use this node; *: let those of any origin read",
+    help: "The origins of web pages that may use this node, or * to let any page read.",
     byDefault: "none",
     parse: allowedOrigins(),
     unset: [],
   },
   peerListen: {
-    value: "host:port",
-    help: "the address to serve the other nodes on",
+    value: "host:port,…",
+    help: "The addresses to listen on for other nodes, as host:port or URLs.",
     byDefault: "127.0.0.1:5001",
-    parse: address(),
+    parse: listenPorts(),
   },
   peerUrl: {
-    value: "url",
-    help: "how the other nodes reach this one",
+    value: "url,…",
+    help: "The URLs at which other nodes reach this node, of which they use the first.",
     byDefault: "as in --initial-cluster, else http://<peer-listen>",
-    parse: peerUrl(),
-    unset: "",
+    parse: peerUrls(),
+    unset: [],
   },
   initialCluster: {
     value: "name=url,…",
-    help: "found a cluster: the peer URLs of all members, the same on every node",
+    help: "The names and peer URLs of all members of a new cluster, the same on every node.",
     byDefault: "this node alone",
     parse: cluster(),
     unset: null,
   },
   initialClusterState: {
     value: "state",
-    help: "existing: join the cluster of --initial-cluster, which has added this node's peer URL",
+    help: "Whether --initial-cluster is new, or is existing and has added this node's peer URL.",
     byDefault: "new",
     parse: oneOf(["new", "existing"]),
   },
   initialClusterToken: {
     value: "text",
-    help: "separates clusters that are founded with the same --initial-cluster",
+    help: "A token that distinguishes clusters with the same --initial-cluster.",
     byDefault: "none",
     parse: z.string(),
     unset: null,
   },
   maxLearners: {
     value: "count",
-    help: "how many learners clients of etcd may add",
+    help: "The maximum number of learners that can be added through the etcd API.",
     byDefault: "1",
     parse: wholeNumber(0, 255),
   },
   join: {
     value: "url,…",
-    help: "join a running cluster instead: the client URL of any member",
+    help: "The client URLs of members of a running cluster that this node joins.",
     byDefault: "none",
     parse: clientUrls(),
     unset: [],
   },
   joinToken: {
     value: "token",
-    help: "where the cluster has users: a token of an operator, for --join",
+    help: "An operator's token for --join, needed if the cluster has authentication enabled.",
     byDefault: "none",
     parse: z.string().trim().min(1, "give a token"),
     unset: null,
   },
-  certFile: file("speak TLS to clients, with this certificate"),
-  keyFile: file("the private key of --cert-file"),
-  trustedCaFile: file("the authorities of client certificates; each that is shown is checked"),
-  clientCertAuth: aSwitch("serve only clients that show a certificate"),
-  clientCrlFile: file("the client certificates that were revoked"),
-  autoTls: aSwitch("speak TLS to clients, with a certificate that this node makes"),
-  peerCertFile: file("speak TLS to the other nodes, with this certificate"),
-  peerKeyFile: file("the private key of --peer-cert-file"),
-  peerTrustedCaFile: file("the authorities of the other nodes' certificates"),
-  peerCrlFile: file("the certificates of nodes that were revoked"),
-  peerAutoTls: aSwitch("encrypt what the nodes say, without checking who they are"),
-  allowPlain: aSwitch("also serve connections without TLS, while a cluster moves to it"),
-  insecure: aSwitch("listen beyond this machine without TLS, so that who reaches it may do all"),
+  metricsListen: {
+    value: "host:port,…",
+    help: "Additional addresses that serve only metrics and probes, without TLS unless https.",
+    byDefault: "none",
+    parse: listenAddresses(),
+    unset: [],
+  },
+  certFile: file("The TLS certificate for client connections."),
+  keyFile: file("The private key of --cert-file."),
+  trustedCaFile: file("The certificate authorities that client certificates are verified against."),
+  clientCertAuth: aSwitch("Require a certificate from every client."),
+  clientCertUsers: {
+    value: "bool",
+    help: "Authenticate a client as the user that is the common name of its certificate.",
+    byDefault: "true",
+    parse: yesOrNo(),
+  },
+  clientCertAllowedCn: names("Accept only client certificates with one of these common names."),
+  clientCertAllowedHostname: names("Accept only client certificates for one of these hosts."),
+  clientCrlFile: file("The revocation list for client certificates."),
+  autoTls: aSwitch("Use TLS for clients, with a self-signed certificate."),
+  peerCertFile: file("The TLS certificate for connections between nodes."),
+  peerKeyFile: file("The private key of --peer-cert-file."),
+  peerClientCertFile: file("The certificate to connect to other nodes with, if it is another one."),
+  peerClientKeyFile: file("The private key of --peer-client-cert-file."),
+  peerTrustedCaFile: file("The certificate authorities that other nodes are verified against."),
+  peerCertAllowedCn: names("Accept only peer certificates with one of these common names."),
+  peerCertAllowedHostname: names("Accept only peer certificates for one of these hosts."),
+  peerSkipNameCheck: aSwitch("Do not require that a connecting node's certificate names it."),
+  peerCrlFile: file("The revocation list for peer certificates."),
+  peerAutoTls: aSwitch("Encrypt connections between nodes, without verifying certificates."),
+  autoTlsDays: {
+    value: "days",
+    help: "How long self-signed certificates are valid.",
+    byDefault: "365",
+    parse: wholeNumber(1, 36_500),
+  },
+  tlsMinVersion: tlsVersion("The lowest TLS version to accept: TLS1.2 or TLS1.3.", "TLS1.2"),
+  tlsMaxVersion: tlsVersion("The highest TLS version to accept: TLS1.2 or TLS1.3.", "TLS1.3"),
+  cipherSuites: {
+    value: "name,…",
+    help: "The cipher suites to allow for TLS 1.2, by their IANA names.",
+    byDefault: "those of Node.js",
+    parse: cipherSuites(),
+    unset: [],
+  },
+  allowPlain: aSwitch("Also accept connections without TLS, while a cluster migrates to TLS."),
+  insecure: aSwitch("Allow listening without TLS on addresses that other machines can reach."),
   heartbeatMs: {
     value: "ms",
-    help: "how often a leader shows that it is there",
+    help: "The interval at which the leader sends heartbeats.",
     byDefault: "a fifth of --election-ms, at most 100",
     parse: timeIn("ms", 10, 10_000),
     unset: 0,
   },
   electionMs: {
     value: "ms",
-    help: "elect a new leader after a silence of once to twice this",
+    help: "A node starts an election after one to two times this long without a leader.",
     byDefault: "500",
     parse: timeIn("ms", 50, 100_000),
   },
   leaseDrift: {
     value: "percent",
-    help: "let the leader answer reads by itself, if no two clocks differ more in speed; or off",
+    help: "Let the leader serve reads from a lease, if clock rates differ by at most this much.",
     byDefault: "off",
     parse: z
       .string()
@@ -185,111 +233,141 @@ export const settings = {
   },
   snapshotEntries: {
     value: "count",
-    help: "write a snapshot after so many log entries",
+    help: "The number of log entries after which a snapshot is written.",
     byDefault: "100000",
     parse: wholeNumber(1, 100_000_000),
   },
   snapshotBytes: {
     value: "bytes",
-    help: "or after so many bytes of log",
+    help: "The size of the log after which a snapshot is written.",
     byDefault: String(64 * 1024 * 1024),
     parse: size(1024 * 1024, 1024 * 1024 * 1024),
   },
   diskQuotaBytes: {
     value: "bytes",
-    help: "limit the data directory: near this, writes that need more are refused",
+    help: "The maximum size of the data directory, near which writes that add data are refused.",
     byDefault: "all that its file system has",
     parse: size(16 * 1024 * 1024, 1024 ** 5),
     unset: null,
   },
   quotaBytes: {
     value: "bytes",
-    help: "limit the memory for keys and leases: beyond this, writes that need more are refused",
+    help: "The maximum memory for keys and leases, above which writes that add data are refused.",
     byDefault: "a quarter of the memory, or of a smaller disk",
     parse: size(4 * 1024, 1024 ** 4),
     unset: null,
   },
   valueBytes: {
     value: "bytes",
-    help: "the largest value that clients may write",
+    help: "The maximum size of a value.",
     byDefault: String(1.5 * 1024 * 1024),
     parse: size(1024, VALUE_BYTES_MAX),
   },
   historySeconds: {
     value: "seconds",
-    help: "keep old revisions for so long; 0: until clients compact them, and they use the quota",
+    help: "How long old revisions are kept, or 0 to keep them until they are compacted.",
     // A client that was disconnected for some minutes can still get all events since.
     byDefault: "300",
     parse: timeIn("s", 0, 366 * 86_400),
   },
+  autoCompaction: {
+    value: "policy",
+    help: "Compact history as etcd does, keeping a time (periodic:8h) or a count (revision:1000).",
+    byDefault: "none",
+    parse: compactionPolicy(),
+    unset: null,
+  },
+  watchProgressMs: {
+    value: "ms",
+    help: "The interval between progress notifications for idle etcd watches that ask for them.",
+    // As in Kubernetes: a restarted API server can resume watches only from a recent revision.
+    byDefault: "5000",
+    parse: timeIn("ms", 100, 86_400_000),
+  },
   backupTo: {
     value: "place",
-    help: "keep backups in a folder that all nodes share, or in s3://bucket/prefix",
+    help: "Where to store scheduled backups: a directory shared by all nodes, or s3://bucket/prefix.",
     byDefault: "none",
     parse: backupPlace(),
     unset: null,
   },
   backupEvery: {
     value: "time",
-    help: "the time from one of these backups to the next",
+    help: "The interval between scheduled backups.",
     byDefault: "6h",
     parse: duration(),
   },
   backupKeep: {
     value: "count",
-    help: "how many of them to keep",
+    help: "The number of scheduled backups to keep.",
     byDefault: "28",
     parse: wholeNumber(1, 10_000),
   },
   clientRequests: {
     value: "count",
-    help: "how many requests a second one user or address may make",
+    help: "The maximum number of requests per second from one user or address.",
     byDefault: "no limit",
     parse: wholeNumber(1, 1_000_000),
     unset: null,
   },
+  clientWatches: {
+    value: "count",
+    help: "The maximum number of watches from one address, with a tenth more for all others.",
+    byDefault: "100000",
+    parse: wholeNumber(10, 100_000_000),
+  },
   strictReconfigCheck: {
     value: "bool",
-    help: "let clients of etcd change voters only after 5 seconds with one leader, as etcd does",
+    help: "Refuse changes of voters through the etcd API until a leader has been stable for 5 s.",
     byDefault: "true",
     parse: yesOrNo(),
   },
   authToken: {
     value: "kind",
-    help:
-      "what clients of etcd get for a password: simple, or jwt,pub-key=file,priv-key=file," +
-      "sign-method=RS256,ttl=5m",
+    help: "The type of token for etcd clients: simple, or jwt,sign-method=RS256,priv-key=file,ttl=5m.",
     byDefault: "simple",
-    parse: z.string().regex(/^(simple|jwt(,[a-z-]+=[^,]+)+)$/, "use simple, or jwt,pub-key=file,…"),
+    parse: z.string().regex(/^(simple|jwt)\s*(,|$)/, "use simple, or jwt,sign-method=RS256,…"),
+  },
+  authTokenTtl: {
+    value: "seconds",
+    help: "How long a simple token stays valid after its last use.",
+    byDefault: "300",
+    parse: timeIn("s", 1, 366 * 86_400),
   },
   auditLog: {
     value: "path",
-    help: "record who does what as lines of JSON: a file, or - for standard output",
+    help: "The file to write the audit log to as JSON lines, or - for standard output.",
     byDefault: "none",
     parse: z.string().min(1, "name a file, or -"),
     unset: null,
   },
   auditFailure: {
     value: "what",
-    help: "while the audit log cannot be written: lose lines (ignore), or refuse requests (refuse)",
+    help: "What to do while the audit log cannot be written: ignore it, or refuse requests.",
     byDefault: "ignore",
     parse: oneOf(["ignore", "refuse"]),
   },
   logLevel: {
     value: "level",
-    help: `the least important lines to log: ${LOG_LEVELS.join(", ")}`,
+    help: "The minimum level of log messages: debug, info, warn or error.",
     byDefault: "info",
     parse: oneOf(LOG_LEVELS),
   },
   logFormat: {
     value: "format",
-    help: "json, pretty, or auto: pretty on a terminal",
+    help: "The format of the log: json, pretty, or auto for pretty on a terminal.",
     byDefault: "auto",
     parse: oneOf(LOG_FORMATS),
   },
+  logOutput: {
+    value: "place,…",
+    help: "Where to write the log: stdout, stderr or files.",
+    byDefault: "stdout",
+    parse: texts(),
+  },
   statusSeconds: {
     value: "seconds",
-    help: "log how the node is doing so often; 0: never",
+    help: "The interval between status lines in the log, or 0 for none.",
     byDefault: "10",
     parse: timeIn("s", 0, 86_400),
   },

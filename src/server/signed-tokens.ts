@@ -1,8 +1,9 @@
 /** Tokens that a key has signed (JWT, RFC 7519), as `--auth-token jwt,…` of etcd wants them. */
-import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
+import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 import type { Author } from "../kv/auth/users.ts";
 import { readPemFile } from "../lib/node-pem.ts";
-import { parseDuration } from "../lib/parse.ts";
+import { readFileBytes } from "../lib/node-text.ts";
+import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { byteName, textOfName } from "../service/auth/names.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -16,20 +17,17 @@ const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" }
  * StartError if the keys cannot be used.
  */
 export async function openSignedTokens(setting: string): Promise<SignedTokens | null> {
-  if (setting === "simple") return null;
-  const given = setting
-    .split(",")
-    .slice(1)
-    .map((part) => part.split("=", 2));
-  const { "sign-method": alg, ttl, ...files } = { ...DEFAULTS, ...Object.fromEntries(given) };
+  const [kind, ...options] = parseList(setting, (item) => item) ?? [];
+  if (kind === "simple") return null;
+  const { "sign-method": alg, ttl, ...files } = optionsIn(options);
   const ttlMs = parseDuration(ttl) ?? 0;
-  if (alg === "" || files["pub-key"] === "" || ttlMs === 0) {
+  if (alg === "" || ttlMs === 0 || (files["pub-key"] === "" && files["priv-key"] === "")) {
     throw new StartError(
-      "--auth-token jwt needs pub-key=file, sign-method=RS256 or so, and ttl=5m",
+      "--auth-token jwt needs a sign-method such as RS256, priv-key=file or pub-key=file, and " +
+        "a ttl such as 5m",
     );
   }
-  const publicKey = keyIn(files["pub-key"], createPublicKey);
-  const privateKey = files["priv-key"] === "" ? null : keyIn(files["priv-key"], createPrivateKey);
+  const { publicKey, privateKey } = keysIn(files, alg);
   await checkKeys({ alg, publicKey, privateKey });
   return {
     async sign({ user, authRevision }) {
@@ -56,9 +54,36 @@ export async function openSignedTokens(setting: string): Promise<SignedTokens | 
   };
 }
 
-function keyIn(path: string, read: (pem: string) => KeyObject): KeyObject {
+/** As in etcd, an empty value is the default, and unknown options are ignored. */
+function optionsIn(items: readonly string[]): typeof DEFAULTS {
+  const pairs = items.map((item) => {
+    const [, name, value] = /^([^=]+)=(.*)$/.exec(item) ?? [];
+    if (name === undefined) throw new StartError(`--auth-token has ${item}: use name=value`);
+    return [name, value] as const;
+  });
+  return { ...DEFAULTS, ...Object.fromEntries(pairs.filter(([, value]) => value !== "")) };
+}
+
+function keysIn(files: Record<"pub-key" | "priv-key", string>, alg: string): Omit<Keys, "alg"> {
+  const { "pub-key": publicFile, "priv-key": privateFile } = files;
+  if (alg.startsWith("HS") && privateFile !== "") {
+    // The secret is the file's exact bytes, so that tokens stay valid between etcd and Quorate.
+    const secret = keyIn(privateFile, (path) => createSecretKey(readFileBytes(path)));
+    if (secret.symmetricKeySize === 0)
+      throw new StartError(`--auth-token: ${privateFile} is empty`);
+    return { publicKey: secret, privateKey: secret };
+  }
+  const pem = (path: string) => readPemFile(path, "key");
+  return {
+    publicKey: keyIn(publicFile || privateFile, (path) => createPublicKey(pem(path))),
+    privateKey:
+      privateFile === "" ? null : keyIn(privateFile, (path) => createPrivateKey(pem(path))),
+  };
+}
+
+function keyIn(path: string, read: (path: string) => KeyObject): KeyObject {
   try {
-    return read(readPemFile(path, "key"));
+    return read(path);
   } catch (cause) {
     const why = (cause as Error).message;
     throw new StartError(`--auth-token names ${path}, which has no such key: ${why}`, { cause });

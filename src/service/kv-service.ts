@@ -154,7 +154,15 @@ export class KvService {
     this.#renewals = new Renewals({ writer, clock });
     const permissions = new Permissions({ store, writer, audit });
     this.permissions = permissions;
-    const shared = { node, store, freshness, clock, permissions, signedTokens };
+    const shared = {
+      node,
+      store,
+      freshness,
+      clock,
+      permissions,
+      signedTokens,
+      sessionMs: limits.sessionMs,
+    };
     this.reads = new Reads(shared);
     this.locks = new Locks(shared);
     this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });

@@ -19,6 +19,8 @@ export interface ServiceLimits {
   readonly valueBytesMax: number;
   /** Of one user or address. Null: no limit. */
   readonly requestsPerSecond: number | null;
+  /** How long a token for a password stays valid without use. By default, 5 minutes. */
+  readonly sessionMs?: number;
   /** Replaces some of the default limits. */
   readonly watches?: Partial<WatchLimits>;
 }
@@ -27,7 +29,7 @@ const MIB = 1024 * 1024;
 
 export function serviceLimits(
   electionMs: number,
-  settings: Pick<ServiceLimits, "retention" | "isQuotaSet" | "valueBytesMax" | "requestsPerSecond">,
+  settings: Omit<ServiceLimits, "writes" | "callTimeoutMs">,
 ): ServiceLimits {
   return {
     // A leader takes about as many writes in a second.

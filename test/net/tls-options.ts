@@ -10,7 +10,9 @@ export async function selfSignedTls(given: Partial<TlsOptions> = {}) {
   );
   const current = { options: { cert, key, ca: cert } };
   const tls: TlsOptions = {
-    credentials: { current, onChange() {}, revocations: { watch() {} } },
+    credentials: { current, onChange() {} },
+    check: () => null,
+    identifies: true,
     clientCertificates: "ignored",
     allowPlain: false,
     onRefused() {},

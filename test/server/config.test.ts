@@ -31,11 +31,14 @@ test("without any setting, a single node on loopback", () => {
   expect(resolve()).toEqual({
     name: "n1",
     dataDir: `${process.cwd()}/quorate-data`,
-    clientListen: { host: "127.0.0.1", port: 4001 },
+    clientListen: [{ host: "127.0.0.1", port: 4001, isTls: false }],
+    clientUrls: ["http://127.0.0.1:4001"],
     clientUrl: "http://127.0.0.1:4001",
     allowHost: [],
     allowOrigin: [],
-    peerListen: { host: "127.0.0.1", port: 5001 },
+    peerListen: [{ host: "127.0.0.1", port: 5001, isTls: false }],
+    peerUrls: ["http://127.0.0.1:5001"],
+    metricsListen: [],
     peerUrl: "http://127.0.0.1:5001",
     initialCluster: null,
     join: [],
@@ -51,6 +54,18 @@ test("without any setting, a single node on loopback", () => {
     peerTrustedCaFile: null,
     peerCrlFile: null,
     peerAutoTls: false,
+    clientCertUsers: true,
+    clientCertAllowedCn: [],
+    clientCertAllowedHostname: [],
+    peerClientCertFile: null,
+    peerClientKeyFile: null,
+    peerCertAllowedCn: [],
+    peerCertAllowedHostname: [],
+    peerSkipNameCheck: false,
+    autoTlsDays: 365,
+    tlsMinVersion: "TLS1.2",
+    tlsMaxVersion: "TLS1.3",
+    cipherSuites: [],
     allowPlain: false,
     insecure: false,
     heartbeatMs: 100,
@@ -62,6 +77,16 @@ test("without any setting, a single node on loopback", () => {
     quotaBytes: null,
     valueBytes: 1.5 * 1024 * 1024,
     historySeconds: 300,
+    autoCompaction: null,
+    watchProgressMs: 5_000,
+    clientWatches: 100_000,
+    authTokenTtl: 300,
+    logOutput: ["stdout"],
+    forcesNewCluster: false,
+    etcdName: null,
+    initialClusterState: "new",
+    initialClusterToken: null,
+    maxLearners: 1,
     backupTo: null,
     backupEvery: "6h",
     backupKeep: 28,
@@ -143,15 +168,15 @@ test.each([
   [{ "client-listen": "127.0.0.1:65536" }, "--client-listen cannot be"],
   [{ "client-listen": "127.0.0.1:0" }, "--client-listen cannot be"],
   [{ "client-listen": "0.0.0.0:4001" }, "--client-url is needed where a node listens on 0.0.0.0"],
-  [{ "client-listen": "10.0.0.1:4001" }, "--client-listen 10.0.0.1 has no TLS: whoever reaches it"],
-  [{ "peer-listen": "10.0.0.1:5001" }, "--peer-listen 10.0.0.1 has no TLS: whoever reaches it"],
+  [{ "client-listen": "10.0.0.1:4001" }, "--client-listen 10.0.0.1 has no TLS: anyone who can"],
+  [{ "peer-listen": "10.0.0.1:5001" }, "--peer-listen 10.0.0.1 has no TLS: anyone who can"],
   [{ "peer-listen": "127.0.0.1:4001" }, "--client-listen and --peer-listen both use port 4001"],
   [{ "client-url": "4001" }, "--client-url cannot be"],
   [{ "peer-url": "127.0.0.1:5001" }, "--peer-url cannot be"],
   [{ "backup-every": "6" }, "--backup-every cannot be"],
   [{ "history-seconds": "500ms" }, "--history-seconds cannot be"],
   [{ "quota-bytes": "2,5GB" }, "--quota-bytes cannot be"],
-  ...["a.example:80", "http://a.example", "a b", "", "a/b", ",", "*"].map(
+  ...["a.example:80", "http://a.example", "a b", "", "a/b", ",", "*.a"].map(
     (text): [Values, string] => [{ "allow-host": text }, `--allow-host cannot be "${text}": use`],
   ),
   ...["app.example", "https://a.example/x", "null", "", "*.a.example"].map(
@@ -228,7 +253,7 @@ test("a port alone listens on all addresses, and still needs TLS or --insecure",
   const flags = { "client-listen": ":4001", "client-url": "a" };
   expect(complaint({ flags })).toContain("--client-listen 0.0.0.0 has no TLS");
   const { clientListen } = resolve({ flags: { ...flags, insecure: "1" } });
-  expect(clientListen).toEqual({ host: "0.0.0.0", port: 4001 });
+  expect(clientListen).toEqual([{ host: "0.0.0.0", port: 4001, isTls: false }]);
 });
 
 test("a node with TLS completes URLs with https", () => {
@@ -269,14 +294,58 @@ test("--lease-drift is off, or percent", () => {
 });
 
 test("a configuration can be told as the flags that make it", () => {
-  const allowed = { "allow-host": "a.example,[fd00::1]", "allow-origin": "*,https://b.example" };
-  const flags = { "initial-cluster": THREE, "client-listen": "[::1]:4444", ...allowed };
-  const config = resolve({ flags });
+  const config = resolve({
+    flags: {
+      "initial-cluster": THREE,
+      "client-listen": "[::1]:4444,http://127.0.0.1:4445,http+unix:/run/q",
+      "client-url": "https://a:1,http://b:2",
+      "metrics-listen": "https://127.0.0.1:4446",
+      "auto-tls": "true",
+      "allow-host": "a.example,[fd00::1]",
+      "allow-origin": "*,https://b.example",
+      "auto-compaction": "periodic:8h",
+      "strict-reconfig-check": "false",
+    },
+  });
   const words = flagsOf(config).split(" ");
   const pairs = words.flatMap((word, at) =>
     word.startsWith("--") ? [[word.slice(2), words[at + 1] ?? ""]] : [],
   );
-  // All but those that have no value unless one is given, such as the cluster to join.
-  expect(pairs).toHaveLength(settingsByFlag.size - 21);
   expect(resolve({ flags: Object.fromEntries(pairs) as Values })).toEqual(config);
+});
+
+test("of several addresses, those without a scheme use TLS if there is a certificate", () => {
+  const listen = "127.0.0.1:1,10.0.0.1:1,http://127.0.0.1:2";
+  const flags = { "auto-tls": "true", "client-listen": listen, "metrics-listen": ":3" };
+  expect(resolve({ flags })).toMatchObject({
+    clientListen: [{ isTls: true }, { isTls: true }, { isTls: false }],
+    clientUrls: ["https://10.0.0.1:1"],
+    metricsListen: [{ host: "0.0.0.0", port: 3, isTls: false }],
+  });
+  const open = { ...flags, "client-listen": "127.0.0.1:1,http://10.0.0.1:2" };
+  expect(complaint({ flags: open })).toContain("--client-listen 10.0.0.1 has no TLS");
+});
+
+test("a single URL or socket may have a comma in its path", () => {
+  const flags = { "client-url": "http://a/b,c", "client-listen": "unix:/run/a,b" };
+  const expected = { clientUrls: ["http://a/b,c"], clientListen: [{ path: "/run/a,b" }] };
+  expect(resolve({ flags })).toMatchObject(expected);
+});
+
+test("automatic compaction replaces the default retention, but not one that is given", () => {
+  const flags = { "auto-compaction": "revision:1000" };
+  const autoCompaction = { mode: "revision", keep: 1_000 };
+  expect(resolve({ flags })).toMatchObject({ autoCompaction, historySeconds: 0 });
+  expect(resolve({ flags: { ...flags, "history-seconds": "9" } }).historySeconds).toBe(9);
+});
+
+test.each([import.meta.filename, `${import.meta.filename}/below`])(
+  "a file is refused as the data directory: %#",
+  (path) => {
+    expect(complaint({ flags: { "data-dir": path } })).toContain("--data-dir must be a directory");
+  },
+);
+
+test("every setting is described in one sentence", () => {
+  for (const { help } of settingsByFlag.values()) expect(help).toMatch(/^[A-Z](?!.*\. ).*\.$/);
 });

@@ -2,6 +2,7 @@
 import { Command } from "commander";
 import { vi } from "vitest";
 import { addSettings, type Config, resolveConfig } from "../../src/server/config.ts";
+import { checkOpenPorts } from "../../src/server/open-ports.ts";
 
 type Values = Readonly<Record<string, string>>;
 
@@ -14,7 +15,9 @@ export function configWith(
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
   try {
-    return resolveConfig(command.parse(args, { from: "user" }), file);
+    const config = resolveConfig(command.parse(args, { from: "user" }), file);
+    checkOpenPorts(config);
+    return config;
   } finally {
     vi.unstubAllEnvs();
   }

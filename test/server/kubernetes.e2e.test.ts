@@ -34,7 +34,7 @@ test.each(["quorate-0", "quorate-1", "quorate-2"])("%s founds a cluster of three
     name: pod,
     allowHost: ["quorate.kv", `${pod}.quorate-nodes`],
     clientUrl: `http://${pod}.quorate-nodes.kv.svc:4001`,
-    peerListen: { host: "0.0.0.0", port: 5001 },
+    peerListen: [{ host: "0.0.0.0", port: 5001 }],
     peerUrl: `http://${pod}.quorate-nodes:5001`,
   });
   expect(config.initialCluster?.size).toBe(3);

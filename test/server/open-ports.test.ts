@@ -6,8 +6,7 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { withDisk } from "../../src/server/offline/offline-disk.ts";
-import { INSECURE_FILE } from "../../src/server/open-ports.ts";
-import { checkOpenPorts } from "../../src/server/upgraded-ports.ts";
+import { checkOpenPorts, INSECURE_FILE } from "../../src/server/open-ports.ts";
 import { configWith } from "./configuration.ts";
 
 const NO_TLS = "--client-listen 10.0.0.1 has no TLS";
@@ -22,12 +21,13 @@ function oldDirectory(): string {
 /** Runs both checks of a start, with this command in the log. Returns the warnings. */
 async function start(dataDir: string, command: Command): Promise<string> {
   const config = configWith({ "data-dir": dataDir, "client-listen": "10.0.0.1:4001" });
+  const confirm = checkOpenPorts(config);
   const entryAt = () => ({ kind: "command", data: encodeCommand(command) });
   const opened = { raft: { core: { log: { applied: 0, lastIndex: 1, entryAt } } } };
   const warn = vi.fn<(line: string) => void>();
   await withDisk(dataDir, (disk) => {
     const parts = { disk, opened, self: { joined: true }, store: new KvStore() };
-    return checkOpenPorts(parts as never, config, { warn } as never);
+    return confirm(parts as never, { warn } as never);
   });
   return warn.mock.calls.join();
 }

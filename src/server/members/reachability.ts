@@ -87,9 +87,10 @@ export function awaitLeader({ self, leaders }: Parts, log: Log): () => void {
 /** A warning if the settings say that other nodes cannot reach this one. */
 export function unreachableLine({ peerListen, peerUrl }: Config): string | null {
   const host = hostIn(peerUrl);
-  if (!isLoopback(peerListen.host) || isLoopback(host)) return null;
+  if (peerListen.some((at) => !isLoopback(at.host)) || isLoopback(host)) return null;
   return (
-    `--peer-listen ${addressText(peerListen)} is for this machine only, but --peer-url says ` +
-    `${peerUrl}: the other nodes cannot reach this one there, unless something passes that on`
+    `--peer-listen ${peerListen.map(addressText).join()} is for this machine only, but ` +
+    `--peer-url says ${peerUrl}: the other nodes cannot reach this one there, unless ` +
+    "something passes that on"
   );
 }

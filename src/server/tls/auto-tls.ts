@@ -9,20 +9,20 @@ import type { TlsFiles } from "./credentials.ts";
 /** In the data directory. */
 const FOLDER = "auto-tls";
 const DAY_MS = 86_400_000;
-const DAYS = 365;
 /** A certificate that ends sooner is replaced at the next start. */
 const LEFT_DAYS = 90;
 
 /** The files, which are made if there are none, or if they are for another address. */
 export async function autoFiles(config: Config): Promise<TlsFiles> {
-  const { name, dataDir, clientUrl, peerUrl } = config;
+  const { name, dataDir, clientUrls, peerUrls, autoTlsDays } = config;
   const folder = join(dataDir, FOLDER);
   const files = { cert: join(folder, "node.crt"), key: join(folder, "node.key") };
-  const hosts = [...new Set([hostIn(clientUrl), hostIn(peerUrl), name, "localhost", "127.0.0.1"])];
+  const advertised = [...clientUrls, ...peerUrls].map(hostIn);
+  const hosts = [...new Set([...advertised, name, "localhost", "127.0.0.1"])];
   if (!isUsable(files, hosts)) {
     // Imported here, as other nodes never need it.
     const { periodOf, selfSign } = await import("../../certs/authority.ts");
-    const { certificate, key } = await selfSign({ name, hosts }, periodOf(DAYS));
+    const { certificate, key } = await selfSign({ name, hosts }, periodOf(autoTlsDays));
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     rmSync(files.key, { force: true });
     writeFileSync(files.key, key, { mode: 0o600 });

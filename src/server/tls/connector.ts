@@ -5,12 +5,15 @@ import { buildConnector } from "undici";
 import { isPlainAnswer, tlsProblem } from "../../client/tls-problem.ts";
 import { isFor } from "../../lib/node-tls.ts";
 import type { LiveCredentials } from "./live-credentials.ts";
+import type { CertificateCheck } from "./trust.ts";
 
 export interface ConnectorOptions {
   /** New connections use the newest. */
   readonly credentials: LiveCredentials;
   /** False: any certificate will do, so the connection is encrypted, and no more. */
   readonly verifies: boolean;
+  /** Applies only if `verifies` is true. */
+  readonly check: CertificateCheck;
   /** False: TLS is spoken also to `http://`, which may be left from the time before TLS. */
   readonly allowPlain: boolean;
   /** The name of the node, which its certificate may have instead of its host. */
@@ -23,7 +26,15 @@ export interface ConnectorOptions {
 const NO_TLS = "the node there speaks no TLS: give it certificates, or this one --allow-plain";
 
 export function connectorWith(options: ConnectorOptions): buildConnector.connector {
-  const { credentials, verifies, allowPlain, name, timeoutMs, onProblem = () => {} } = options;
+  const {
+    credentials,
+    verifies,
+    check,
+    allowPlain,
+    name,
+    timeoutMs,
+    onProblem = () => {},
+  } = options;
   return (asked, callback) => {
     const target = allowPlain ? asked : withTls(asked);
     const connect = buildConnector({
@@ -37,8 +48,11 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
     });
     connect(target, (...[error, socket]) => {
       if (error === null) {
-        if (verifies && socket instanceof TLSSocket) watch(socket, credentials);
-        return callback(null, socket);
+        const why = verifies && socket instanceof TLSSocket ? problemOf(socket, check) : null;
+        if (why === null) return callback(null, socket);
+        socket.destroy();
+        onProblem(`${asked.protocol}//${asked.host}: ${why}`);
+        return callback(new Error(why), null);
       }
       const needsPlain = target !== asked && isPlainAnswer(error);
       const problem = needsPlain ? NO_TLS : tlsProblem(error);
@@ -54,9 +68,10 @@ function withTls(target: buildConnector.Options): buildConnector.Options {
   return { ...target, protocol: "https:", port: target.port || "80" };
 }
 
-function watch(socket: TLSSocket, { revocations }: LiveCredentials): void {
+function problemOf(socket: TLSSocket, check: CertificateCheck): string | null {
   const certificate = socket.getPeerX509Certificate();
-  if (certificate !== undefined) revocations.watch(socket, certificate);
+  const problem = certificate === undefined ? "is missing" : check(socket, certificate);
+  return problem === null ? null : `the server's certificate ${problem}`;
 }
 
 /** Undefined: the certificate is for the host or the node. */

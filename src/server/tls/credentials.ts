@@ -2,8 +2,9 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import { type PemKind, readPemFile } from "../../lib/node-pem.ts";
-import { InputError } from "../../lib/node-text.ts";
+import { InputError, readFileBytes } from "../../lib/node-text.ts";
 import { StartError } from "../lifetime.ts";
+import { pemBlock, trustAnchor } from "./trust.ts";
 
 /** The files of one listener. */
 export interface TlsFiles {
@@ -12,13 +13,19 @@ export interface TlsFiles {
   /** The authorities of the other end. Null: those of the system, or none is verified. */
   readonly ca: string | null;
   readonly crl: string | null;
+  /** The certificate for connections to others, if it is another one. */
+  readonly outgoing?: { readonly cert: string; readonly key: string };
 }
+
+/** The TLS versions and cipher suites that are allowed. */
+export type TlsPolicy = Pick<SecureContextOptions, "minVersion" | "maxVersion" | "ciphers">;
 
 /** The content of the files, checked. */
 export interface TlsCredentials {
   readonly certificate: X509Certificate;
   /** The authority of the other end that is valid for the longest time. Null: none is given. */
   readonly authority: X509Certificate | null;
+  readonly authorities: readonly X509Certificate[];
   readonly options: SecureContextOptions;
   /** For connections of this node to others. */
   readonly context: SecureContext;
@@ -26,8 +33,32 @@ export interface TlsCredentials {
   readonly crl: string | null;
 }
 
-/** Reads them anew. Throws StartError, in one line, if they are of no use. */
-export function readCredentials(files: TlsFiles): TlsCredentials {
+/** Throws StartError, in one line, if the files cannot be used. */
+export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCredentials {
+  const { certificate, ...own } = readPair(files);
+  const ca = files.ca === null ? null : read(files.ca);
+  const authorities = ca === null ? null : certificatesIn(files.ca, ca);
+  const crl = files.crl === null ? null : readList(files.crl);
+  const anchorOf = (pem: string) => trustAnchor(new X509Certificate(pem)).trimEnd();
+  const options: SecureContextOptions = {
+    ...own,
+    minVersion: "TLSv1.2",
+    ...policy,
+    ...(ca !== null && { ca: ca.replace(CERTIFICATES, anchorOf) }),
+  };
+  const open = (pair: typeof own) => {
+    return parsed(files.cert, "valid PEM file", () => createSecureContext({ ...options, ...pair }));
+  };
+  let context = open(own);
+  if (files.outgoing !== undefined) {
+    const { cert, key } = readPair(files.outgoing);
+    context = open({ cert, key });
+  }
+  const authority = authorities && lastToEnd(authorities);
+  return { certificate, authority, authorities: authorities ?? [], options, context, crl };
+}
+
+function readPair(files: Pick<TlsFiles, "cert" | "key">) {
   const cert = read(files.cert);
   const key = read(files.key, "key");
   const [certificate] = certificatesIn(files.cert, cert);
@@ -35,20 +66,19 @@ export function readCredentials(files: TlsFiles): TlsCredentials {
   if (!certificate.checkPrivateKey(secret)) {
     throw new StartError(`the key ${files.key} does not belong to the certificate ${files.cert}`);
   }
-  const ca = files.ca === null ? null : read(files.ca);
-  const authority = ca === null ? null : lastToEnd(certificatesIn(files.ca, ca));
-  const crl = files.crl === null ? null : read(files.crl, "revocation list");
-  const options: SecureContextOptions = {
-    cert,
-    key,
-    minVersion: "TLSv1.2",
-    ...(ca !== null && { ca }),
-    ...(crl !== null && { crl }),
-  };
-  const last = files.crl ?? files.ca ?? files.cert;
-  const context = parsed(last, "valid PEM file", () => createSecureContext(options));
-  return { certificate, authority, options, context, crl };
+  return { cert, key, certificate };
 }
+
+/** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */
+function readList(file: string): string {
+  const bytes = asStartError(() => readFileBytes(file));
+  const isDer = bytes[0] === 0x30 && !bytes.includes("-----BEGIN ");
+  const crl = isDer ? pemBlock("X509 CRL", bytes) : read(file, "revocation list");
+  parsed(file, "revocation list", () => createSecureContext({ crl }));
+  return crl;
+}
+
+const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** Node.js 26 crashes when it connects to a server whose certificates have such a key. */
 const BAD_CURVE = /^(brainpool|secp\d+k)/;
@@ -57,8 +87,7 @@ type Certificates = readonly [X509Certificate, ...X509Certificate[]];
 
 /** A chain, or several authorities: while one is replaced, the file has the old one and the new. */
 function certificatesIn(file: string | null, pem: string): Certificates {
-  const [first = pem, ...more] =
-    pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
+  const [first = pem, ...more] = pem.match(CERTIFICATES) ?? [];
   return [parseCertificate(file, first), ...more.map((text) => parseCertificate(file, text))];
 }
 
@@ -95,14 +124,19 @@ function lastToEnd(certificates: Certificates): X509Certificate {
 }
 
 function read(file: string, kind: PemKind = "certificate"): string {
+  return asStartError(() => readPemFile(file, kind));
+}
+
+function asStartError<T>(readFile: () => T): T {
   try {
-    return readPemFile(file, kind);
+    return readFile();
   } catch (cause) {
     throw cause instanceof InputError ? new StartError(cause.message, { cause }) : cause;
   }
 }
 
-function parsed<T>(file: string | null, what: string, parse: () => T): T {
+/** Throws StartError if `parse` throws. */
+export function parsed<T>(file: string | null, what: string, parse: () => T): T {
   try {
     return parse();
   } catch (cause) {

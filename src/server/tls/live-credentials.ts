@@ -1,8 +1,16 @@
 /** Credentials that follow their files: after SIGHUP at once, and else soon after a change. */
 import { stat } from "node:fs/promises";
+import type { RevocationCheck } from "../../certs/revoked.ts";
 import { StartError } from "../lifetime.ts";
 import type { Log } from "../log.ts";
-import { type TlsCredentials, datesLine, readCredentials, type TlsFiles } from "./credentials.ts";
+import {
+  datesLine,
+  parsed,
+  readCredentials,
+  type TlsCredentials,
+  type TlsFiles,
+  type TlsPolicy,
+} from "./credentials.ts";
 import { Revocations } from "./revocations.ts";
 
 /** How often it looks at the files. Watching them would miss what symbolic links lead to. */
@@ -12,32 +20,49 @@ const DATES_MS = 86_400_000;
 
 type TlsLog = Pick<Log, "info" | "warn" | "error">;
 
+interface Source {
+  readonly files: TlsFiles;
+  readonly policy: TlsPolicy;
+  readonly log: TlsLog;
+}
+
+interface Loaded extends TlsCredentials {
+  /** Null: there is no list. */
+  readonly isRevoked: RevocationCheck | null;
+}
+
 export class LiveCredentials {
-  readonly revocations: Revocations;
+  readonly revocations = new Revocations();
   readonly #files: TlsFiles;
+  readonly #policy: TlsPolicy;
   readonly #log: TlsLog;
   readonly #onChange: ((now: TlsCredentials) => void)[] = [];
-  #current: TlsCredentials;
+  #current: Loaded;
   /** The state of the files that were read last, and of those that were seen last. */
   #read: string;
   #seen: string;
 
-  private constructor(files: TlsFiles, log: TlsLog, state: string) {
+  private constructor({ files, policy, log }: Source, loaded: Loaded, state: string) {
     this.#files = files;
+    this.#policy = policy;
     this.#log = log;
     this.#read = state;
     this.#seen = state;
-    this.#current = readCredentials(files);
-    this.revocations = new Revocations(this.#current.crl);
-    this.#checkDates();
+    this.#current = loaded;
+    this.#apply();
     process.on("SIGHUP", () => void this.#reload());
     setInterval(() => void this.#look(), LOOK_MS).unref();
     setInterval(() => this.#checkDates(), DATES_MS).unref();
   }
 
-  /** Rejects with StartError if the files are of no use. */
-  static async open(files: TlsFiles, log: TlsLog): Promise<LiveCredentials> {
-    return new LiveCredentials(files, log, await stateOf(files));
+  /** Rejects with StartError if the files cannot be used. */
+  static async open(
+    files: TlsFiles,
+    log: TlsLog,
+    policy: TlsPolicy = {},
+  ): Promise<LiveCredentials> {
+    const state = await stateOf(files);
+    return new LiveCredentials({ files, policy, log }, await load(files, policy), state);
   }
 
   get current(): TlsCredentials {
@@ -62,33 +87,50 @@ export class LiveCredentials {
     this.#read = await stateOf(this.#files);
     const { cert } = this.#files;
     try {
-      this.#current = readCredentials(this.#files);
+      this.#current = await load(this.#files, this.#policy);
     } catch (error) {
       if (!(error instanceof StartError)) throw error;
       this.#log.error(`${error.message}; the old files stay in use`);
       return;
     }
     this.#log.info(`read ${cert} anew: it is valid until ${this.#current.certificate.validTo}`);
+    this.#apply();
+  }
+
+  #apply(): void {
+    const { isRevoked, authorities } = this.#current;
     this.#checkDates();
     for (const run of this.#onChange) run(this.#current);
-    await this.revocations.update(this.#current.crl);
+    if (isRevoked !== null) this.revocations.update(isRevoked, authorities);
   }
 
   #checkDates(): void {
-    const { certificate, authority } = this.#current;
-    const { cert, ca } = this.#files;
+    const { certificate, authority, isRevoked } = this.#current;
+    const { cert, ca, crl } = this.#files;
     const now = Date.now();
     const lines = [
       datesLine(certificate, cert, now),
       authority && ca && datesLine(authority, ca, now),
+      isRevoked && isRevoked.expiresAt < now && `the revocation list ${crl} has expired: renew it`,
     ];
     for (const line of lines) if (line) this.#log.warn(line);
   }
 }
 
+async function load(files: TlsFiles, policy: TlsPolicy): Promise<Loaded> {
+  // Imported here, as most nodes never need it.
+  const lists = files.crl === null ? null : await import("../../certs/revoked.ts");
+  const credentials = readCredentials(files, policy);
+  const { crl } = credentials;
+  if (lists === null || crl === null) return { ...credentials, isRevoked: null };
+  const isRevoked = parsed(files.crl, "revocation list", () => lists.revokedBy(crl));
+  return { ...credentials, isRevoked };
+}
+
 /** Changes whenever one of the files does, also by a link on the way to it. */
-async function stateOf({ cert, key, ca, crl }: TlsFiles): Promise<string> {
-  const files = [cert, key, ca, crl].filter((file) => file !== null);
+async function stateOf({ cert, key, ca, crl, outgoing }: TlsFiles): Promise<string> {
+  const all = [cert, key, ca, crl, outgoing?.cert, outgoing?.key];
+  const files = all.filter((file) => typeof file === "string");
   const states = files.map(async (file) => {
     try {
       const { ino, size, mtimeMs } = await stat(file);

@@ -1,34 +1,59 @@
-/** Closes connections whose certificates are revoked while they are open. */
+/**
+ * Refuses revoked certificates, and closes connections whose certificates are revoked later.
+ * OpenSSL's own check is not used: unlike etcd, it demands a current list from every authority.
+ */
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 
+type IsRevoked = (certificate: X509Certificate) => boolean;
+
+/** Checking a certificate takes about a millisecond, so the results are cached. */
+const RESULTS_MAX = 10_000;
+
 export class Revocations {
-  readonly #open = new Map<TLSSocket, X509Certificate>();
-  #list: string | null;
-  /** By the list that came last. Null: the list is still that of the start. */
-  #isRevoked: ((certificate: X509Certificate) => boolean) | null = null;
+  readonly #open = new Map<TLSSocket, readonly X509Certificate[]>();
+  readonly #results = new Map<string, boolean>();
+  /** Null: there is no list. */
+  #isRevoked: IsRevoked | null = null;
+  #authorities: readonly X509Certificate[] = [];
 
-  /** `list`: the one that all connections are checked against so far. */
-  constructor(list: string | null) {
-    this.#list = list;
-  }
-
-  /** The other end of the connection has shown the certificate, which was good. */
-  watch(socket: TLSSocket, certificate: X509Certificate): void {
-    // Its handshake may have begun before the list came.
-    if (this.#isRevoked?.(certificate) === true) return void socket.destroy();
-    this.#open.set(socket, certificate);
+  /** Returns false if the certificate or an issuer is revoked. Otherwise watches the connection. */
+  admit(socket: TLSSocket, certificate: X509Certificate): boolean {
+    if (this.#isRevoked === null) return true;
+    const chain = this.#chainOf(certificate);
+    if (this.#hasRevoked(chain)) return false;
+    this.#open.set(socket, chain);
     socket.once("close", () => this.#open.delete(socket));
+    return true;
   }
 
-  async update(list: string | null): Promise<void> {
-    if (list === null || list === this.#list) return;
-    this.#list = list;
-    // Imported here, as most nodes never need it.
-    const { revokedBy } = await import("../../certs/revoked.ts");
-    this.#isRevoked = revokedBy(list);
-    for (const [socket, certificate] of this.#open) {
-      if (this.#isRevoked(certificate)) socket.destroy();
+  /** `authorities` are the trusted ones, which the other end need not send. */
+  update(isRevoked: IsRevoked, authorities: readonly X509Certificate[]): void {
+    this.#isRevoked = isRevoked;
+    this.#authorities = authorities;
+    this.#results.clear();
+    for (const [socket, chain] of this.#open) {
+      if (this.#hasRevoked(chain)) socket.destroy();
     }
+  }
+
+  /** All certificates that the other end has sent, and their issuers among the authorities. */
+  #chainOf(certificate: X509Certificate): readonly X509Certificate[] {
+    const chain = new Set([certificate]);
+    for (const each of chain) {
+      if (each.issuerCertificate !== undefined) chain.add(each.issuerCertificate);
+      for (const issuer of this.#authorities) if (each.checkIssued(issuer)) chain.add(issuer);
+    }
+    return [...chain];
+  }
+
+  #hasRevoked(chain: readonly X509Certificate[]): boolean {
+    if (this.#results.size > RESULTS_MAX) this.#results.clear();
+    return chain.some((certificate) => {
+      const { fingerprint256: id } = certificate;
+      const isRevoked = this.#results.get(id) ?? this.#isRevoked?.(certificate) === true;
+      this.#results.set(id, isRevoked);
+      return isRevoked;
+    });
   }
 }

@@ -6,10 +6,12 @@ import type { Config } from "../config.ts";
 import type { Log } from "../log.ts";
 import { throttled } from "../report.ts";
 import { autoFiles } from "./auto-tls.ts";
+import { opensslCiphers, TLS_1_3_SUITES } from "./cipher-suites.ts";
 import { connectorWith } from "./connector.ts";
-import type { TlsFiles } from "./credentials.ts";
+import type { TlsFiles, TlsPolicy } from "./credentials.ts";
 import { LiveCredentials } from "./live-credentials.ts";
-import { portsWithTls } from "./tls-settings.ts";
+import { portsWithTls, tlsWarnings } from "./tls-settings.ts";
+import { certificateCheck } from "./trust.ts";
 
 export interface Security {
   /** Makes each port speak TLS. Null: it does not. */
@@ -29,46 +31,78 @@ const CONNECT_MS = 10_000;
 /** Rejects with StartError if a file is of no use. */
 export async function openSecurity(config: Config, log: Log): Promise<Security> {
   const has = portsWithTls(config);
-  const open = (files: TlsFiles) => LiveCredentials.open(files, log);
+  const open = (files: TlsFiles) => LiveCredentials.open(files, log, policyOf(config));
   const clients = has.clients ? await open(await clientFiles(config)) : null;
   const peers = has.peers ? await open(await peerFiles(config)) : null;
-  if ((has.clients || has.peers) && config.allowPlain) log.warn(PLAIN_LINE);
+  for (const line of tlsWarnings(config)) log.warn(line);
   const own = clients ?? peers;
-  const verifies = clients === null ? !config.peerAutoTls : !config.autoTls;
   const dispatcher =
     own === null
       ? getGlobalDispatcher()
       : new Agent({
           connect: connectorWith({
             credentials: own,
-            verifies,
-            // If this node's client port has no TLS, those of the others may have none.
-            allowPlain: config.allowPlain || clients === null,
+            verifies: clients === null ? !config.peerAutoTls : !config.autoTls,
+            check: certificateCheck(own.revocations, { commonNames: [], hosts: [] }),
+            allowPlain: mayConnectPlain(config, config.clientListen),
             timeoutMs: CONNECT_MS,
           }),
         });
-  const listener = (
-    credentials: LiveCredentials,
-    clientCertificates: TlsOptions["clientCertificates"],
-    nameOf: (address: string) => string,
-  ) => {
-    const onRefused = throttled((address: string, why: string) => {
-      log.warn(`refused: ${nameOf(address)}: ${why}`);
-    });
-    const { allowPlain } = config;
-    return { credentials, clientCertificates, allowPlain, onRefused };
-  };
-  const { clientCertAuth, trustedCaFile, peerAutoTls } = config;
-  const optional = trustedCaFile === null ? "ignored" : "optional";
-  const ofClients = clientCertAuth ? "required" : optional;
-  const ofPeers = peerAutoTls ? "ignored" : "required";
   return {
-    clientPort: clients && listener(clients, ofClients, (address) => `a client at ${address}`),
-    peerPort: peers && listener(peers, ofPeers, (address) => `${address} at --peer-listen`),
+    clientPort: clients && clientPort(clients, config, log),
+    peerPort: peers && peerPort(peers, config, log),
     connectorTo: peers === null ? null : connectorsWith(peers, config, log),
     dispatcher,
     certificateEnds: () => endsOf({ clients, peers }),
   };
+}
+
+function policyOf({ tlsMinVersion, tlsMaxVersion, cipherSuites }: Config): TlsPolicy {
+  const ciphers = opensslCiphers(cipherSuites);
+  const hasNoSuite = cipherSuites.length > 0 && ciphers.length === 0;
+  return {
+    minVersion: tlsMinVersion === "TLS1.3" || hasNoSuite ? "TLSv1.3" : "TLSv1.2",
+    maxVersion: tlsMaxVersion === "TLS1.3" ? "TLSv1.3" : "TLSv1.2",
+    ...(ciphers.length > 0 && { ciphers: [...TLS_1_3_SUITES, ...ciphers].join(":") }),
+  };
+}
+
+/** If this node listens without TLS, the others may do so too. */
+function mayConnectPlain({ allowPlain }: Config, own: Config["clientListen"]): boolean {
+  return allowPlain || own.some(({ isTls }) => !isTls);
+}
+
+function clientPort(credentials: LiveCredentials, config: Config, log: Log): TlsOptions {
+  const { clientCertAllowedCn: commonNames, clientCertAllowedHostname: hosts } = config;
+  const optional = config.trustedCaFile === null ? "ignored" : "optional";
+  return {
+    credentials,
+    clientCertificates: config.clientCertAuth ? "required" : optional,
+    check: certificateCheck(credentials.revocations, { commonNames, hosts }),
+    identifies: config.clientCertUsers,
+    allowPlain: config.allowPlain,
+    onRefused: throttled((address: string, why: string) => {
+      log.warn(`refused: a client at ${address}: ${why}`);
+    }),
+  };
+}
+
+function peerPort(credentials: LiveCredentials, config: Config, log: Log): TlsOptions {
+  return {
+    credentials,
+    clientCertificates: config.peerAutoTls ? "ignored" : "required",
+    check: peerCheck(credentials, config),
+    identifies: !config.peerSkipNameCheck,
+    allowPlain: config.allowPlain,
+    onRefused: throttled((address: string, why: string) => {
+      log.warn(`refused: ${address} at --peer-listen: ${why}`);
+    }),
+  };
+}
+
+function peerCheck({ revocations }: LiveCredentials, config: Config) {
+  const { peerCertAllowedCn: commonNames, peerCertAllowedHostname: hosts } = config;
+  return certificateCheck(revocations, { commonNames, hosts });
 }
 
 function endsOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
@@ -80,9 +114,6 @@ function endsOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
   return ends;
 }
 
-const PLAIN_LINE =
-  "--allow-plain: anyone can still use this node without TLS. Leave it out when all use https://";
-
 async function clientFiles(config: Config): Promise<TlsFiles> {
   const { certFile: cert, keyFile: key, trustedCaFile: ca, clientCrlFile: crl } = config;
   return cert === null || key === null
@@ -92,22 +123,23 @@ async function clientFiles(config: Config): Promise<TlsFiles> {
 
 async function peerFiles(config: Config): Promise<TlsFiles> {
   const { peerCertFile: cert, peerKeyFile: key, peerTrustedCaFile: ca, peerCrlFile: crl } = config;
-  return cert === null || key === null ? autoFiles(config) : { cert, key, ca, crl };
+  if (cert === null || key === null) return autoFiles(config);
+  const { peerClientCertFile, peerClientKeyFile } = config;
+  if (peerClientCertFile === null || peerClientKeyFile === null) return { cert, key, ca, crl };
+  return { cert, key, ca, crl, outgoing: { cert: peerClientCertFile, key: peerClientKeyFile } };
 }
 
-function connectorsWith(
-  credentials: LiveCredentials,
-  { peerAutoTls, allowPlain }: Config,
-  log: Log,
-) {
+function connectorsWith(credentials: LiveCredentials, config: Config, log: Log) {
   return (name: NodeId, timeoutMs: number): buildConnector.connector => {
     const onProblem = throttled((text: string) => {
       log.error(`cannot reach ${name} at ${text}`);
     });
     return connectorWith({
       credentials,
-      verifies: !peerAutoTls,
-      allowPlain,
+      verifies: !config.peerAutoTls,
+      check: peerCheck(credentials, config),
+      // In etcd the scheme of a peer URL decides, which lets members move to TLS one by one.
+      allowPlain: config.isEtcd || mayConnectPlain(config, config.peerListen),
       name,
       timeoutMs,
       onProblem,

@@ -18,6 +18,7 @@ export interface UserAdminDeps extends AuthenticatorDeps {
   readonly freshness: Freshness;
   readonly authenticator: Authenticator;
   readonly propagation: Propagation;
+  readonly sessionMs?: number | undefined;
 }
 
 export interface NewToken {
@@ -108,7 +109,7 @@ export class UserAdmin {
       throw new ServiceError("AUTH_NOT_ENABLED", "there are no users yet");
     const author = await authenticator.verify(password, call.client);
     if (signedTokens !== null) return signedTokens.sign(author);
-    const about = { user: author.user, purpose: null, ttlMs: SESSION_MS };
+    const about = { user: author.user, purpose: null, ttlMs: this.#deps.sessionMs ?? SESSION_MS };
     return this.#newToken(about, { ...call, author });
   }
 

@@ -1,0 +1,121 @@
+/** Reads etcd's flags and variables, in Go's syntax and with etcd's precedence. */
+import { variableText } from "../../lib/node-text.ts";
+import { nearestName, parseBoolean, parseDuration } from "../../lib/parse.ts";
+import { ConfigError, type Given } from "../config.ts";
+import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** What the operator has configured. */
+export interface EtcdInput {
+  /**
+   * By the name of the flag. A bool is `true` or `false`, a number is decimal, and a duration is a
+   * number of milliseconds. Empty text means the default.
+   */
+  readonly values: ReadonlyMap<string, Given>;
+  readonly warnings: readonly string[];
+  readonly isFromFile: boolean;
+}
+
+const MUST: Readonly<Record<FlagType, string>> = {
+  text: "",
+  bool: "use true or false",
+  number: "use a whole number",
+  duration: "use a duration such as 500ms, 5s or 1h30m",
+};
+
+/** Checks a value, and brings it into the form of `EtcdInput`. Throws ConfigError. */
+export function normalized(type: FlagType, { text, where }: Given): Given {
+  const value = type === "text" ? text : PARSERS[type](text.trim());
+  if (value !== null) return { text: String(value), where };
+  throw new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${MUST[type]}`);
+}
+
+const PARSERS = { bool: parseBoolean, number: goInteger, duration: goDurationMs } as const;
+
+function goInteger(text: string): number | null {
+  const [, sign, digits] = /^([+-]?)(0[xob][\da-f_]+|\d[\d_]*)$/i.exec(text) ?? [];
+  const value = Number(digits?.replaceAll("_", "").replace(/^0(?=\d)/, "0o"));
+  if (!Number.isFinite(value)) return null;
+  return sign === "-" ? -value : value;
+}
+
+/** Go also has a bare zero, a sign, and units below a millisecond. */
+export function goDurationMs(text: string): number | null {
+  if (text === "0") return 0;
+  const inMs = text.replace(/^[+-]/, "").replace(/([\d.]+)([nuµμ])s/g, (_, count, unit) => {
+    return `${(Number(count) / (unit === "n" ? 1e6 : 1e3)).toFixed(6)}ms`;
+  });
+  const ms = parseDuration(inMs);
+  return ms !== null && text.startsWith("-") ? -ms : ms;
+}
+
+/** Returns null if the arguments ask for help. Throws ConfigError. */
+export function parseArguments(args: readonly string[]): ReadonlyMap<string, Given> | null {
+  const values = new Map<string, Given>();
+  const rest = [...args];
+  for (let arg; (arg = rest.shift()) !== undefined; ) {
+    if (arg === "--" && rest.length === 0) break;
+    const [, name, inline] = /^--?([^-=][^=]*)(?:=(.*))?$/s.exec(arg) ?? [];
+    if (name === undefined) throw strayArgument(arg === "--" ? (rest[0] ?? "") : arg);
+    if (name === "h" || name === "help") return null;
+    const flag = etcdFlags.get(name);
+    if (flag === undefined) {
+      const advice = `did you mean --${nearestName(name, etcdFlags.keys())}?`;
+      throw new ConfigError(`flag provided but not defined: -${name}: ${advice}`);
+    }
+    const text = inline ?? (flag.type === "bool" || isObsolete(name) ? "true" : rest.shift());
+    if (text === undefined) throw new ConfigError(`flag needs an argument: -${name}`);
+    values.set(name, normalized(flag.type, { text, where: `--${name}` }));
+  }
+  return values;
+}
+
+function strayArgument(arg: string): ConfigError {
+  if (arg === "gateway" || arg === "grpc-proxy") {
+    return new ConfigError(`etcd ${arg} is not included: run etcd's own, which works with Quorate`);
+  }
+  const advice = parseBoolean(arg) === null ? "" : `: write a boolean as --flag=${arg}`;
+  return new ConfigError(`${JSON.stringify(arg)} is not a valid flag${advice}`);
+}
+
+/** The variables that set a flag, by its name. Empty ones count as unset. */
+export function flagVariables(env: Environment): ReadonlyMap<string, Given> {
+  const values = new Map<string, Given>();
+  for (const name of etcdFlags.keys()) {
+    const where = etcdVariableOf(name);
+    // The first name in a file may start with a byte order mark.
+    const text = variableText(env[where] ?? env[`\ufeff${where}`] ?? "");
+    // Images set ETCD_VERSION to say what they contain.
+    if (text !== "" && name !== "version") values.set(name, { text, where });
+  }
+  return values;
+}
+
+/** Adds the variables to the flags. As in etcd, a setting must not be given in both ways. */
+export function withVariables(flags: ReadonlyMap<string, Given>, env: Environment): EtcdInput {
+  const values = new Map(flags);
+  for (const [name, given] of flagVariables(env)) {
+    if (flags.has(name)) {
+      throw new ConfigError(
+        `conflicting environment variable is shadowed by corresponding command-line flag: ` +
+          `unset ${given.where}, or remove --${name}`,
+      );
+    }
+    values.set(name, normalized(etcdFlags.get(name)?.type ?? "text", given));
+  }
+  const known = new Set([...etcdFlags.keys()].map(etcdVariableOf));
+  // Values are not logged: ETCD_ROOT_PASSWORD is a common one.
+  const unknown = Object.keys(env).filter((name) => {
+    return name.startsWith("ETCD_") && !known.has(name) && env[name] !== "";
+  });
+  const warning = `unrecognized environment variables are ignored: ${unknown.join(", ")}`;
+  return { values, warnings: unknown.length === 0 ? [] : [warning], isFromFile: false };
+}
+
+/** For `quorate serve`, which reads none of etcd's variables. */
+export function ignoredVariableWarnings(env: Environment): readonly string[] {
+  const names = [...flagVariables(env).values()].map(({ where }) => where);
+  if (names.length === 0) return [];
+  return [`quorate serve ignores ${names.join(", ")}: run quorate etcd to use etcd's settings`];
+}

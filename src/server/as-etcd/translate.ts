@@ -1,0 +1,237 @@
+/** Turns etcd's configuration into that of a node. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { nodeIdFor } from "../../cluster/member-names.ts";
+import { VALUE_BYTES_MAX } from "../../kv/key.ts";
+import { TXN_LENGTH_MAX } from "../../kv/operation.ts";
+import { readTextFile, variableText } from "../../lib/node-text.ts";
+import { UNIT_MS } from "../../lib/parse.ts";
+import { type Config, ConfigError, configFrom, type Given } from "../config.ts";
+import { flagOf, type Key, keys, variableOf } from "../settings.ts";
+import { translateAddresses } from "./addresses.ts";
+import { etcdFlags, type FlagName } from "./flags.ts";
+import {
+  type Environment,
+  type EtcdInput,
+  flagVariables,
+  goDurationMs,
+  withVariables,
+} from "./sources.ts";
+import { Translation } from "./translation.ts";
+import { CLIENT_ALLOWED_CN, parseConfigFile } from "./yaml-file.ts";
+
+export interface Translated {
+  readonly config: Config;
+  readonly warnings: readonly string[];
+}
+
+/** Flags whose text is the value of their setting. */
+const UNCHANGED: readonly FlagName[] = [
+  "initial-cluster-state",
+  "initial-cluster-token",
+  "strict-reconfig-check",
+  "cert-file",
+  "key-file",
+  "trusted-ca-file",
+  "client-crl-file",
+  "client-cert-allowed-hostname",
+  "peer-cert-file",
+  "peer-key-file",
+  "peer-client-cert-file",
+  "peer-client-key-file",
+  "peer-trusted-ca-file",
+  "peer-crl-file",
+  "peer-cert-allowed-cn",
+  "peer-cert-allowed-hostname",
+  "peer-skip-client-san-verification",
+  "cipher-suites",
+  "tls-min-version",
+  "tls-max-version",
+  "auth-token",
+];
+
+const ELECTION_MS_MAX = 50_000;
+const PROGRESS_MS = 10 * UNIT_MS.m;
+
+/**
+ * `flags` is the result of `parseArguments`. Settings that etcd's configuration leaves open, such
+ * as backups, are taken from the `QUORATE_*` variables. Throws InputError.
+ */
+export function translate(flags: ReadonlyMap<string, Given>, env: Environment): Translated {
+  const input = inputOf(flags, env);
+  const to = new Translation(input);
+  const own = (key: Key): Given | null => {
+    const where = variableOf(flagOf(key));
+    const text = variableText(env[where] ?? "");
+    return text === "" ? null : { text, where };
+  };
+  const name = to.get("name")?.text ?? "default";
+  const dataDir = (to.get("data-dir") ?? own("dataDir"))?.text ?? `${name}.etcd`;
+  to.isFirstStart = !["identity.json", "member"].some((each) => existsSync(join(dataDir, each)));
+  to.set("name", nodeIdFor(name), "name");
+  to.set("dataDir", dataDir, "data-dir");
+  refuseUnsupported(input, to.isFirstStart);
+  for (const flag of UNCHANGED) copy(to, flag);
+  const allowedCn = input.values.get(CLIENT_ALLOWED_CN);
+  if (allowedCn?.text) to.settings.set("clientCertAllowedCn", allowedCn);
+  translateAddresses(to);
+  translateSecurity(to);
+  translateTimes(to);
+  translateLimits(to);
+  translateCompaction(to);
+  translateLog(to);
+  const walDir = to.get("wal-dir")?.text;
+  const mode = {
+    isEtcd: true,
+    etcdName: name,
+    walDir: walDir === undefined ? null : resolve(walDir),
+    forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
+  };
+  // The image sets these two for quorate serve.
+  const shadowed = keys.filter((key) => key !== "dataDir" && key !== "clientListen");
+  for (const key of shadowed.filter((each) => to.settings.has(each) && own(each) !== null)) {
+    to.warn(`${own(key)?.where} is ignored, as etcd's configuration decides this setting`);
+  }
+  try {
+    const config = configFrom((key) => to.settings.get(key) ?? own(key), mode);
+    return { config, warnings: to.warnings };
+  } catch (error) {
+    if (error instanceof ConfigError) error.message = withEtcdFlags(error.message);
+    throw error;
+  }
+}
+
+/** Replaces the flags of `quorate serve` in a message by those of etcd. */
+export function withEtcdFlags(message: string): string {
+  return message.replace(/--([a-z-]+)/g, (whole, name: string) => {
+    if (etcdFlags.has(name)) return whole;
+    const found = [...etcdFlags].find(([, flag]) => {
+      return flag.use === "mapped" && flag.setting !== null && flagOf(flag.setting) === name;
+    });
+    return found === undefined ? whole : `--${found[0]}`;
+  });
+}
+
+/** As in etcd, a file replaces all flags and variables. */
+function inputOf(flags: ReadonlyMap<string, Given>, env: Environment): EtcdInput {
+  const variables = flagVariables(env);
+  const file = [flags, variables].map((all) => all.get("config-file")).find((one) => one?.text);
+  if (file === undefined) return withVariables(flags, env);
+  const input = parseConfigFile(readTextFile(file.text, `${file.where} ${file.text}`), file.text);
+  const ignored = [...flags, ...variables].filter(([name]) => name !== "config-file");
+  if (ignored.length === 0) return input;
+  const names = ignored.map(([, { where }]) => where).join(", ");
+  return { ...input, warnings: [...input.warnings, `ignored, as ${file.text} is used: ${names}`] };
+}
+
+function refuseUnsupported({ values }: EtcdInput, isFirstStart: boolean): void {
+  for (const [name, { text, where }] of values) {
+    const flag = etcdFlags.get(name);
+    if (flag?.use === "refused" && text !== "" && flag.refuses(text, isFirstStart)) {
+      throw new ConfigError(`${where} is refused. ${flag.note}`);
+    }
+  }
+}
+
+function copy(to: Translation, name: FlagName): void {
+  const given = to.get(name);
+  const flag = etcdFlags.get(name);
+  if (given !== null && flag?.use === "mapped" && flag.setting !== null) {
+    to.settings.set(flag.setting, given);
+  }
+}
+
+function translateSecurity(to: Translation): void {
+  const has = (flag: FlagName) => to.get(flag) !== null;
+  to.set("insecure", true, "listen-client-urls");
+  to.set("allowOrigin", to.get("cors")?.text ?? "*", "cors");
+  // In etcd an authority alone makes certificates mandatory, but does not make them users.
+  const namesUsers = to.isOn("client-cert-auth");
+  if (namesUsers || has("trusted-ca-file")) to.set("clientCertAuth", true, "client-cert-auth");
+  to.set("clientCertUsers", namesUsers, "client-cert-auth");
+  if (to.isOn("auto-tls") && !has("cert-file")) to.set("autoTls", true, "auto-tls");
+  if (to.isOn("peer-auto-tls") && !has("peer-cert-file")) {
+    to.set("peerAutoTls", true, "peer-auto-tls");
+  }
+  const verifying = (["peer-client-cert-auth", "peer-trusted-ca-file"] as const).find((flag) => {
+    return has(flag) && to.get(flag)?.text !== "false";
+  });
+  if (verifying !== undefined && !has("peer-cert-file")) {
+    throw new ConfigError(
+      `${to.get(verifying)?.where} needs --peer-cert-file: without it, no member is verified`,
+    );
+  }
+  const years = to.number("self-signed-cert-validity");
+  if (years !== 0) to.set("autoTlsDays", 365 * Math.min(years, 100), "self-signed-cert-validity");
+  if (to.number("auth-token-ttl") !== 0) copy(to, "auth-token-ttl");
+}
+
+function translateTimes(to: Translation): void {
+  const heartbeatMs = Number(to.get("heartbeat-interval")?.text ?? 100);
+  const electionMs = Number(to.get("election-timeout")?.text ?? 1_000);
+  if (heartbeatMs <= 0) throw new ConfigError("--heartbeat-interval must be greater than 0");
+  if (electionMs < 5 * heartbeatMs || electionMs > ELECTION_MS_MAX) {
+    throw new ConfigError(
+      `--election-timeout is ${electionMs}: use at least 5 times --heartbeat-interval ` +
+        `(${heartbeatMs}), and at most ${ELECTION_MS_MAX}`,
+    );
+  }
+  to.set("heartbeatMs", Math.max(heartbeatMs, 10), "heartbeat-interval");
+  to.set("electionMs", Math.max(electionMs, 50), "election-timeout");
+  const given = to.number("watch-progress-notify-interval");
+  const progressMs = given > 0 ? within(given, 100, UNIT_MS.d) : PROGRESS_MS;
+  to.set("watchProgressMs", progressMs, "watch-progress-notify-interval");
+}
+
+function translateLimits(to: Translation): void {
+  const quota = to.number("quota-backend-bytes");
+  if (quota > 0) to.set("quotaBytes", within(quota, 4_096, 1024 ** 4), "quota-backend-bytes");
+  if (quota < 0) to.warn("--quota-backend-bytes cannot be disabled: the default quota applies");
+  const request = to.number("max-request-bytes");
+  if (request > 0)
+    to.set("valueBytes", within(request, 1_024, VALUE_BYTES_MAX), "max-request-bytes");
+  if (request > VALUE_BYTES_MAX) {
+    to.warn(`--max-request-bytes is ${request}, but a value has at most ${VALUE_BYTES_MAX} bytes`);
+  }
+  const learners = to.get("max-learners") && within(to.number("max-learners"), 0, 255);
+  if (learners !== null) to.set("maxLearners", learners, "max-learners");
+  const operations = to.number("max-txn-ops");
+  if (operations > TXN_LENGTH_MAX) {
+    to.warn(`--max-txn-ops is ${operations}, but the limit is ${TXN_LENGTH_MAX} operations`);
+  }
+}
+
+function within(value: number, min: number, max: number): number {
+  return Math.min(Math.max(Math.round(value), min), max);
+}
+
+function translateCompaction(to: Translation): void {
+  const mode = to.choice("auto-compaction-mode", ["periodic", "revision"]) ?? "periodic";
+  const { text = "0", where = "" } = to.get("auto-compaction-retention") ?? {};
+  const unit = mode === "periodic" ? UNIT_MS.h : 1;
+  // In the mode revision, etcd takes a duration as a count of nanoseconds.
+  const perMs = mode === "periodic" ? 1 : 1e6;
+  const keep = /^\d+$/.test(text) ? Number(text) * unit : (goDurationMs(text) ?? -1) * perMs;
+  if (keep < 0) {
+    const must = "use a number of hours or revisions, or a duration such as 30m";
+    throw new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${must}`);
+  }
+  to.set("historySeconds", 0, "auto-compaction-retention");
+  if (keep === 0) return;
+  const policy = `${mode}:${within(keep, 1, 1e14)}${mode === "periodic" ? "ms" : ""}`;
+  to.set("autoCompaction", policy, "auto-compaction-retention");
+}
+
+function translateLog(to: Translation): void {
+  const level = to.choice("log-level", ["debug", "info", "warn", "error", "panic", "fatal"]);
+  if (level !== null) to.set("logLevel", level.replace(/panic|fatal/, "error"), "log-level");
+  if (to.isOn("debug")) to.set("logLevel", "debug", "debug");
+  const format = to.choice("log-format", ["json", "console"]);
+  to.set("logFormat", format === "console" ? "pretty" : "json", "log-format");
+  const outputs = (to.get("log-outputs") ?? to.get("log-output"))?.text ?? "default";
+  const places = outputs.split(",").map((place) => {
+    return place.trim().replace(/^(default|systemd\/journal)$/, "stderr");
+  });
+  to.set("logOutput", [...new Set(places)].join(), "log-outputs");
+  if (to.isOn("enable-log-rotation")) to.warn("--enable-log-rotation has no effect");
+}

@@ -1,0 +1,24 @@
+/** The addresses of `--metrics-listen`, which serve metrics and probes, and no data. */
+import { createServer, type RequestListener } from "node:http";
+import Fastify from "fastify";
+import { peerLimit } from "../net/connection-limits.ts";
+import { Listener } from "../net/listener.ts";
+
+const PATHS = /^\/(metrics|health|version|(livez|readyz)(\/[\w-]+)?)(\?|$)/;
+/** A few scrapers and probes connect. The oldest connection makes room for a new one. */
+const CONNECTIONS_MAX = 32;
+const REQUEST_MS = 10_000;
+
+/** `serve` is the handler of the client port, so that both give the same responses. */
+export function metricsListener(serve: RequestListener): Listener {
+  const server = createServer({ requestTimeout: REQUEST_MS }, (request, response) => {
+    const { method, url = "" } = request;
+    if ((method === "GET" || method === "HEAD") && PATHS.test(url)) return serve(request, response);
+    response.writeHead(404, { "content-type": "text/plain; charset=utf-8" });
+    response.end("this port serves only /metrics, /health, /livez, /readyz and /version\n");
+  });
+  // Pipelined requests could otherwise queue any amount of work.
+  server.maxRequestsPerSocket = 1;
+  const app = Fastify({ serverFactory: () => server });
+  return new Listener({ app, limit: peerLimit(CONNECTIONS_MAX), silenceMs: REQUEST_MS });
+}
