@@ -90,7 +90,7 @@ sim: $(stamp) ## Simulate clusters in trouble: make sim SECONDS=600 JOBS=2
 		--base "$(shell git rev-parse --short HEAD 2>/dev/null)-"
 
 fuzz: $(stamp) ## Feed all decoders with damaged bytes: make fuzz SECONDS=60
-	@node_modules/.bin/node test/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1)
+	@node_modules/.bin/node test/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1) $(if $(ONLY),--target "$(ONLY)")
 
 model: $(stamp) ## Go through all behaviours of small clusters: make model SECONDS=300
 	@node_modules/.bin/node test/model/main.ts --seconds $(or $(SECONDS),300)

@@ -295,8 +295,8 @@ interface ByteArrays {
 const { prototype } = (globalThis as unknown as { readonly Buffer: ByteArrays }).Buffer;
 
 /** Bytes as a string of one character a byte; such strings compare bytewise with `<`. */
-export function byteString(bytes: Uint8Array): string {
-  return prototype.latin1Slice.call(bytes, 0, bytes.length);
+export function byteString(bytes: Uint8Array, start = 0, end = bytes.length): string {
+  return prototype.latin1Slice.call(bytes, start, end);
 }
 
 /** The bytes of a byte string. */

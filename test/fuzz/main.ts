@@ -1,8 +1,10 @@
 /**
- * The fuzzer of all decoders from the command line: `make fuzz SECONDS=60`, or one target again:
+ * The fuzzer of all decoders from the command line: `make fuzz SECONDS=60`, or only the targets
+ * whose names begin with a text:
  * `node test/fuzz/main.ts --seed 7 --target messages`.
  */
 import { parseArgs } from "node:util";
+import { http2Targets } from "./http2-targets.ts";
 import { peerTargets } from "./peer-targets.ts";
 import { fuzzAll, type Tally } from "./runner.ts";
 import { storageTargets } from "./storage-targets.ts";
@@ -16,8 +18,10 @@ const { values } = parseArgs({
 });
 
 const REPORT_MS = 5_000;
-const all = [...peerTargets, ...storageTargets];
-const targets = all.filter(({ name }) => values.target === undefined || name === values.target);
+const all = [...peerTargets, ...storageTargets, ...http2Targets];
+const targets = all.filter(
+  ({ name }) => values.target === undefined || name.startsWith(values.target),
+);
 
 function total(tallies: readonly Tally[]): number {
   return tallies.reduce((sum, { inputs }) => sum + inputs, 0);

@@ -1,0 +1,295 @@
+/**
+ * The server's side of an HTTP/2 connection (RFC 9113), without push and priorities. It is a pure
+ * state machine: bytes go in by `receive`, bytes come out by `takeOutput`, and time is an argument
+ * of `tick`.
+ */
+import { FloodGuard, SETTINGS_COST } from "./flood-guard.ts";
+import { checkSize, type Frame, FrameReader } from "./frame-reader.ts";
+import { FrameWriter } from "./frame-writer.ts";
+import { checkPriority, HeaderBlocks } from "./header-blocks.ts";
+import {
+  ConnectionError,
+  demand,
+  ErrorCode,
+  Flag,
+  FRAME_BYTES_MAX,
+  FrameType,
+  Setting,
+  TABLE_BYTES,
+  UINT31_MAX,
+  uint32At,
+  WINDOW_BYTES,
+} from "./protocol.ts";
+import { WRITE_BYTES_MAX } from "./sender.ts";
+import type { Stream } from "./stream.ts";
+import { Streams } from "./streams.ts";
+
+export interface Http2Limits {
+  readonly streamsMax: number;
+  /** The decoded header fields of a request, with 32 bytes for each field. */
+  readonly headerBytesMax: number;
+  /** The time for the preface with the first SETTINGS, and for a header block to end. */
+  readonly headersTimeoutMs: number;
+  /** How long a response may wait for a window, or a write for the socket, without progress. */
+  readonly stallTimeoutMs: number;
+  /** How long a connection without streams may be silent. */
+  readonly idleTimeoutMs: number;
+}
+
+export interface ConnectionHost {
+  /** A request has begun. Set the handler of its stream before returning. */
+  onStream(stream: Stream): void;
+  /** Asks for a call of `takeOutput`. `lazily`: a few milliseconds later is soon enough. */
+  onOutput(when: "now" | "lazily"): void;
+}
+
+/** The windows of the streams bound what a client sends, so this one only has to stay open. */
+const CONNECTION_WINDOW_BYTES = 16 * 1024 * 1024;
+/** Only control frames pile up behind a write. This is enough for a reset of 20,000 streams. */
+const UNWRITTEN_BYTES_MAX = 2 * WRITE_BYTES_MAX;
+/** A longer time between two ticks is a pause of this process, and not the client's fault. */
+const TICK_MS_MAX = 2_000;
+/** After the first GOAWAY, requests that are on their way are accepted for at most this long. */
+const GRACE_MS = 1_000;
+const SETTING_BYTES = 6;
+const FRAME_SIZE_SETTING_MAX = 2 ** 24 - 1;
+const SHUTDOWN_PING = Uint8Array.of(0x67, 0x6f, 0x20, 0x61, 0x77, 0x61, 0x79, 0x21);
+
+export class Connection {
+  private readonly host: ConnectionHost;
+  private readonly limits: Http2Limits;
+  private readonly reader = new FrameReader();
+  private readonly writer = new FrameWriter();
+  private readonly guard = new FloodGuard();
+  private readonly blocks: HeaderBlocks;
+  private readonly streams: Streams;
+  /** `announced`: the first GOAWAY is sent. `draining`: the second, with the last stream. */
+  private state: "open" | "announced" | "draining" | "closed" = "open";
+  private hasSettings = false;
+  /** Received since the last window update for the connection. */
+  private unacknowledgedBytes = 0;
+  /** The bytes of the output that acknowledge a PING. */
+  private lazyBytes = 0;
+  private isWriting = false;
+  private onWritten: (() => void)[] | null = null;
+  private tickedAt: number;
+  /** How long each of these conditions has lasted. */
+  private readonly elapsedMs = { silent: 0, inHeaders: 0, writing: 0, announced: 0 };
+
+  constructor(host: ConnectionHost, limits: Http2Limits, now: number) {
+    const { writer, guard } = this;
+    this.host = host;
+    this.limits = limits;
+    this.tickedAt = now;
+    this.blocks = new HeaderBlocks(limits.headerBytesMax);
+    this.streams = new Streams({
+      writer,
+      guard,
+      streamsMax: limits.streamsMax,
+      onStream: (stream) => host.onStream(stream),
+      onOutput: () => host.onOutput("now"),
+    });
+    writer.settings([
+      [Setting.maxConcurrentStreams, limits.streamsMax],
+      [Setting.maxHeaderListSize, limits.headerBytesMax],
+    ]);
+    writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - WINDOW_BYTES);
+  }
+
+  /** Whether `takeOutput` would return something once the current write has ended. */
+  get hasOutput(): boolean {
+    return this.writer.bytes > 0 || this.streams.sender.canSend;
+  }
+
+  /** No stream is left and none can begin. Write the remaining output, and close the socket. */
+  get isFinished(): boolean {
+    return this.state === "closed" || (this.state === "draining" && this.streams.open.size === 0);
+  }
+
+  /** Handlers get views of `input`, so it must not be changed afterwards. */
+  receive(input: Uint8Array): void {
+    if (this.state === "closed") return;
+    this.elapsedMs.silent = 0;
+    try {
+      this.reader.read(input, this.onFrame);
+      if (this.isWriting && this.writer.bytes > UNWRITTEN_BYTES_MAX) {
+        throw new ConnectionError(ErrorCode.enhanceYourCalm, "the client does not read");
+      }
+    } catch (error) {
+      if (!(error instanceof ConnectionError)) throw error;
+      return this.fail(error.code, error.message);
+    }
+    const isUrgent = this.writer.bytes > this.lazyBytes || this.streams.sender.canSend;
+    if (isUrgent || this.isFinished) this.host.onOutput("now");
+    else if (this.lazyBytes > 0) this.host.onOutput("lazily");
+  }
+
+  /**
+   * Returns the bytes for one write. Unless there are none, call `written` when the socket has taken
+   * them: until then they must be kept as they are, and this returns nothing more.
+   */
+  takeOutput(): Uint8Array[] {
+    if (this.isWriting) return [];
+    this.streams.sender.fill();
+    this.isWriting = this.writer.bytes > 0;
+    this.lazyBytes = 0;
+    this.elapsedMs.writing = 0;
+    this.onWritten = this.streams.sender.takeCallbacks();
+    return this.writer.take();
+  }
+
+  written(): void {
+    const { onWritten } = this;
+    this.isWriting = false;
+    this.onWritten = null;
+    this.writer.reuse();
+    if (onWritten !== null) for (const run of onWritten) run();
+  }
+
+  /** Checks the timeouts. Call it about once a second. */
+  tick(now: number): void {
+    const { elapsedMs, limits, streams } = this;
+    const ms = Math.min(now - this.tickedAt, TICK_MS_MAX);
+    this.tickedAt = now;
+    if (this.state === "closed") return;
+    this.guard.onTime(ms);
+    if (elapsedMs.silent > 0 && !this.isWriting) this.writer.shrink();
+    elapsedMs.silent += ms;
+    if (this.blocks.isOpen || !this.hasSettings) elapsedMs.inHeaders += ms;
+    if (this.isWriting) elapsedMs.writing += ms;
+    if (this.state === "announced" && (elapsedMs.announced += ms) >= GRACE_MS) this.drain();
+    if (elapsedMs.silent > limits.idleTimeoutMs && streams.open.size === 0) this.shutDown();
+    if (elapsedMs.inHeaders > limits.headersTimeoutMs) {
+      return this.fail(ErrorCode.protocol, "headers did not arrive in time");
+    }
+    if (elapsedMs.writing > limits.stallTimeoutMs) {
+      return this.fail(ErrorCode.internal, "the client does not read");
+    }
+    for (const stream of streams.sender.waiting) {
+      // Clients of etcd resume a watch after INTERNAL_ERROR, but not after most other codes.
+      if ((stream.stalledMs += ms) > limits.stallTimeoutMs) stream.reset(ErrorCode.internal);
+    }
+  }
+
+  /**
+   * Asks the client to start no more streams, and lets the running ones finish. Requests that are on
+   * their way are still served: the response to a PING shows that there are no more (section 6.8).
+   */
+  shutDown(): void {
+    if (this.state !== "open") return;
+    this.state = "announced";
+    this.writer.goAway(UINT31_MAX, ErrorCode.none, "");
+    this.writer.ping(SHUTDOWN_PING, 0);
+    this.host.onOutput("now");
+  }
+
+  /** The socket is closed. Closes all streams, and calls all callbacks that are left. */
+  destroy(): void {
+    this.state = "closed";
+    this.streams.closeAll();
+    this.written();
+    for (const run of this.streams.sender.takeCallbacks() ?? []) run();
+    this.writer.take();
+  }
+
+  private drain(): void {
+    this.state = "draining";
+    this.streams.idMax = this.streams.lastId;
+    this.writer.goAway(this.streams.lastId, ErrorCode.none, "");
+    this.host.onOutput("now");
+  }
+
+  private fail(code: ErrorCode, reason: string): void {
+    this.state = "closed";
+    this.streams.closeAll();
+    this.writer.goAway(Math.min(this.streams.lastId, this.streams.idMax), code, reason);
+    this.host.onOutput("now");
+  }
+
+  private readonly onFrame = (frame: Frame): void => {
+    // A handler may have destroyed the connection.
+    if (this.state === "closed") return;
+    demand(this.hasSettings || frame.type === FrameType.settings, "expected SETTINGS");
+    if (this.blocks.isOpen) return this.onHeaders(frame);
+    switch (frame.type) {
+      case FrameType.data:
+        return this.onData(frame);
+      case FrameType.headers:
+      case FrameType.continuation:
+        return this.onHeaders(frame);
+      case FrameType.windowUpdate:
+        return this.streams.onWindowUpdate(frame);
+      case FrameType.rstStream:
+        return this.streams.onRstStream(frame);
+      case FrameType.ping:
+        return this.onPing(frame);
+      case FrameType.settings:
+        return this.onSettings(frame);
+      default:
+        return this.onUnused(frame);
+    }
+  };
+
+  private onData(frame: Frame): void {
+    this.unacknowledgedBytes += frame.payload.length;
+    if (this.unacknowledgedBytes >= CONNECTION_WINDOW_BYTES / 4) {
+      this.writer.windowUpdate(0, this.unacknowledgedBytes);
+      this.unacknowledgedBytes = 0;
+    }
+    this.streams.onData(frame);
+  }
+
+  private onHeaders(frame: Frame): void {
+    if (frame.type === FrameType.continuation) this.guard.spend();
+    const block = this.blocks.add(frame);
+    if (block === null) return;
+    this.elapsedMs.inHeaders = 0;
+    this.streams.onHeaders(block);
+  }
+
+  /** The acknowledgement is lazy, so that it usually shares a write with the next response. */
+  private onPing(frame: Frame): void {
+    const { streamId, flags, payload } = frame;
+    demand(streamId === 0, "PING on a stream");
+    checkSize(frame, SHUTDOWN_PING.length);
+    this.guard.spend();
+    if ((flags & Flag.ack) === 0) {
+      const before = this.writer.bytes;
+      this.writer.ping(payload, Flag.ack);
+      this.lazyBytes += this.writer.bytes - before;
+    } else if (this.state === "announced") this.drain();
+  }
+
+  private onSettings(frame: Frame): void {
+    const { streamId, flags, payload } = frame;
+    const isAck = (flags & Flag.ack) !== 0;
+    demand(streamId === 0 && (this.hasSettings || !isAck), "unexpected SETTINGS");
+    checkSize(frame, isAck ? 0 : payload.length - (payload.length % SETTING_BYTES));
+    this.guard.spend(SETTINGS_COST);
+    if (isAck) return;
+    let window: number | null = null;
+    for (let at = 0; at < payload.length; at += SETTING_BYTES) {
+      const id = uint32At(payload, at) >>> 16;
+      const value = uint32At(payload, at + 2);
+      // The last value counts, unless an earlier one is invalid.
+      if (id === Setting.initialWindowSize && (window ?? 0) <= UINT31_MAX) window = value;
+      if (id === Setting.headerTableSize && value < TABLE_BYTES) this.writer.shrinkTable();
+      demand(id !== Setting.enablePush || value <= 1, "invalid SETTINGS_ENABLE_PUSH");
+      const isFrameSize = value >= FRAME_BYTES_MAX && value <= FRAME_SIZE_SETTING_MAX;
+      demand(id !== Setting.maxFrameSize || isFrameSize, "invalid SETTINGS_MAX_FRAME_SIZE");
+    }
+    if (window !== null) this.streams.sender.setInitialWindow(window, this.streams.open.values());
+    if (!this.hasSettings) this.elapsedMs.inHeaders = 0;
+    this.hasSettings = true;
+    this.writer.settings([]);
+  }
+
+  /** A client that sends GOAWAY closes the connection itself, and unknown types must be ignored. */
+  private onUnused(frame: Frame): void {
+    const { type, streamId, payload } = frame;
+    demand(type !== FrameType.pushPromise, "clients cannot push");
+    demand(type !== FrameType.goAway || (streamId === 0 && payload.length >= 8), "invalid GOAWAY");
+    if (type === FrameType.priority) checkPriority(frame);
+    this.guard.spend();
+  }
+}

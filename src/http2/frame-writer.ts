@@ -1,0 +1,170 @@
+/** Collects the outgoing frames of a connection, so that they leave in one write. */
+import { bytesOf, putU32 } from "../lib/bytes.ts";
+import { EMPTY_TABLE } from "./hpack.ts";
+import {
+  type ErrorCode,
+  Flag,
+  FRAME_BYTES_MAX,
+  FRAME_HEADER_BYTES,
+  FrameType,
+} from "./protocol.ts";
+
+/** Larger payloads are sent from where they are. Smaller ones cost less to copy than to list. */
+const COPY_BYTES_MAX = 8 * 1024;
+const BUFFER_BYTES_MIN = 1024;
+const BUFFER_BYTES_MAX = 64 * 1024;
+const EMPTY = new Uint8Array(0);
+
+export class FrameWriter {
+  /** The size of the frames that `take` would return. */
+  bytes = 0;
+  private pieces: Uint8Array[] = [];
+  /** Holds frame headers and small payloads. From `start` to `end`, they are not in `pieces` yet. */
+  private buffer = EMPTY;
+  private start = 0;
+  private end = 0;
+  /** The last frame, if it is DATA that can grow: its stream (else 0), and where its header is. */
+  private dataStreamId = 0;
+  private frameBuffer = EMPTY;
+  private frameOffset = 0;
+  private frameLength = 0;
+  private table: "default" | "shrunk" | "empty" = "default";
+
+  /** The pieces are valid until `reuse` is called. */
+  take(): Uint8Array[] {
+    this.cut();
+    const { pieces } = this;
+    this.pieces = [];
+    this.bytes = 0;
+    this.dataStreamId = 0;
+    return pieces;
+  }
+
+  /** Everything that was taken has been written, so its memory can hold new frames. */
+  reuse(): void {
+    if (this.bytes > 0) return;
+    this.start = 0;
+    this.end = 0;
+  }
+
+  /** Frees the buffer of an idle connection. */
+  shrink(): void {
+    if (this.bytes > 0) return;
+    this.reuse();
+    this.buffer = EMPTY;
+    this.frameBuffer = EMPTY;
+  }
+
+  /** The client has lowered SETTINGS_HEADER_TABLE_SIZE, which the next block must confirm. */
+  shrinkTable(): void {
+    if (this.table === "default") this.table = "shrunk";
+  }
+
+  /** `flags`: END_STREAM or 0. */
+  headers(streamId: number, fields: Uint8Array, flags: number): void {
+    const block = this.table === "shrunk" ? Uint8Array.from([...EMPTY_TABLE, ...fields]) : fields;
+    if (this.table === "shrunk") this.table = "empty";
+    let type: number = FrameType.headers;
+    let rest = block;
+    for (; rest.length > FRAME_BYTES_MAX; rest = rest.subarray(FRAME_BYTES_MAX)) {
+      this.header(type, type === FrameType.headers ? flags : 0, streamId);
+      this.payload(rest.subarray(0, FRAME_BYTES_MAX));
+      type = FrameType.continuation;
+    }
+    this.header(type, (type === FrameType.headers ? flags : 0) | Flag.endHeaders, streamId);
+    this.payload(rest);
+  }
+
+  /** Takes at most FRAME_BYTES_MAX. Extends the last frame if that is DATA of the same stream. */
+  data(streamId: number, bytes: Uint8Array): void {
+    if (this.dataStreamId !== streamId || this.frameLength + bytes.length > FRAME_BYTES_MAX) {
+      this.header(FrameType.data, 0, streamId);
+      this.dataStreamId = streamId;
+    }
+    this.payload(bytes);
+  }
+
+  endStream(streamId: number): void {
+    if (this.dataStreamId !== streamId) this.header(FrameType.data, 0, streamId);
+    this.frameBuffer[this.frameOffset + 4] = Flag.endStream;
+    this.dataStreamId = 0;
+  }
+
+  rstStream(streamId: number, code: ErrorCode): void {
+    this.header(FrameType.rstStream, 0, streamId);
+    this.payload(wordsOf(code));
+  }
+
+  windowUpdate(streamId: number, increment: number): void {
+    this.header(FrameType.windowUpdate, 0, streamId);
+    this.payload(wordsOf(increment));
+  }
+
+  /** Without settings, it acknowledges those of the client. */
+  settings(settings: readonly (readonly [id: number, value: number])[]): void {
+    this.header(FrameType.settings, settings.length === 0 ? Flag.ack : 0, 0);
+    for (const [id, value] of settings) this.payload(Uint8Array.of(0, id, ...wordsOf(value)));
+  }
+
+  ping(payload: Uint8Array, flags: number): void {
+    this.header(FrameType.ping, flags, 0);
+    this.payload(payload);
+  }
+
+  goAway(lastStreamId: number, code: ErrorCode, reason: string): void {
+    this.header(FrameType.goAway, 0, 0);
+    this.payload(wordsOf(lastStreamId, code));
+    this.payload(bytesOf(reason));
+  }
+
+  /** Starts a frame without a payload. */
+  private header(type: number, flags: number, streamId: number): void {
+    const at = this.reserve(FRAME_HEADER_BYTES);
+    putU32(this.buffer, at, type);
+    this.buffer[at + 4] = flags;
+    putU32(this.buffer, at + 5, streamId);
+    this.dataStreamId = 0;
+    this.frameBuffer = this.buffer;
+    this.frameOffset = at;
+    this.frameLength = 0;
+  }
+
+  /** Appends to the payload of the last frame. */
+  private payload(bytes: Uint8Array): void {
+    this.frameLength += bytes.length;
+    this.frameBuffer[this.frameOffset + 1] = this.frameLength >> 8;
+    this.frameBuffer[this.frameOffset + 2] = this.frameLength;
+    if (bytes.length <= COPY_BYTES_MAX) {
+      const at = this.reserve(bytes.length);
+      this.buffer.set(bytes, at);
+    } else {
+      this.cut();
+      this.pieces.push(bytes);
+      this.bytes += bytes.length;
+    }
+  }
+
+  private reserve(bytes: number): number {
+    if (this.end + bytes > this.buffer.length) {
+      this.cut();
+      const doubled = Math.min(2 * this.buffer.length, BUFFER_BYTES_MAX);
+      this.buffer = new Uint8Array(Math.max(doubled, 2 * bytes, BUFFER_BYTES_MIN));
+      this.start = 0;
+      this.end = 0;
+    }
+    this.bytes += bytes;
+    this.end += bytes;
+    return this.end - bytes;
+  }
+
+  private cut(): void {
+    if (this.end > this.start) this.pieces.push(this.buffer.subarray(this.start, this.end));
+    this.start = this.end;
+  }
+}
+
+function wordsOf(...words: readonly number[]): Uint8Array {
+  const bytes = new Uint8Array(4 * words.length);
+  words.forEach((word, at) => putU32(bytes, 4 * at, word));
+  return bytes;
+}

@@ -1,0 +1,74 @@
+/** Joins HEADERS and CONTINUATION frames, and decodes them. */
+import type { Field } from "./fields.ts";
+import { type Frame, unpadded } from "./frame-reader.ts";
+import { HpackDecoder } from "./hpack.ts";
+import { ConnectionError, demand, ErrorCode, Flag, FrameType, uint31At } from "./protocol.ts";
+
+const PRIORITY_BYTES = 5;
+
+export interface HeaderBlock {
+  readonly streamId: number;
+  readonly isEndStream: boolean;
+  /** Null: they are too large. */
+  readonly fields: readonly Field[] | null;
+}
+
+export class HeaderBlocks {
+  private readonly decoder: HpackDecoder;
+  /** Somewhat larger lists than allowed are still decoded, so that only their stream fails. */
+  private readonly blockBytesMax: number;
+  private open: { readonly first: Frame; readonly bytes: Uint8Array; length: number } | null = null;
+
+  constructor(listBytesMax: number) {
+    this.decoder = new HpackDecoder(listBytesMax);
+    this.blockBytesMax = 2 * listBytesMax;
+  }
+
+  /** Whether a block has begun, so that the next frame must continue it. */
+  get isOpen(): boolean {
+    return this.open !== null;
+  }
+
+  /** Null: the block continues. Throws ConnectionError. */
+  add(frame: Frame): HeaderBlock | null {
+    const isLast = (frame.flags & Flag.endHeaders) !== 0;
+    if (this.open === null) {
+      demand(frame.type === FrameType.headers, "CONTINUATION without HEADERS");
+      if (isLast) return this.decode(frame, fragmentOf(frame));
+      this.open = { first: frame, bytes: new Uint8Array(this.blockBytesMax), length: 0 };
+    } else {
+      const isSameStream = frame.streamId === this.open.first.streamId;
+      demand(frame.type === FrameType.continuation && isSameStream, "expected CONTINUATION");
+    }
+    const { first, bytes, length } = this.open;
+    const fragment = frame === first ? fragmentOf(frame) : frame.payload;
+    if (length + fragment.length > bytes.length) {
+      throw new ConnectionError(ErrorCode.enhanceYourCalm, "header block too large");
+    }
+    bytes.set(fragment, length);
+    this.open.length += fragment.length;
+    if (!isLast) return null;
+    this.open = null;
+    return this.decode(first, bytes.subarray(0, length + fragment.length));
+  }
+
+  private decode({ streamId, flags }: Frame, block: Uint8Array): HeaderBlock {
+    const isEndStream = (flags & Flag.endStream) !== 0;
+    return { streamId, isEndStream, fields: this.decoder.decode(block) };
+  }
+}
+
+function fragmentOf(frame: Frame): Uint8Array {
+  const payload = unpadded(frame);
+  if ((frame.flags & Flag.priority) === 0) return payload;
+  checkPriority({ ...frame, payload: payload.subarray(0, PRIORITY_BYTES) });
+  return payload.subarray(PRIORITY_BYTES);
+}
+
+/** Priorities are ignored, but must be well-formed. Throws ConnectionError. */
+export function checkPriority({ streamId, payload }: Frame): void {
+  if (payload.length !== PRIORITY_BYTES) {
+    throw new ConnectionError(ErrorCode.frameSize, "wrong size of a priority");
+  }
+  demand(streamId !== 0 && uint31At(payload, 0) !== streamId, "invalid priority");
+}

@@ -1,0 +1,114 @@
+/** One request and its response: what the application sees of it, and what the transport keeps. */
+import type { RequestHead } from "./fields.ts";
+import { type ErrorCode, WINDOW_BYTES } from "./protocol.ts";
+
+/** Any method of a stream may call `onClose` before it returns. */
+export interface StreamHandler {
+  /** `bytes` is a view of the connection's input: copy what is kept for long. */
+  onData(bytes: Uint8Array): void;
+  /** The request is complete. */
+  onEnd(): void;
+  /** Called once and last: the response is complete, or the stream or connection is gone. */
+  onClose(): void;
+}
+
+/** After the response has ended or the stream is closed, the methods do nothing. */
+export interface Stream {
+  readonly head: RequestHead;
+  /** The application sets it when it gets the stream. */
+  handler: StreamHandler;
+  readonly isRequestComplete: boolean;
+  readonly isClosed: boolean;
+  /**
+   * Lets the client send at least `bytes` more, and tops up the default window of 64 KiB if half of
+   * it is used. The window opens in no other way, so this is the back pressure on the client.
+   */
+  openWindow(bytes?: number): void;
+  /** `block` is from `encodeFields`. */
+  sendHeaders(block: Uint8Array): void;
+  /** `bytes` must not change until `onSent` is called: when they are written, or dropped. */
+  write(bytes: Uint8Array, onSent?: () => void): void;
+  /** Ends the response, with a last header block if one is given. */
+  end(block?: Uint8Array): void;
+  /** Drops the data that waits, so that the response can end at once. Undoes an `end` that waits. */
+  discard(): void;
+  reset(code: ErrorCode): void;
+}
+
+/** A part of a response in the queue of its stream. */
+export interface Queued {
+  /** `end` without bytes is an empty DATA frame. */
+  readonly kind: "headers" | "data" | "end";
+  bytes: Uint8Array;
+  readonly onSent: (() => void) | undefined;
+  next: Queued | null;
+}
+
+/** What a stream needs from its connection. */
+export interface StreamLink {
+  sendHeaders(stream: StreamState, block: Uint8Array): void;
+  write(stream: StreamState, bytes: Uint8Array, onSent: (() => void) | undefined): void;
+  end(stream: StreamState, block: Uint8Array): void;
+  discard(stream: StreamState): void;
+  reset(stream: StreamState, code: ErrorCode): void;
+  grant(stream: StreamState, bytes: number): void;
+}
+
+const EMPTY = new Uint8Array(0);
+const IGNORE: StreamHandler = { onData() {}, onEnd() {}, onClose() {} };
+
+export class StreamState implements Stream {
+  readonly id: number;
+  readonly head: RequestHead;
+  handler = IGNORE;
+  isRequestComplete = false;
+  isClosed = false;
+  /** A part of the response has been sent. */
+  hasResponded = false;
+  receivedBytes = 0;
+  receiveWindow = WINDOW_BYTES;
+  /** The send window minus SETTINGS_INITIAL_WINDOW_SIZE, which can change. */
+  sendCredit = 0;
+  first: Queued | null = null;
+  last: Queued | null = null;
+  /** How long the queue has not moved. */
+  stalledMs = 0;
+  private hasEnded = false;
+  private readonly link: StreamLink;
+
+  constructor(id: number, head: RequestHead, link: StreamLink) {
+    this.id = id;
+    this.head = head;
+    this.link = link;
+  }
+
+  openWindow(bytes = 0): void {
+    if (this.isRequestComplete || this.isClosed) return;
+    if (this.receiveWindow >= Math.max(bytes, WINDOW_BYTES / 2)) return;
+    this.link.grant(this, Math.max(bytes, WINDOW_BYTES) - this.receiveWindow);
+  }
+
+  sendHeaders(block: Uint8Array): void {
+    if (!this.hasEnded && !this.isClosed) this.link.sendHeaders(this, block);
+  }
+
+  write(bytes: Uint8Array, onSent?: () => void): void {
+    if (this.hasEnded || this.isClosed || bytes.length === 0) onSent?.();
+    else this.link.write(this, bytes, onSent);
+  }
+
+  end(block: Uint8Array = EMPTY): void {
+    if (this.hasEnded || this.isClosed) return;
+    this.hasEnded = true;
+    this.link.end(this, block);
+  }
+
+  discard(): void {
+    this.hasEnded = false;
+    if (!this.isClosed) this.link.discard(this);
+  }
+
+  reset(code: ErrorCode): void {
+    if (!this.isClosed) this.link.reset(this, code);
+  }
+}

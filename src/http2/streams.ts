@@ -1,0 +1,195 @@
+/** The streams of a connection: opens them, delivers their requests, and closes them. */
+import { requestHeadOf } from "./fields.ts";
+import type { FloodGuard } from "./flood-guard.ts";
+import { checkSize, type Frame, unpadded } from "./frame-reader.ts";
+import type { FrameWriter } from "./frame-writer.ts";
+import type { HeaderBlock } from "./header-blocks.ts";
+import { ConnectionError, demand, ErrorCode, Flag, uint31At } from "./protocol.ts";
+import { Sender } from "./sender.ts";
+import { type Stream, type StreamLink, StreamState } from "./stream.ts";
+
+/** Frames for a stream that this side has reset may be on their way, and are no error. */
+const RECENT_RESETS_MAX = 1_024;
+
+export interface StreamsOptions {
+  readonly writer: FrameWriter;
+  readonly guard: FloodGuard;
+  readonly streamsMax: number;
+  readonly onStream: (stream: Stream) => void;
+  /** Called when the application has added output. */
+  readonly onOutput: () => void;
+}
+
+export class Streams implements StreamLink {
+  readonly sender: Sender;
+  readonly open = new Map<number, StreamState>();
+  /** The highest id that the client has used. */
+  lastId = 0;
+  /** Streams with a higher id are ignored, as GOAWAY has announced. */
+  idMax = Number.POSITIVE_INFINITY;
+  private readonly options: StreamsOptions;
+  private readonly recentResets = new Set<number>();
+
+  constructor(options: StreamsOptions) {
+    const { writer, guard } = options;
+    this.options = options;
+    this.sender = new Sender({ writer, guard, onEnded: (stream) => this.onEnded(stream) });
+  }
+
+  onHeaders(block: HeaderBlock): void {
+    const { streamId: id, fields } = block;
+    demand(id % 2 === 1, "clients use odd stream ids");
+    if (id <= this.lastId) return this.onTrailers(block);
+    this.lastId = id;
+    if (id > this.idMax) return;
+    if (fields === null) return this.fail(id, ErrorCode.enhanceYourCalm);
+    const head = requestHeadOf(fields);
+    const lacksBody = block.isEndStream && (head?.contentLength ?? 0) > 0;
+    if (head === null || lacksBody) return this.fail(id, ErrorCode.protocol);
+    if (this.open.size >= this.options.streamsMax) return this.fail(id, ErrorCode.refusedStream);
+    const stream = new StreamState(id, head, this);
+    stream.isRequestComplete = block.isEndStream;
+    this.open.set(id, stream);
+    this.options.onStream(stream);
+    if (block.isEndStream && !stream.isClosed) stream.handler.onEnd();
+  }
+
+  onData(frame: Frame): void {
+    const { streamId: id, payload } = frame;
+    const bytes = unpadded(frame);
+    const isEnd = (frame.flags & Flag.endStream) !== 0;
+    if (bytes.length === 0 && !isEnd) this.options.guard.spend();
+    const stream = this.find(id);
+    if (stream === undefined && this.isIgnored(id)) return;
+    if (stream === undefined || stream.isRequestComplete)
+      return this.fail(id, ErrorCode.streamClosed);
+    stream.receiveWindow -= payload.length;
+    if (stream.receiveWindow < 0) return this.fail(id, ErrorCode.flowControl);
+    stream.receivedBytes += bytes.length;
+    if (!fitsLength(stream, isEnd)) return this.fail(id, ErrorCode.protocol);
+    stream.isRequestComplete = isEnd;
+    // The application opens the window for data, and knows nothing of padding.
+    if (payload !== bytes && !isEnd) this.grant(stream, payload.length - bytes.length);
+    if (bytes.length > 0) stream.handler.onData(bytes);
+    if (isEnd && !stream.isClosed) stream.handler.onEnd();
+  }
+
+  onRstStream(frame: Frame): void {
+    checkSize(frame, 4);
+    const stream = this.find(frame.streamId);
+    if (stream === undefined) return;
+    if (!stream.hasResponded) this.options.guard.spend();
+    this.close(stream);
+  }
+
+  onWindowUpdate(frame: Frame): void {
+    checkSize(frame, 4);
+    const increment = uint31At(frame.payload, 0);
+    if (frame.streamId === 0) {
+      demand(increment > 0, "a window update of 0");
+      return this.sender.widenConnection(increment);
+    }
+    const stream = this.find(frame.streamId);
+    if (stream === undefined) return;
+    if (increment === 0) this.fail(stream.id, ErrorCode.protocol);
+    else if (!this.sender.widenStream(stream, increment))
+      this.fail(stream.id, ErrorCode.flowControl);
+  }
+
+  closeAll(): void {
+    // No handler may add output while the others are being closed.
+    const streams = [...this.open.values()];
+    for (const stream of streams) stream.isClosed = true;
+    for (const stream of streams) this.close(stream);
+  }
+
+  sendHeaders(stream: StreamState, block: Uint8Array): void {
+    this.sender.headers(stream, "headers", block);
+    this.options.onOutput();
+  }
+
+  write(stream: StreamState, bytes: Uint8Array, onSent: (() => void) | undefined): void {
+    this.sender.data(stream, bytes, onSent);
+    this.options.onOutput();
+  }
+
+  end(stream: StreamState, block: Uint8Array): void {
+    this.sender.headers(stream, "end", block);
+    this.options.onOutput();
+  }
+
+  discard(stream: StreamState): void {
+    this.sender.discard(stream);
+  }
+
+  reset(stream: StreamState, code: ErrorCode): void {
+    this.sendReset(stream.id, code);
+    this.close(stream);
+    this.options.onOutput();
+  }
+
+  grant(stream: StreamState, bytes: number): void {
+    stream.receiveWindow += bytes;
+    this.options.writer.windowUpdate(stream.id, bytes);
+    this.options.onOutput();
+  }
+
+  /** Trailers end a request. Their fields are not used. */
+  private onTrailers({ streamId: id, fields, isEndStream }: HeaderBlock): void {
+    const stream = this.open.get(id);
+    if (stream === undefined) {
+      if (this.isIgnored(id)) return this.options.guard.spend();
+      throw new ConnectionError(ErrorCode.streamClosed, "HEADERS for a closed stream");
+    }
+    if (stream.isRequestComplete) return this.fail(id, ErrorCode.streamClosed);
+    const isValid = isEndStream && fields?.every(({ role }) => role === "regular") === true;
+    if (!isValid || !fitsLength(stream, isEndStream)) return this.fail(id, ErrorCode.protocol);
+    stream.isRequestComplete = true;
+    stream.handler.onEnd();
+  }
+
+  /** The rest of the request is not needed after a complete response (RFC 9113, section 8.1). */
+  private onEnded(stream: StreamState): void {
+    if (!stream.isRequestComplete) this.sendReset(stream.id, ErrorCode.none);
+    this.close(stream);
+  }
+
+  /** Undefined: the stream is closed. Throws ConnectionError if it was never opened. */
+  private find(id: number): StreamState | undefined {
+    demand(id % 2 === 1 && id <= this.lastId, "a frame for an idle stream");
+    return this.open.get(id);
+  }
+
+  private isIgnored(id: number): boolean {
+    return id > this.idMax || this.recentResets.has(id);
+  }
+
+  /** A stream error. It counts like a reset by the client, which could provoke it (CVE-2025-8671). */
+  private fail(id: number, code: ErrorCode): void {
+    this.options.guard.spend();
+    this.sendReset(id, code);
+    const stream = this.open.get(id);
+    if (stream !== undefined) this.close(stream);
+  }
+
+  private sendReset(id: number, code: ErrorCode): void {
+    this.options.writer.rstStream(id, code);
+    this.recentResets.add(id);
+    if (this.recentResets.size <= RECENT_RESETS_MAX) return;
+    const [oldest = 0] = this.recentResets;
+    this.recentResets.delete(oldest);
+  }
+
+  private close(stream: StreamState): void {
+    stream.isClosed = true;
+    if (!this.open.delete(stream.id)) return;
+    this.sender.discard(stream);
+    stream.handler.onClose();
+  }
+}
+
+/** Whether the data so far agrees with `content-length`. */
+function fitsLength({ head: { contentLength }, receivedBytes }: StreamState, isEnd: boolean) {
+  if (contentLength === null) return true;
+  return isEnd ? receivedBytes === contentLength : receivedBytes <= contentLength;
+}
