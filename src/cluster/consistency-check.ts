@@ -14,7 +14,7 @@ import type {
   DigestReply,
   Capacity,
   MajorityDigests,
-} from "../transport/digest-codec.ts";
+} from "../transport/call-schemas.ts";
 import { ServiceError } from "../request/errors.ts";
 import { SlicedReads } from "../service/sliced-reads.ts";
 

@@ -11,13 +11,13 @@ import type { RaftNode } from "../node/node.ts";
 import { membersOf } from "../raft/membership.ts";
 import { tally } from "../raft/quorum.ts";
 import type { Configuration, NodeId, Term } from "../raft/types.ts";
-import type { PeerCalls } from "../transport/call.ts";
+import type { PeerCalls } from "../transport/peer-calls.ts";
 import type {
   DigestQuestion,
   DigestReply,
   Digests,
   MajorityDigests,
-} from "../transport/digest-codec.ts";
+} from "../transport/call-schemas.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";

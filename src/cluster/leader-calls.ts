@@ -4,7 +4,7 @@ import type { Clock } from "../lib/clock.ts";
 import type { ReadProof } from "../node/node.ts";
 import type { Refusal } from "../raft/message.ts";
 import type { Index, NodeId, Position } from "../raft/types.ts";
-import type { PeerCalls } from "../transport/call.ts";
+import type { PeerCalls } from "../transport/peer-calls.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../transport/protocol.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
@@ -147,7 +147,7 @@ export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, Re
     async call(leader, wanted) {
       // One read that needs a quorum is enough to ask for one.
       const mayLease = wanted.every((proof) => proof === "lease");
-      const call = deps.calls.readIndex(leader, deps.callTimeoutMs, { mayLease });
+      const call = deps.calls.readIndex(leader, mayLease, deps.callTimeoutMs);
       const reply = await call.catch(asCallError);
       const isConfirmed = !(reply instanceof PeerCallError) && reply.type === "confirmed";
       const index = isConfirmed ? reply.index : null;

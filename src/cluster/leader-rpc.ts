@@ -4,8 +4,7 @@ import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
 import type { Refusal } from "../raft/message.ts";
 import { asIndex, type NodeId } from "../raft/types.ts";
-import type { CallRefused, ForwardReply, ReadIndexReply } from "../transport/call-codec.ts";
-import type { MemberQuestion, MemberReply } from "../transport/member-codec.ts";
+import type { CallRefused, ForwardReply, ReadIndexReply, MemberQuestion, MemberReply } from "../transport/call-schemas.ts";
 
 export type AskedNode = Pick<
   RaftNode<unknown>,

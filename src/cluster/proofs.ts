@@ -5,7 +5,7 @@
  * the configuration, where no stranger can answer.
  */
 import type { NodeId } from "../raft/types.ts";
-import type { Claim } from "../transport/call-codec.ts";
+import type { Claim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 
 export interface ProofsDeps {

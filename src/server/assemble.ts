@@ -23,7 +23,7 @@ import { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Headroom } from "../storage/headroom.ts";
 import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
-import type { Claim, HelloReply } from "../transport/call-codec.ts";
+import type { Claim, HelloReply } from "../transport/call-schemas.ts";
 import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
 import type { RefusalCode } from "../transport/identity.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
@@ -267,7 +267,7 @@ function tellOfSnapshot(event: SnapshotEvent, { log, monitoring }: AssembleOptio
 
 /** Asks a node who it is. Resolves to null if it does not answer. */
 export function hello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
-  return answerOf(transport.calls.hello(peer, HELLO_TIMEOUT_MS));
+  return answerOf(transport.calls.hello(peer, null, HELLO_TIMEOUT_MS));
 }
 
 /** Asks a node whether the claim is true. False: it is not, or there is no answer. */

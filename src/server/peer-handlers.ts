@@ -4,10 +4,10 @@ import type { PeerBook } from "../node/identity.ts";
 import type { ConsistencyCheck } from "../cluster/consistency-check.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
 import type { SelfReport } from "../service/self-report.ts";
-import type { CallRefused, Claim } from "../transport/call-codec.ts";
+import type { CallRefused, Claim } from "../transport/call-schemas.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Identity, Sender } from "../transport/identity.ts";
-import type { PeerHandlers } from "../transport/peer-requests.ts";
+import type { PeerHandlers } from "../transport/peer-calls.ts";
 
 export interface PeerTarget {
   readonly self: Identity;
@@ -48,19 +48,19 @@ export function peerHandlers(target: PeerTarget): PeerHandlers {
     return { type: "refused", reason: "not_leader", leader, term };
   };
   return {
-    onMessages(messages) {
+    messages(_sender, messages) {
       if (target.isRunning()) node.receive(messages);
     },
 
-    async onForward(from, proposals) {
+    async forward({ from }, proposals) {
       return target.isRunning() ? acceptForward(node, { from, proposals }) : refused();
     },
 
-    async onReadIndex(_from, mayLease) {
+    async readIndex(_sender, mayLease) {
       return target.isRunning() ? acceptRead(node, mayLease ? "lease" : "quorum") : refused();
     },
 
-    async onHello(sender) {
+    async hello(sender) {
       const { from, incarnation } = sender;
       const isProven = await target.prove(sender);
       const knowsAnother = () => (book.incarnationOf(from) ?? incarnation) !== incarnation;
@@ -79,21 +79,21 @@ export function peerHandlers(target: PeerTarget): PeerHandlers {
       };
     },
 
-    onVouch: (claim) => target.knows(claim),
+    vouch: (_sender, claim) => target.knows(claim),
 
-    async onMembers(from, question) {
+    async members({ from }, question) {
       if (target.isRunning()) return acceptMembers(node, { from, question });
       return question.type === "change"
         ? { type: "changed", result: { refused: "not_leader" } }
         : { type: "transferred", result: "not_leader" };
     },
 
-    onSnapshotChunk(from, chunk) {
+    snapshot({ from }, chunk) {
       if (!target.isRunning()) return Promise.resolve({ type: "refused", reason: "not_wanted" });
       return new Promise((resolve) => node.receiveSnapshot({ ...chunk, from }, resolve));
     },
 
-    async onDigest(from, question) {
+    async digest({ from }, question) {
       // The question can put this node in quarantine, so only the leader may ask it.
       const isHeard = target.isRunning() && node.status().leader === from;
       return isHeard
@@ -101,9 +101,9 @@ export function peerHandlers(target: PeerTarget): PeerHandlers {
         : { chain: null, page: null, capacity: null };
     },
 
-    onReport: () => target.report.make(),
+    report: () => target.report.make(),
 
     // A node that does not run yet catches up before it serves clients.
-    onCatchUp: async () => !target.isRunning() || target.catchUpForPeer(),
+    catchUp: async () => !target.isRunning() || target.catchUpForPeer(),
   };
 }

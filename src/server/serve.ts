@@ -11,7 +11,7 @@ import type { SignedTokens } from "../service/auth/credentials.ts";
 import { startAutoCompaction } from "../service/auto-compaction.ts";
 import { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
-import type { Claim } from "../transport/call-codec.ts";
+import type { Claim } from "../transport/call-schemas.ts";
 import type { Admission, Sender } from "../transport/identity.ts";
 import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
 import { memberOf } from "../raft/membership.ts";

@@ -10,7 +10,7 @@ import type { LeaseId } from "../kv/version.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { ClusterTime, NodeId } from "../raft/types.ts";
-import type { PeerCalls } from "../transport/call.ts";
+import type { PeerCalls } from "../transport/peer-calls.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
 import { Permissions } from "./auth/permissions.ts";

@@ -6,9 +6,10 @@ import type { Clock, Millis } from "../lib/clock.ts";
 import { sharedFor } from "../lib/shared.ts";
 import { majority } from "../raft/quorum.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
-import type { PeerCalls } from "../transport/call.ts";
+import type { PeerCalls } from "../transport/peer-calls.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
+import { asCallError } from "../cluster/leader-calls.ts";
 import type { KvService, StoreStatus } from "./kv-service.ts";
 import type { SelfReport } from "./self-report.ts";
 
@@ -125,15 +126,15 @@ export class Overviews {
       return { name, isReachable: true, roundTripMs: null, report: self.make() };
     }
     const askedAt = clock.now();
-    try {
-      const report = await calls.report(name, PATIENCE_MS);
-      const now = clock.now();
-      this.#answeredAt.set(name, now);
-      return { name, isReachable: true, roundTripMs: now - askedAt, report };
-    } catch (error) {
-      if (!(error instanceof PeerCallError)) throw error;
+    const reply = await calls.report(name, null, PATIENCE_MS).catch(asCallError);
+    const hasFailed = reply instanceof PeerCallError;
+    // An older version does not know the call.
+    if (hasFailed && !reply.isUnknownPath) {
       return { name, isReachable: false, roundTripMs: null, report: null };
     }
+    const now = clock.now();
+    this.#answeredAt.set(name, now);
+    return { name, isReachable: true, roundTripMs: now - askedAt, report: hasFailed ? null : reply };
   }
 
   #silentMs(name: NodeId): number | null {

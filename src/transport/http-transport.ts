@@ -7,10 +7,10 @@ import type { Random } from "../lib/random.ts";
 import { isPlainName } from "../lib/text.ts";
 import type { Message } from "../raft/message.ts";
 import type { NodeId } from "../raft/types.ts";
-import { PeerCalls } from "./call.ts";
 import type { Identity, KnownPeer, RefusalCode } from "./identity.ts";
 import { MessageSender, type MessageStats } from "./message-sender.ts";
 import type { OutboxLimits } from "./outbox.ts";
+import { ALL_CALLS, type PeerCall, type PeerCalls } from "./peer-calls.ts";
 import { PeerCallError, PeerLink } from "./peer-link.ts";
 import { MESSAGES_BODY_BYTES_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
 import { type OutgoingSnapshot, type ReadAt, SnapshotStream } from "./snapshot-stream.ts";
@@ -88,11 +88,8 @@ export class HttpTransport {
     assert(isPlainName(self.incarnation), "not the name of an incarnation");
     assert(limits.outbox.bytes >= limits.batchBytesMax, "an outbox that holds not even a batch");
     this.#options = options;
-    this.calls = new PeerCalls((id, request) => {
-      const peer = this.#peers.get(id);
-      if (peer !== undefined) return peer.link.request(peer.calls, request);
-      return Promise.reject(new PeerCallError(id, "no address is known", { sent: false }));
-    });
+    const callers = ALL_CALLS.map(([name, call]) => [name, this.#callerOf(call)]);
+    this.calls = Object.fromEntries(callers) as PeerCalls;
   }
 
   /**
@@ -153,6 +150,14 @@ export class HttpTransport {
     this.#closed = true;
     for (const [id, peer] of this.#peers) this.#drop(id, peer);
     await Promise.all([...this.#leaving].map((link) => link.close()));
+  }
+
+  #callerOf(call: PeerCall) {
+    return (id: NodeId, request: unknown, timeoutMs: number): Promise<unknown> => {
+      const peer = this.#peers.get(id);
+      if (peer !== undefined) return peer.link.call(peer.calls, { call, request, timeoutMs });
+      return Promise.reject(new PeerCallError(id, "no address is known", { sent: false }));
+    };
   }
 
   #join(id: NodeId, url: string): Peer {

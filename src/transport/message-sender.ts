@@ -7,9 +7,9 @@ import type { Message } from "../raft/message.ts";
 import { Backoff, type BackoffOptions } from "./backoff.ts";
 import { encodeMessages } from "./codec.ts";
 import { Outbox, type OutboxLimits } from "./outbox.ts";
+import { PEER_CALLS } from "./peer-calls.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
 import { patienceMs } from "./peer-stream.ts";
-import { PATHS } from "./protocol.ts";
 
 export interface MessageSenderOptions {
   readonly link: PeerLink;
@@ -121,7 +121,8 @@ export class MessageSender {
     if (stream !== null) return stream.send(body);
     this.#isOld = true;
     const patience = patienceMs(timeoutMs, body.length);
-    await link.request(this.#connection, { path: PATHS.messages, body, timeoutMs: patience });
+    const { path } = PEER_CALLS.messages;
+    await link.post(this.#connection, { path, body, timeoutMs: patience });
   }
 
   #onLost(): void {

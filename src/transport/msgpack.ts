@@ -7,7 +7,7 @@
  * next. Anything else is refused at once.
  */
 import { pack } from "msgpackr";
-import { MalformedError } from "../lib/bytes.ts";
+import { byteString, MalformedError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 
 /** There are no maps, and so no keys. */
@@ -47,6 +47,7 @@ export class MsgpackReader {
   readonly #source: Uint8Array;
   readonly #view: DataView;
   #at = 0;
+  #left = 1;
 
   constructor(source: Uint8Array) {
     // A Buffer's `slice` would not copy.
@@ -54,8 +55,13 @@ export class MsgpackReader {
     this.#view = new DataView(source.buffer, source.byteOffset, source.byteLength);
   }
 
-  /** The length of an array, whose elements come next. It is at most the number of bytes left. */
-  array(): number {
+  /** How many elements of the innermost array are not read yet. */
+  get left(): number {
+    return this.#left;
+  }
+
+  /** Begins an array, whose elements come next. The result is for `leave`. */
+  enter(): number {
     const tag = this.#tag();
     let count: number;
     if (tag >= 0x90 && tag <= 0x9f) count = tag - 0x90;
@@ -63,12 +69,15 @@ export class MsgpackReader {
     else if (tag === 0xdd) count = this.#view.getUint32(this.#take(4));
     else throw unexpected("an array", tag);
     if (count > this.#source.length - this.#at) throw new MalformedError("array length is wrong");
-    return count;
+    const outer = this.#left;
+    this.#left = count;
+    return outer;
   }
 
-  /** An array of exactly `count` elements. */
-  tuple(count: number): void {
-    if (this.array() !== count) throw new MalformedError("wrong number of fields");
+  /** Ends an array, all of whose elements must have been read. */
+  leave(outer: number): void {
+    if (this.#left !== 0) throw new MalformedError("too many fields");
+    this.#left = outer;
   }
 
   /** A whole number from 0 to 2^53 - 1, however it is encoded. */
@@ -103,17 +112,18 @@ export class MsgpackReader {
     return tag === 0xc3;
   }
 
-  /** ASCII text of at most 255 bytes. Peers only exchange names as text. */
+  /** ASCII text. Peers only exchange names and URLs as text. */
   text(): string {
     const tag = this.#tag();
     let length: number;
     if (tag >= 0xa0 && tag <= 0xbf) length = tag - 0xa0;
     else if (tag === 0xd9) length = this.#view.getUint8(this.#take(1));
+    else if (tag === 0xda) length = this.#view.getUint16(this.#take(2));
     else throw unexpected("a text", tag);
     const at = this.#take(length);
     const bytes = this.#source.subarray(at, at + length);
     if (bytes.some((byte) => byte > 0x7f)) throw new MalformedError("text is not ASCII");
-    return String.fromCharCode(...bytes);
+    return byteString(bytes);
   }
 
   /** The bytes share the memory of the body. */
@@ -128,11 +138,9 @@ export class MsgpackReader {
     return this.#source.subarray(at, at + length);
   }
 
-  /** Null if nil comes next, and else the result of `read`. */
-  nullable<T>(read: () => T): T | null {
-    if (this.#source[this.#at] !== 0xc0) return read();
-    this.#at += 1;
-    return null;
+  /** Whether nil comes next. If so, it is read. */
+  takeNil(): boolean {
+    return this.#source[this.#at] === 0xc0 && this.#tag() === 0xc0;
   }
 
   /** Throws if any bytes are left. */
@@ -141,6 +149,8 @@ export class MsgpackReader {
   }
 
   #tag(): number {
+    if (this.#left === 0) throw new MalformedError("too few fields");
+    this.#left -= 1;
     return this.#view.getUint8(this.#take(1));
   }
 

@@ -1,6 +1,7 @@
 /** One peer: its address, its connections, and whether it refuses this node. */
 import { type buildConnector, Client, Pool, type Dispatcher } from "undici";
 import { assert } from "../lib/assert.ts";
+import { MalformedError } from "../lib/bytes.ts";
 import { Histogram } from "../lib/histogram.ts";
 import { printable } from "../lib/text.ts";
 import type { NodeId } from "../raft/types.ts";
@@ -13,16 +14,15 @@ import {
   type Refusal,
   type RefusalCode,
 } from "./identity.ts";
+import { PEER_CALLS, type PeerCall } from "./peer-calls.ts";
 import { PeerStream } from "./peer-stream.ts";
-import { PostError, type PostReply, post, upgrade } from "./post.ts";
+import { type Post, PostError, type PostReply, post, upgrade } from "./post.ts";
 import {
   formatIn,
   MEDIA_TYPE,
-  PATHS,
-  type PeerPath,
   REPLY_BODY_BYTES_MAX,
+  STREAM_PATH,
   STREAM_PROTOCOL,
-  STREAMED,
   STREAMED_CALL_BYTES_MAX,
 } from "./protocol.ts";
 
@@ -72,9 +72,10 @@ export interface PeerLinkOptions {
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
 }
 
-export interface PeerRequest {
-  readonly path: PeerPath;
-  readonly body: Uint8Array;
+/** A request, and the call that it belongs to. */
+export interface PeerRequest<Request, Reply> {
+  readonly call: PeerCall<Request, Reply>;
+  readonly request: Request;
   readonly timeoutMs: number;
 }
 
@@ -155,8 +156,8 @@ export class PeerLink {
     const isCurrent = known?.incarnation === incarnation && known.since === since;
     if (isCurrent && this.#stream?.isClosed === false) return this.#stream;
     this.#stream?.close();
-    const { socket } = await this.#send(PATHS.stream, (headers) =>
-      upgrade(connection, { path: PATHS.stream, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
+    const { socket } = await this.#send(STREAM_PATH, (headers) =>
+      upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),
     );
     if (socket === null) return null;
     this.#stream = new PeerStream({ socket, timeoutMs, roundTrips: this.roundTrips, onLost });
@@ -164,17 +165,31 @@ export class PeerLink {
     return this.#stream;
   }
 
-  /**
-   * Resolves to the body of a successful response. Rejects with PeerCallError. Small calls take the
-   * stream if one is open.
-   */
-  async request(connection: Dispatcher, request: PeerRequest): Promise<Uint8Array> {
-    const { path, body, timeoutMs } = request;
-    const isStreamed = STREAMED.includes(path) && body.length <= STREAMED_CALL_BYTES_MAX;
-    if (isStreamed && this.#stream?.isClosed === false) {
-      return this.#stream.call(path, body, timeoutMs).catch((cause) => this.#fail(cause));
+  /** Resolves to the reply. Rejects with PeerCallError. */
+  async call<Request, Reply>(
+    connection: Dispatcher,
+    { call, request, timeoutMs }: PeerRequest<Request, Reply>,
+  ): Promise<Reply> {
+    const { path, frame } = call;
+    const body = call.request.encode(request);
+    const stream = this.#stream;
+    const isSmall = frame !== undefined && body.length <= STREAMED_CALL_BYTES_MAX;
+    const response = await (isSmall && stream?.isClosed === false
+      ? stream.call({ kind: frame, body }, timeoutMs).catch((cause) => this.#fail(cause))
+      : this.post(connection, { path, body, timeoutMs }));
+    try {
+      const reply = call.reply.decode(response);
+      if (call.fits?.(request, reply) === false) throw new MalformedError("it does not fit");
+      return reply;
+    } catch (cause) {
+      if (!(cause instanceof MalformedError)) throw cause;
+      throw new PeerCallError(this.peer, "there is no valid reply", { sent: true, cause });
     }
-    const reply = await this.#send(path, (identity) => {
+  }
+
+  /** Resolves to the body of a successful response. Rejects with PeerCallError. */
+  async post(connection: Dispatcher, request: Omit<Post, "headers">): Promise<Uint8Array> {
+    const reply = await this.#send(request.path, (identity) => {
       const headers = { "content-type": MEDIA_TYPE, ...identity };
       return post(connection, { ...request, headers });
     });
@@ -194,7 +209,7 @@ export class PeerLink {
 
   /** Resolves to the response if the peer accepts the request. Rejects with PeerCallError. */
   async #send(
-    path: PeerPath,
+    path: string,
     send: (identity: Record<string, string>) => Promise<PostReply>,
   ): Promise<PostReply> {
     const { self } = this.#options;
@@ -204,11 +219,11 @@ export class PeerLink {
       ...knownPeerHeaders(self, this.#options.known()),
     };
     const reply = await send(identity).catch((cause) => this.#fail(cause));
-    const isOld = path === PATHS.stream && reply.status === 404;
+    const isOld = path === STREAM_PATH && reply.status === 404;
     if (reply.status < 300 || isOld) {
       this.#format = formatIn(reply.headers);
       // A node that refuses all other requests may answer a hello.
-      if (path !== PATHS.hello) this.#refusal = null;
+      if (path !== PEER_CALLS.hello.path) this.#refusal = null;
       return reply;
     }
     const refusal = refusalIn(reply);

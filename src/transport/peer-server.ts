@@ -11,7 +11,6 @@ import { isPlainName } from "../lib/text.ts";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
 import type { NodeId } from "../raft/types.ts";
-import { decodeQuestion, encodeHelloReply } from "./call-codec.ts";
 import {
   type Admission,
   checkAddress,
@@ -23,20 +22,14 @@ import {
   REFUSALS,
   type Sender,
 } from "./identity.ts";
-import { type PeerHandlers, type PeerRequestKind, peerRequests } from "./peer-requests.ts";
-import {
-  FORMAT_HEADER,
-  MEDIA_TYPE,
-  PATHS,
-  type PeerPath,
-  QUESTION_BODY_BYTES_MAX,
-} from "./protocol.ts";
+import { ALL_CALLS } from "./peer-calls.ts";
+import { type PeerRequestDeps, serveRequest } from "./peer-requests.ts";
+import { FORMAT_HEADER, KIB, MEDIA_TYPE } from "./protocol.ts";
 import { addStreams } from "./stream-server.ts";
 
-export interface PeerServerOptions {
+export interface PeerServerOptions extends PeerRequestDeps {
   readonly self: Identity;
   readonly admission: Admission;
-  readonly handlers: PeerHandlers;
   readonly limits: PeerServerLimits;
   /** The peer URLs of a member, as far as this node knows; empty: it knows none. */
   readonly urlsOf: (peer: NodeId) => readonly string[];
@@ -44,8 +37,6 @@ export interface PeerServerOptions {
   readonly format: number;
   /** Called when nodes of another cluster believe that this node is their member. */
   readonly onMistaken: (cluster: string) => void;
-  /** Called before the work for a request, to explain later what blocked the event loop. */
-  readonly onWork: (path: PeerPath) => void;
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
 }
@@ -71,6 +62,7 @@ export const peerServerLimits: PeerServerLimits = {
 
 /** The property of a request that has its Sender. */
 const SENDER = "sender";
+const OPEN_TO = new Map(ALL_CALLS.map(([, { path, openTo }]) => [path, openTo]));
 /** How often the deadlines are checked. Node's default of 30 s would be too rare. */
 const CHECK_MS = 500;
 
@@ -86,7 +78,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
   assert(isPlainName(self.cluster), "not the name of a cluster");
   const app = Fastify({
     logger: false,
-    bodyLimit: QUESTION_BODY_BYTES_MAX,
+    bodyLimit: KIB,
     requestTimeout: limits.requestTimeoutMs,
     keepAliveTimeout: limits.keepAliveTimeoutMs,
     http: {
@@ -104,10 +96,9 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
   app.decorateRequest(SENDER, null);
   app.addHook("onRequest", (request, reply, done) => {
     if (request.is404) return done();
-    options.onWork(request.routeOptions.url as PeerPath);
     const sender = admit(options, request, limit.trust);
     if ("code" in sender) {
-      void reply.code(REFUSALS[sender.code]).send({ code: sender.code, error: sender.text });
+      void refuse(reply, sender);
     } else {
       request.setDecorator(SENDER, sender);
       void reply.header(FORMAT_HEADER, options.format);
@@ -119,9 +110,8 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
     return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
   });
   app.setErrorHandler(answerError);
-  const requests = peerRequests(self, options.handlers);
-  addRequests(app, options.handlers, requests);
-  addStreams(app, { ...options, requests, idleTimeoutMs: limits.keepAliveTimeoutMs, senderOf });
+  addCalls(app, options);
+  addStreams(app, { ...options, idleTimeoutMs: limits.keepAliveTimeoutMs, senderOf });
   return { app, listener };
 }
 
@@ -167,15 +157,14 @@ function admit(
   }
   const forged = checkCertificate(request.raw.socket, sender, options);
   if (forged !== null) return forged;
-  // Two nodes that meet ask each other, so each must answer before it knows the other.
-  if (request.routeOptions.url === PATHS.vouch) return sender;
+  const openTo = OPEN_TO.get(request.routeOptions.url ?? "");
+  if (openTo === "strangers") return sender;
   const refusal = checkMember(sender, options.admission);
   if (refusal === null) {
     trust(request.raw.socket);
     return sender;
   }
-  const isHello = request.routeOptions.url === PATHS.hello;
-  return isHello && !isFinal(refusal, sender) ? sender : refusal;
+  return openTo === "newcomers" && !isFinal(refusal, sender) ? sender : refusal;
 }
 
 /**
@@ -186,26 +175,19 @@ function isFinal({ code }: Refusal, { since }: Sender): boolean {
   return code === "REMOVED" || code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
 }
 
-function addRequests(
-  app: FastifyInstance,
-  handlers: PeerHandlers,
-  requests: ReadonlyMap<PeerPath, PeerRequestKind>,
-): void {
-  for (const [path, kind] of requests) {
-    app.post(path, { bodyLimit: kind.bodyLimit }, async (request, reply) => {
-      const bytes = await kind.answer(senderOf(request), bytesOf(request));
-      if (bytes === null) return reply.code(204).send();
-      return reply.type(MEDIA_TYPE).send(bytes);
+function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {
+  for (const [name, { path, bytesMax }] of ALL_CALLS) {
+    app.post(path, { bodyLimit: bytesMax }, async (request, reply) => {
+      const sender = senderOf(request);
+      const bytes = await serveRequest(deps, { name, sender, body: bytesOf(request) });
+      if (bytes === null) return refuse(reply, notYet(sender));
+      return bytes.length === 0 ? reply.code(204).send() : reply.type(MEDIA_TYPE).send(bytes);
     });
   }
-  app.post(PATHS.hello, async (request, reply) => {
-    decodeQuestion(bytesOf(request));
-    const sender = senderOf(request);
-    const answer = await handlers.onHello(sender);
-    if (answer !== null) return reply.type(MEDIA_TYPE).send(encodeHelloReply(answer));
-    const { code, text } = notYet(sender);
-    return reply.code(REFUSALS[code]).send({ code, error: text });
-  });
+}
+
+function refuse(reply: FastifyReply, { code, text }: Refusal): FastifyReply {
+  return reply.code(REFUSALS[code]).send({ code, error: text });
 }
 
 function senderOf(request: FastifyRequest): Sender {

@@ -9,7 +9,7 @@ import { MalformedError } from "../lib/bytes.ts";
 import type { Histogram } from "../lib/histogram.ts";
 import { type Frame, FrameReader, idAfter, writeFrame } from "./frames.ts";
 import { PostError } from "./post.ts";
-import { ANSWERED, PATHS, type PeerPath, PING, REFUSED, STREAMED } from "./protocol.ts";
+import { ANSWERED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
 
 export interface PeerStreamOptions {
   readonly socket: Duplex;
@@ -75,7 +75,7 @@ export class PeerStream {
 
   /** Sends messages. Resolves when more can be sent, which is at once unless the peer is slow. */
   async send(body: Uint8Array): Promise<void> {
-    this.#write({ kind: STREAMED.indexOf(PATHS.messages), id: 0, body });
+    this.#write({ kind: MESSAGES_FRAME, id: 0, body });
     this.#unread += body.length;
     const sinceMs = performance.now() - this.#pingedAt;
     const isLate = sinceMs >= this.#options.timeoutMs / PINGS_PER_TIMEOUT;
@@ -84,11 +84,6 @@ export class PeerStream {
       this.#ping ??= this.#askForResponse();
       await this.#ping;
     }
-  }
-
-  /** Resolves to the response. Rejects with a PostError. */
-  call(path: PeerPath, body: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    return this.#ask({ kind: STREAMED.indexOf(path), body }, timeoutMs);
   }
 
   /** Resolves when all running calls have ended. */
@@ -107,7 +102,7 @@ export class PeerStream {
     this.#pingedAt = performance.now();
     try {
       const timeoutMs = patienceMs(this.#options.timeoutMs, bytes);
-      await this.#ask({ kind: PING, body: NOTHING }, timeoutMs);
+      await this.call({ kind: PING, body: NOTHING }, timeoutMs);
       this.#unread -= bytes;
       const now = performance.now();
       this.#options.roundTrips.observe(now, now - this.#pingedAt);
@@ -118,7 +113,8 @@ export class PeerStream {
     this.#ping = null;
   }
 
-  #ask({ kind, body }: Omit<Frame, "id">, timeoutMs: number): Promise<Uint8Array> {
+  /** Resolves to the response. Rejects with a PostError. */
+  call({ kind, body }: Omit<Frame, "id">, timeoutMs: number): Promise<Uint8Array> {
     if (this.isClosed) return Promise.reject(new PostError(new Error("closed"), false));
     const id = idAfter(this.#lastId);
     this.#lastId = id;

@@ -5,7 +5,7 @@
 import { z } from "zod";
 import { MalformedError } from "../lib/bytes.ts";
 import { isNodeId } from "../raft/types.ts";
-import { seal, unseal } from "./msgpack.ts";
+import { mapped, sharedBytes, tuple } from "./wire.ts";
 
 const number = z.number().nonnegative();
 
@@ -61,17 +61,14 @@ const nodeReport = z.object({
 export type NodeEvent = z.output<typeof event>;
 export type NodeReport = z.output<typeof nodeReport>;
 
-export function encodeReport(report: NodeReport): Uint8Array {
-  return seal([Buffer.from(JSON.stringify(report))]);
-}
+export const reportReply = mapped(
+  tuple(sharedBytes),
+  (report: NodeReport): Uint8Array => Buffer.from(JSON.stringify(report)),
+  readReport,
+);
 
-/** Throws MalformedError. */
-export function decodeReport(body: Uint8Array): NodeReport {
-  const reader = unseal(body);
-  reader.tuple(1);
-  const json = Buffer.from(reader.bin()).toString();
-  reader.end();
-  const { success, data } = nodeReport.safeParse(parsed(json));
+function readReport(json: Uint8Array): NodeReport {
+  const { success, data } = nodeReport.safeParse(parsed(Buffer.from(json).toString()));
   if (!success) throw new MalformedError("not the report of a node");
   return data;
 }

@@ -7,13 +7,13 @@
  */
 import type { Dispatcher } from "undici";
 import { assert } from "../lib/assert.ts";
-import { MalformedError } from "../lib/bytes.ts";
 import type { Random } from "../lib/random.ts";
 import { asTerm } from "../raft/types.ts";
 import { Backoff } from "./backoff.ts";
-import { type ChunkReply, decodeChunkReply, encodeSnapshotChunk } from "./call-codec.ts";
+import type { ChunkReply } from "./call-schemas.ts";
+import { PEER_CALLS } from "./peer-calls.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
-import { PATHS, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
+import { SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
 
 /** A snapshot file, and the term in which the sender leads. */
 export interface OutgoingSnapshot {
@@ -110,12 +110,11 @@ export class SnapshotStream {
   async #send({ offset, data }: Part, timeoutMs: number): Promise<ChunkReply | null> {
     const { link, snapshot } = this.#options;
     const { name, bytes } = snapshot;
-    const body = encodeSnapshotChunk({ term: asTerm(snapshot.term), name, bytes, offset, data });
+    const request = { term: asTerm(snapshot.term), name, bytes, offset, data };
     try {
-      const reply = await link.request(this.#connection, { path: PATHS.snapshot, body, timeoutMs });
-      return decodeChunkReply(reply, bytes);
+      return await link.call(this.#connection, { call: PEER_CALLS.snapshot, request, timeoutMs });
     } catch (error) {
-      if (error instanceof PeerCallError || error instanceof MalformedError) return null;
+      if (error instanceof PeerCallError) return null;
       throw error;
     }
   }

@@ -7,31 +7,28 @@ import { ServerResponse } from "../lib/node-http.ts";
 import type { NodeId } from "../raft/types.ts";
 import { type Frame, FrameReader, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";
-import type { PeerRequestKind } from "./peer-requests.ts";
+import { ALL_CALLS } from "./peer-calls.ts";
+import { type PeerRequestDeps, serveRequest } from "./peer-requests.ts";
 import {
   ANSWERED,
   FORMAT_HEADER,
-  PATHS,
-  type PeerPath,
   PING,
   REFUSED,
+  STREAM_PATH,
   STREAM_PROTOCOL,
-  STREAMED,
 } from "./protocol.ts";
 
-export interface StreamServerOptions {
+export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
-  readonly requests: ReadonlyMap<PeerPath, PeerRequestKind>;
   readonly format: number;
   /** A stream that is silent for so long is closed. */
   readonly idleTimeoutMs: number;
   senderOf(request: FastifyRequest): Sender;
-  /** Called before the work for a request of this path. */
-  onWork(path: PeerPath): void;
   /** Called with the number of bytes that a node has sent. */
   onReceived(from: NodeId, bytes: number): void;
 }
 
+const NAMES = new Map(ALL_CALLS.map(([name, { frame }]) => [frame, name]));
 const NOTHING = new Uint8Array(0);
 /** When the server closes, peers have this long to get their responses and close their streams. */
 const DRAIN_MS = 1_000;
@@ -63,7 +60,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     }
     app.routing(request, response);
   });
-  app.get(PATHS.stream, (request, reply) => {
+  app.get(STREAM_PATH, (request, reply) => {
     const { socket } = request.raw;
     if (!open.has(socket)) {
       return reply.code(426).send({ code: "NO_UPGRADE", error: `upgrade to ${STREAM_PROTOCOL}` });
@@ -146,13 +143,9 @@ class ServedStream {
   }
 
   async #carryOut(kind: number, body: Uint8Array): Promise<Uint8Array> {
-    const path = STREAMED[kind];
-    const request = path === undefined ? undefined : this.#options.requests.get(path);
-    if (path === undefined || request === undefined)
-      throw new MalformedError(`unknown request ${kind}`);
-    if (body.length > request.bodyLimit) throw new MalformedError("a request is too large");
-    this.#options.onWork(path);
-    return (await request.answer(this.#sender, body)) ?? NOTHING;
+    const name = NAMES.get(kind);
+    if (name === undefined) throw new MalformedError(`unknown request ${kind}`);
+    return (await serveRequest(this.#options, { name, sender: this.#sender, body })) ?? NOTHING;
   }
 
   /** Any other error is a bug, and ends the process. */

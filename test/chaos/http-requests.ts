@@ -1,6 +1,7 @@
 /** Takes the bytes of a connection between nodes apart into whole requests. */
 import { FrameReader } from "../../src/transport/frames.ts";
-import { MEDIA_TYPE, PATHS, STREAMED } from "../../src/transport/protocol.ts";
+import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
+import { MEDIA_TYPE, STREAM_PATH } from "../../src/transport/protocol.ts";
 
 /** One request as it was sent. */
 export interface RawRequest {
@@ -47,7 +48,7 @@ export class RequestSplitter {
     const end = headEnd + END_OF_HEAD.length + Number(length ?? 0);
     if (this.#pending.length < end) return false;
     const [, from = ""] = /^quorate-from: (\S+)/im.exec(head) ?? [];
-    if (path === PATHS.stream) {
+    if (path === STREAM_PATH) {
       const identity = head.split("\r\n").filter((line) => /^(host|quorate-[a-z-]+):/i.test(line));
       this.#stream = { frames: new FrameReader(), identity: identity.join("\r\n"), from };
       this.#takeFrames(this.#pending.subarray(end));
@@ -63,7 +64,7 @@ export class RequestSplitter {
     if (this.#stream === null) return;
     const { frames, identity, from } = this.#stream;
     for (const { kind, body } of frames.read(chunk)) {
-      const path = STREAMED[kind];
+      const path = ALL_CALLS.find(([, { frame }]) => frame === kind)?.[1].path;
       if (path === undefined) continue;
       const about = `content-type: ${MEDIA_TYPE}\r\ncontent-length: ${body.length}`;
       const head = `POST ${path} HTTP/1.1\r\n${identity}\r\n${about}${END_OF_HEAD}`;

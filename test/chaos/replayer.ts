@@ -1,7 +1,7 @@
 /** Records the requests between nodes and sends them again: at once, seconds or minutes later. */
 import { connect } from "node:net";
 import type { Prng } from "../prng.ts";
-import { PATHS } from "../../src/transport/protocol.ts";
+import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import type { PeerProxy } from "../integration/peer-proxy.ts";
 import { type RawRequest, RequestSplitter } from "./http-requests.ts";
 
@@ -11,11 +11,11 @@ import { type RawRequest, RequestSplitter } from "./http-requests.ts";
  * second write. What Raft itself sends must survive any repetition, and is promised to.
  */
 const REPEATABLE: readonly string[] = [
-  PATHS.messages,
-  PATHS.readIndex,
-  PATHS.hello,
-  PATHS.snapshot,
-  PATHS.digest,
+  PEER_CALLS.messages.path,
+  PEER_CALLS.readIndex.path,
+  PEER_CALLS.hello.path,
+  PEER_CALLS.snapshot.path,
+  PEER_CALLS.digest.path,
 ];
 const KEPT_MAX = 4_000;
 const REQUEST_BYTES_MAX = 64 * 1024;

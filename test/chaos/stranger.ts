@@ -1,10 +1,10 @@
 /** Somebody who reaches the peer ports, knows all names, and makes up the rest. */
 import { request } from "undici";
 import type { NodeId } from "../../src/raft/types.ts";
-import { decodeHelloReply, encodeForward, encodeQuestion } from "../../src/transport/call-codec.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
-import { MEDIA_TYPE, PATHS } from "../../src/transport/protocol.ts";
+import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
+import { MEDIA_TYPE } from "../../src/transport/protocol.ts";
 import { forgedMessage, forgedNumber } from "../raft/forged.ts";
 import type { Field } from "./field.ts";
 import type { Nemesis } from "./nemesis.ts";
@@ -43,9 +43,9 @@ async function speak({ random, nodes }: Field): Promise<void> {
   };
   const message = forgedMessage(random, { from: id, to: toId });
   const [path, body] = random.pick([
-    [PATHS.messages, encodeMessages(message.type === "snapshot" ? [] : [message])],
-    [PATHS.forward, encodeForward([Uint8Array.of(1)])],
-    [PATHS.hello, encodeQuestion()],
+    [PEER_CALLS.messages.path, encodeMessages(message.type === "snapshot" ? [] : [message])],
+    [PEER_CALLS.forward.path, PEER_CALLS.forward.request.encode([Uint8Array.of(1)])],
+    [PEER_CALLS.hello.path, PEER_CALLS.hello.request.encode(null)],
   ] as const);
   const headers = { "content-type": MEDIA_TYPE, ...identityHeaders(self, toId, null) };
   const signal = AbortSignal.timeout(TIMEOUT_MS);
@@ -54,7 +54,7 @@ async function speak({ random, nodes }: Field): Promise<void> {
   const reply = await answer?.arrayBuffer().catch(() => null);
   if (answer?.ok !== true || !reply) return;
   // To be told that the name is in use opens no door.
-  const isTold = path === PATHS.hello && decodeHelloReply(new Uint8Array(reply)).knowsAnother;
+  const isTold = path === PEER_CALLS.hello.path && PEER_CALLS.hello.reply.decode(new Uint8Array(reply)).knowsAnother;
   if (!isTold) to.problems.push(`${to.name} has taken ${path} from a stranger`);
 }
 

@@ -7,14 +7,15 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/lib/assert.ts";
 import { Prng } from "../prng.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
-import { MEDIA_TYPE, PATHS } from "../../src/transport/protocol.ts";
+import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
+import { MEDIA_TYPE, STREAM_PATH } from "../../src/transport/protocol.ts";
 import { closed } from "../eventually.ts";
 import { n1, n2 } from "../transport/arbitrary.ts";
 import { identityOf, Lab, type RunningServer } from "../transport/peers.ts";
 import { Mutator } from "./mutator.ts";
 import { peerTargets } from "./peer-targets.ts";
 import { assertPrototypesAreClean, HeapWatch } from "./runner.ts";
-import { assertSafeNumbers, type Target } from "./target.ts";
+import { assertSafeNumbers } from "./target.ts";
 
 const SEED = process.env["FUZZ_SEED"] ?? "ci";
 const KNOWN: ReadonlySet<number> = new Set([
@@ -24,18 +25,13 @@ const SOCKETS = 8;
 
 const lab = new Lab();
 let server: RunningServer;
-const sound = Object.values(PATHS);
+const sound = [STREAM_PATH, ...ALL_CALLS.map(([, { path }]) => path)];
 const paths = [...sound, "/raft/v1/", "/", "//raft/v1/messages", "/raft/v2/hello"];
-const bodies: Record<string, Target> = Object.fromEntries(
-  peerTargets.slice(0, 10).map((target) => [target.name, target]),
+const bodies = new Map(
+  ALL_CALLS.map(([name, { path }]) => {
+    return [path, peerTargets.find((target) => target.name === `${name} request`)];
+  }),
 );
-/** What belongs where; a read-index and a hello are empty questions. */
-const belongs: Record<string, string> = {
-  [PATHS.messages]: "messages",
-  [PATHS.forward]: "forward",
-  [PATHS.snapshot]: "snapshot chunk",
-  [PATHS.digest]: "question for digests",
-};
 
 beforeAll(async () => {
   const limits = { headersTimeoutMs: 300, requestTimeoutMs: 400, keepAliveTimeoutMs: 300 };
@@ -62,8 +58,7 @@ function headersOf(mutator: Mutator): Record<string, string> {
 function questionOf(mutator: Mutator): { readonly path: string; readonly body: Uint8Array } {
   const { random } = mutator;
   const path = random.pick(random.chance(90) ? sound : paths);
-  const fitting = random.chance(80) ? (belongs[path] ?? "question") : "";
-  const target = bodies[fitting] ?? random.pick(Object.values(bodies));
+  const target = (random.chance(80) && bodies.get(path)) || random.pick([...bodies.values()]);
   return { path, body: target.next(mutator) };
 }
 
@@ -148,7 +143,7 @@ async function sendBytes(total: number): Promise<void> {
   expect(answers).toBeGreaterThan(connections / 2);
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, server.url]]));
-  expect((await transport.calls.hello(n2, 60_000)).name).toBe(n2);
+  expect((await transport.calls.hello(n2, null, 60_000)).name).toBe(n2);
 }
 
 export function fuzzPeerListener(counts: {

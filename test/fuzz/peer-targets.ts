@@ -16,43 +16,10 @@ import {
 } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
-import {
-  decodeChunkReply,
-  decodeFlag,
-  decodeForward,
-  decodeForwardReply,
-  decodeHelloReply,
-  decodeQuestion,
-  decodeReadIndexReply,
-  decodeSnapshotChunk,
-  decodeVouch,
-  encodeChunkReply,
-  encodeFlag,
-  encodeForward,
-  encodeForwardReply,
-  encodeHelloReply,
-  encodeQuestion,
-  encodeReadIndexReply,
-  encodeSnapshotChunk,
-  encodeVouch,
-} from "../../src/transport/call-codec.ts";
-import {
-  decodeDigestQuestion,
-  decodeDigestReply,
-  encodeDigestQuestion,
-  encodeDigestReply,
-} from "../../src/transport/digest-codec.ts";
 import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
-import {
-  decodeMemberQuestion,
-  decodeMemberReply,
-  encodeMemberQuestion,
-  encodeMemberReply,
-} from "../../src/transport/member-codec.ts";
-import { decodeReport, encodeReport, type NodeReport } from "../../src/transport/report-codec.ts";
+import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import { message, n1, n2, resealed } from "../transport/arbitrary.ts";
-import { memberQuestions, memberReplies } from "../transport/member-examples.ts";
-import { REPORT } from "../transport/report-example.ts";
+import { CALL_EXAMPLES } from "../transport/call-examples.ts";
 import type { Mutator } from "./mutator.ts";
 import { assertSafeNumbers, assertSame, decoded, type Target } from "./target.ts";
 
@@ -138,7 +105,7 @@ const append: Message = {
 };
 
 const messages = target({
-  name: "messages",
+  name: "messages request",
   corpus: [
     ...sample.map(encodeMessages),
     ...Array.from({ length: 60 }, () => encodeMessages([append])),
@@ -155,134 +122,29 @@ const messages = target({
   encode: encodeMessages,
 });
 
-const refused = { type: "refused", reason: "busy", leader: n2, term } as const;
-const positions = [1, 2].map((index) => ({ index: index as Index, term }));
-const hello = { name: n2, clientUrl: "http://127.0.0.1:4001" };
-const chunk = { term, name: "snapshot-1.snap", bytes: 900, offset: 100 };
-const digests = { chain: "0123456789abcdef", page: "fedcba9876543210" };
-const data = Uint8Array.from({ length: 40 }, (_, i) => i);
-
 /** A report has fractions, which are judged like the numbers of other bodies. */
-function wholeNumbersOf(report: NodeReport): NodeReport {
+function wholeNumbersOf(report: unknown): unknown {
   return JSON.parse(JSON.stringify(report), (_key, value: unknown) => {
     return typeof value === "number" ? Math.min(Math.trunc(value), Number.MAX_SAFE_INTEGER) : value;
-  }) as NodeReport;
+  });
 }
+
+const calls = ALL_CALLS.filter(([name]) => name !== "messages").flatMap(([name, call]) => {
+  return (["request", "reply"] as const).map((part) => {
+    const { encode, decode } = call[part];
+    // In a list, as null stands for a body that was refused.
+    return target({
+      name: `${name} ${part}`,
+      corpus: CALL_EXAMPLES[name][part].map(encode),
+      decode: (body) => [name === "report" ? wholeNumbersOf(decode(body)) : decode(body)],
+      encode: ([value]) => encode(value),
+    });
+  });
+});
 
 export const peerTargets: readonly Target[] = [
   messages,
-  target({
-    name: "forward",
-    corpus: [encodeForward([]), encodeForward([data, new Uint8Array(300)])],
-    decode: decodeForward,
-    encode: encodeForward,
-  }),
-  target({
-    name: "answer to forward",
-    corpus: [
-      refused,
-      { ...refused, leader: null },
-      { type: "taken", term, positions } as const,
-    ].map(encodeForwardReply),
-    decode: (body) => decodeForwardReply(body, positions.length),
-    encode: encodeForwardReply,
-  }),
-  target({
-    name: "answer to read-index",
-    corpus: [refused, { type: "confirmed", term, index: 5 as Index, byLease: false } as const].map(
-      encodeReadIndexReply,
-    ),
-    decode: decodeReadIndexReply,
-    encode: encodeReadIndexReply,
-  }),
-  target({
-    name: "question for a read index",
-    corpus: [true, false].map(encodeFlag),
-    decode: decodeFlag,
-    encode: encodeFlag,
-  }),
-  target({
-    name: "question",
-    corpus: [encodeQuestion()],
-    decode: (body) => {
-      decodeQuestion(body);
-      return [];
-    },
-    encode: encodeQuestion,
-  }),
-  target({
-    name: "answer to hello",
-    corpus: [
-      encodeHelloReply({ ...hello, fresh: true, knowsAnother: false, silentMs: null }),
-      encodeHelloReply({ ...hello, fresh: false, knowsAnother: true, silentMs: 300 }),
-    ],
-    decode: decodeHelloReply,
-    encode: encodeHelloReply,
-  }),
-  target({
-    name: "snapshot chunk",
-    corpus: [encodeSnapshotChunk({ ...chunk, data })],
-    decode: decodeSnapshotChunk,
-    encode: encodeSnapshotChunk,
-  }),
-  target({
-    name: "answer to a chunk",
-    corpus: [
-      encodeChunkReply({ type: "want", offset: 900 }),
-      encodeChunkReply({ type: "refused", reason: "not_wanted" }),
-    ],
-    decode: (body) => decodeChunkReply(body, 900),
-    encode: encodeChunkReply,
-  }),
-  target({
-    name: "question for digests",
-    corpus: [null, { round: 4, ...digests }, { round: 4, chain: null, page: null }].map(
-      (majority) =>
-        encodeDigestQuestion({
-          term,
-          round: 5,
-          commandCount: 700,
-          start: data,
-          revision: 300,
-          majority,
-        }),
-    ),
-    decode: decodeDigestQuestion,
-    encode: encodeDigestQuestion,
-  }),
-  target({
-    name: "question whether a claim is true",
-    corpus: [encodeVouch({ id: n2, incarnation: "abc" })],
-    decode: decodeVouch,
-    encode: encodeVouch,
-  }),
-  target({
-    name: "answer with digests",
-    corpus: [
-      { ...digests, capacity: null },
-      { ...digests, page: null, capacity: { bytes: 2 ** 40, isDiskLow: true } },
-    ].map(encodeDigestReply),
-    decode: decodeDigestReply,
-    encode: encodeDigestReply,
-  }),
-  target({
-    name: "question about members",
-    corpus: memberQuestions.map(encodeMemberQuestion),
-    decode: decodeMemberQuestion,
-    encode: encodeMemberQuestion,
-  }),
-  target({
-    name: "answer about members",
-    corpus: memberReplies.map(encodeMemberReply),
-    decode: decodeMemberReply,
-    encode: encodeMemberReply,
-  }),
-  target({
-    name: "report",
-    corpus: [encodeReport(REPORT)],
-    decode: (body) => wholeNumbersOf(decodeReport(body)),
-    encode: encodeReport,
-  }),
+  ...calls,
   {
     name: "entry",
     next: (mutator) => damagedEntry(mutator, mutator.random.pick(entries).bytes),

@@ -16,7 +16,7 @@ import {
   type DigestQuestion,
   encodeDigestQuestion,
   encodeDigestReply,
-} from "../../src/transport/digest-codec.ts";
+} from "../../src/transport/call-schemas.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
 import { patch } from "../kv/patch.ts";

@@ -26,8 +26,7 @@ import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
 import type { ReadCall } from "../../src/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import type { StorageError } from "../../src/storage/storage-error.ts";
-import type { ForwardReply } from "../../src/transport/call-codec.ts";
-import type { MemberQuestion } from "../../src/transport/member-codec.ts";
+import type { ForwardReply, MemberQuestion } from "../../src/transport/call-schemas.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { eventually } from "../eventually.ts";
 
@@ -295,7 +294,7 @@ export class Lab {
           (node) => acceptForward(node, { from, proposals }),
           (reply, call) => this.onForwarded(reply, call),
         ),
-      readIndex: (to: NodeId, _timeoutMs: number, { mayLease } = { mayLease: false }) =>
+      readIndex: (to: NodeId, mayLease: boolean) =>
         ask(
           { type: "readIndex", to, proposals: 0 },
           (node) => acceptRead(node, mayLease ? "lease" : "quorum"),

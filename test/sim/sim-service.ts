@@ -20,7 +20,7 @@ import { DivergenceCheck } from "../../src/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
 import { KvService, type KvServiceDeps, type ServedNode } from "../../src/service/kv-service.ts";
 import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
-import type { PeerCalls } from "../../src/transport/call.ts";
+import type { PeerCalls } from "../../src/transport/peer-calls.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
@@ -187,10 +187,8 @@ export class SimServices {
     return {
       forward: (peer, proposals, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptForward(asked, { from: node.id, proposals })),
-      readIndex: (peer, timeoutMs, options) =>
-        call(peer, timeoutMs, (asked) =>
-          acceptRead(asked, options?.mayLease === true ? "lease" : "quorum"),
-        ),
+      readIndex: (peer, mayLease, timeoutMs) =>
+        call(peer, timeoutMs, (asked) => acceptRead(asked, mayLease ? "lease" : "quorum")),
       members: (peer, question, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptMembers(asked, { from: node.id, question })),
       catchUp: () => Promise.reject(new Error("no simulated client changes rights")),

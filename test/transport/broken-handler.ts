@@ -15,5 +15,5 @@ transport.setPeers(new Map([[n2, server.url]]));
 transport.send(n2, [heartbeatOf(1, 1)]);
 // If the process survives its bug, it ends well, and the test fails.
 await transport.calls.forward(n2, [Uint8Array.of(1)], 2000);
-await transport.calls.readIndex(n2, 2000);
+await transport.calls.readIndex(n2, false, 2000);
 await lab.close();

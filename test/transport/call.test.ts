@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
-import type { CallRefused } from "../../src/transport/call-codec.ts";
+import type { CallRefused } from "../../src/transport/call-schemas.ts";
 import type { HttpTransport } from "../../src/transport/http-transport.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
@@ -46,7 +46,7 @@ describe("answers", () => {
     const seen: unknown[] = [];
     const server = await lab.server({
       handlers: {
-        onForward: (from, proposals) => {
+        forward: ({ from }, proposals) => {
           seen.push(from, proposals);
           const positions = [3, 4].map((index) => ({ index: index as Index, term }));
           return Promise.resolve({ type: "taken", term, positions });
@@ -68,23 +68,23 @@ describe("answers", () => {
   test("forward and read index: not the leader", async () => {
     const refused: CallRefused = { type: "refused", reason: "not_leader", leader: n3, term };
     const answer = () => Promise.resolve(refused);
-    const server = await lab.server({ handlers: { onForward: answer, onReadIndex: answer } });
+    const server = await lab.server({ handlers: { forward: answer, readIndex: answer } });
     const { calls } = connected(server.url);
     expect(await calls.forward(n2, put, 1000)).toEqual(refused);
-    expect(await calls.readIndex(n2, 1000)).toEqual(refused);
+    expect(await calls.readIndex(n2, false, 1000)).toEqual(refused);
   });
 
   test("read index, by a lease where that will do", async () => {
     const server = await lab.server({
       handlers: {
-        onReadIndex: (_from, mayLease) =>
+        readIndex: (_from, mayLease) =>
           Promise.resolve({ type: "confirmed", term, index: 12 as Index, byLease: mayLease }),
       },
     });
     const { calls } = connected(server.url);
     const confirmed = { type: "confirmed", term, index: 12 };
-    expect(await calls.readIndex(n2, 1000)).toEqual({ ...confirmed, byLease: false });
-    const leased = await calls.readIndex(n2, 1000, { mayLease: true });
+    expect(await calls.readIndex(n2, false, 1000)).toEqual({ ...confirmed, byLease: false });
+    const leased = await calls.readIndex(n2, true, 1000);
     expect(leased).toEqual({ ...confirmed, byLease: true });
   });
 
@@ -93,7 +93,7 @@ describe("answers", () => {
     const answer = { chain: "0123456789abcdef", page: null, capacity: null };
     const server = await lab.server({
       handlers: {
-        onDigest: (from, asked) => {
+        digest: ({ from }, asked) => {
           seen.push(from, asked);
           return Promise.resolve(answer);
         },
@@ -108,11 +108,12 @@ describe("answers", () => {
 
   test("how a node is doing; one of an older version cannot tell", async () => {
     const server = await lab.server();
-    expect(await connected(server.url).calls.report(n2, 1000)).toEqual(REPORT);
+    expect(await connected(server.url).calls.report(n2, null, 1000)).toEqual(REPORT);
     const old = await lab.raw((socket) => {
       socket.once("data", () => socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
     });
-    expect(await connected(old.url).calls.report(n2, 1000)).toBeNull();
+    const error = await failure(connected(old.url).calls.report(n2, null, 1000));
+    expect(error.isUnknownPath).toBe(true);
   });
 
   test("hello, even from a node that is no member", async () => {
@@ -121,20 +122,20 @@ describe("answers", () => {
     const server = await lab.server({
       admission: { admit: () => "no" },
       handlers: {
-        onHello: ({ from, incarnation }) => {
+        hello: ({ from, incarnation }) => {
           const knowsAnother = from === n1 && incarnation !== "n1-second";
           return Promise.resolve({ ...about, knowsAnother, silentMs: 17 });
         },
       },
     });
-    const reply = await connected(server.url).calls.hello(n2, 1000);
+    const reply = await connected(server.url).calls.hello(n2, null, 1000);
     expect(reply).toEqual({ ...about, knowsAnother: true, silentMs: 17 });
   });
 
   test("many at once, each its own", async () => {
     const server = await lab.server({
       handlers: {
-        onForward: async (_from, [first]) => {
+        forward: async (_from, [first]) => {
           const index = first?.[0] ?? 0;
           await new Promise((resolve) => setTimeout(resolve, index % 3));
           return { type: "taken", term, positions: [{ index: index as Index, term }] };
@@ -153,7 +154,16 @@ describe("answers", () => {
   test("more proposals than a peer takes at once are a bug of the caller", async () => {
     const server = await lab.server();
     const many = Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => Uint8Array.of(1));
-    expect(() => connected(server.url).calls.forward(n2, many, 1000)).toThrow("too many proposals");
+    await expect(connected(server.url).calls.forward(n2, many, 1000)).rejects.toThrow("too many");
+  });
+
+  test.each([1, 3])("a reply with %i positions for two proposals is not believed", async (length) => {
+    const positions = Array.from({ length }, () => ({ index: 1, term }));
+    const server = await lab.server({
+      handlers: { forward: () => ({ type: "taken", term, positions }) },
+    });
+    const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
+    expect(error.sent).toBe(true);
   });
 });
 
@@ -177,7 +187,7 @@ describe("certainly nothing happened (sent: false)", () => {
     const server = await lab.server();
     const transport = connected(server.url);
     await transport.close();
-    expect(await failure(transport.calls.readIndex(n2, 1000))).toMatchObject({ sent: false });
+    expect(await failure(transport.calls.readIndex(n2, false, 1000))).toMatchObject({ sent: false });
   });
 
   test("the peer refuses this node", async () => {
@@ -200,7 +210,7 @@ describe("certainly nothing happened (sent: false)", () => {
     let asked = 0;
     const server = await lab.server({
       handlers: {
-        onReadIndex: async () => {
+        readIndex: async () => {
           asked += 1;
           await new Promise<void>((resolve) => {
             answer = resolve;
@@ -214,7 +224,7 @@ describe("certainly nothing happened (sent: false)", () => {
       connections += 1;
     });
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 1 } });
-    const first = calls.readIndex(n2, 10_000);
+    const first = calls.readIndex(n2, false, 10_000);
     await until(() => asked === 1, "the first is under way");
     expect(await failure(calls.forward(n2, put, 20))).toMatchObject({ sent: false });
     answer();

@@ -61,7 +61,7 @@ describe("what is encoded is decoded", () => {
     const meta = { ...at, configuration };
     const snapshot: Message = { ...envelope, term: 1 as Term, type: "snapshot", meta };
     expect(() => encodeMessages([snapshot])).toThrow(AssertionError);
-    expect(() => decode(tuple(99, 1, 1))).toThrow("unknown message type 99");
+    expect(() => decode(tuple(99, 1, 1))).toThrow("kind 99");
   });
 });
 

@@ -285,7 +285,7 @@ describe("addresses", () => {
     const isAsked = vi.fn<() => void>();
     const server = await lab.server({
       handlers: {
-        onReadIndex: async () => {
+        readIndex: async () => {
           isAsked();
           await new Promise<void>((resolve) => {
             answer = resolve;
@@ -296,7 +296,7 @@ describe("addresses", () => {
     });
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
-    const called = transport.calls.readIndex(n2, 10_000);
+    const called = transport.calls.readIndex(n2, false, 10_000);
     await until(() => isAsked.mock.calls.length === 1, "asked");
     transport.setPeers(next());
     answer();
@@ -309,7 +309,7 @@ describe("addresses", () => {
     const hung = await lab.hung();
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, hung.url]]));
-    const called = transport.calls.readIndex(n2, 60_000).catch((error: unknown) => error);
+    const called = transport.calls.readIndex(n2, false, 60_000).catch((error: unknown) => error);
     await until(() => hung.sockets.length === 1, "asked");
     transport.setPeers(new Map());
     await transport.close();

@@ -4,9 +4,8 @@ import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
 import { foundingConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { snapshotBytes, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
-import { encodeMemberQuestion } from "../../src/transport/member-codec.ts";
-import { MEMBERS_BODY_BYTES_MAX, REPLY_BODY_BYTES_MAX } from "../../src/transport/protocol.ts";
-import { encodeReport } from "../../src/transport/report-codec.ts";
+import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
+import { REPLY_BODY_BYTES_MAX } from "../../src/transport/protocol.ts";
 import { REPORT } from "./report-example.ts";
 
 const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({
@@ -32,11 +31,13 @@ test("the report of the leader", () => {
     members: members.map(({ id: name, peerUrl }) => ({ name, peerUrl })),
     followers: members.map(({ id: name }) => ({ name, lag: 2 ** 50, heardMs: Math.PI })),
   };
-  expect(encodeReport(report).length).toBeLessThan(REPLY_BODY_BYTES_MAX);
+  expect(PEER_CALLS.report.reply.encode(report).length).toBeLessThan(REPLY_BODY_BYTES_MAX);
 });
 
 test("a move of all members", () => {
   const changes = members.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
-  const { length } = encodeMemberQuestion({ type: "change", changes });
-  expect(length).toBeLessThan(MEMBERS_BODY_BYTES_MAX);
+  const { request, bytesMax } = PEER_CALLS.members;
+  const body = request.encode({ type: "change", changes });
+  expect(body.length).toBeLessThan(bytesMax);
+  expect(request.decode(body)).toEqual({ type: "change", changes });
 });

@@ -3,7 +3,7 @@ import type { ChangeProblem } from "../../src/raft/change.ts";
 import type { ChangeRefusal } from "../../src/raft/reconfigure.ts";
 import type { TransferRefusal } from "../../src/raft/transfer.ts";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
-import type { MemberQuestion, MemberReply } from "../../src/transport/member-codec.ts";
+import type { MemberQuestion, MemberReply } from "../../src/transport/call-schemas.ts";
 
 const n4 = "n4" as NodeId;
 const n5 = "n5" as NodeId;

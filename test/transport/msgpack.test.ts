@@ -2,54 +2,30 @@
 import { pack, Packr, unpack } from "msgpackr";
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
-import { MsgpackReader, seal, unseal } from "../../src/transport/msgpack.ts";
-import {
-  decodeForward,
-  decodeForwardReply,
-  decodeHelloReply,
-  decodeQuestion,
-  decodeReadIndexReply,
-  decodeSnapshotChunk,
-  encodeForward,
-  encodeHelloReply,
-  encodeSnapshotChunk,
-} from "../../src/transport/call-codec.ts";
-import type { Term } from "../../src/raft/types.ts";
+import { MsgpackReader } from "../../src/transport/msgpack.ts";
+import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
+import * as wire from "../../src/transport/wire.ts";
 import { Prng } from "../prng.ts";
-import { appendOf, heartbeatOf, n1, n2, resealed } from "./arbitrary.ts";
+import { n1, n2, resealed } from "./arbitrary.ts";
+import { CALL_EXAMPLES } from "./call-examples.ts";
 
 const reader = (...bytes: readonly number[]) => new MsgpackReader(Uint8Array.from(bytes));
 
-const decoders: Record<string, (body: Uint8Array) => unknown> = {
-  messages: (body) => decodeMessages(body, { from: n1, to: n2 }),
-  forward: decodeForward,
-  forwardReply: (body) => decodeForwardReply(body, 2),
-  readIndexReply: decodeReadIndexReply,
-  question: decodeQuestion,
-  helloReply: decodeHelloReply,
-  snapshotChunk: decodeSnapshotChunk,
-};
+const decoders = ALL_CALLS.flatMap(([name, { request, reply }]) => [
+  (body: Uint8Array) => request.decode(body, { from: n1, to: n2 }),
+  ...(name === "messages" ? [] : [reply.decode]),
+]);
 
 describe("reader", () => {
   test("reads what msgpackr writes", () => {
     const numbers = [0, 127, 128, 255, 256, 65_535, 65_536, 2 ** 32 - 1, 2 ** 32, 2 ** 53 - 1];
-    const texts = ["", "n1", "x".repeat(31), "x".repeat(32), "x".repeat(255)];
+    const texts = ["", "n1", "x".repeat(31), "x".repeat(32), "x".repeat(255), "x".repeat(256)];
     const blobs = [0, 1, 255, 256, 65_535, 65_536].map((length) => new Uint8Array(length));
-    const read = unseal(seal([numbers, texts, blobs, true, false, null]));
-    read.tuple(6);
-    read.tuple(numbers.length);
-    expect(numbers.map(() => read.uint())).toEqual(numbers);
-    read.tuple(texts.length);
-    expect(texts.map(() => read.text())).toEqual(texts);
-    read.tuple(blobs.length);
-    expect(blobs.map(() => read.bin().length)).toEqual(blobs.map(({ length }) => length));
-    expect([read.bool(), read.bool(), read.nullable(() => read.uint())]).toEqual([
-      true,
-      false,
-      null,
-    ]);
-    read.end();
+    const value = { numbers, texts, blobs, flags: [true, false, null] };
+    const items = [wire.uint, wire.text, wire.copiedBytes, wire.nullable(wire.bool)];
+    const shape = Object.keys(value).map((name, at) => [name, wire.list(items[at], 10)]);
+    const { encode, decode } = wire.sealed(wire.tuple(wire.fields(Object.fromEntries(shape))));
+    expect(decode(encode(value))).toEqual(value);
   });
 
   test("takes a uint64 for a number up to 2^53, and refuses it beyond: no BigInt", () => {
@@ -64,8 +40,8 @@ describe("reader", () => {
   });
 
   test.each([
-    ["array 32", [0xdd, 0xff, 0xff, 0xff, 0xff], (r: MsgpackReader) => r.array()],
-    ["array 16", [0xdc, 0xff, 0xff], (r: MsgpackReader) => r.array()],
+    ["array 32", [0xdd, 0xff, 0xff, 0xff, 0xff], (r: MsgpackReader) => r.enter()],
+    ["array 16", [0xdc, 0xff, 0xff], (r: MsgpackReader) => r.enter()],
     ["bin 32", [0xc6, 0xff, 0xff, 0xff, 0xff, 1], (r: MsgpackReader) => r.bin()],
     ["str 8", [0xd9, 0xff, 0x41], (r: MsgpackReader) => r.text()],
   ])("refuses a declared length beyond the body: %s", (_what, bytes, read) => {
@@ -101,7 +77,7 @@ describe("hostile bodies", () => {
 
   test.each(hostile)("%s", (_what, payload) => {
     const listed = Buffer.concat([Uint8Array.of(0x91), payload]);
-    for (const decode of Object.values(decoders)) {
+    for (const decode of decoders) {
       expect(() => decode(resealed(payload))).toThrow(MalformedError);
       expect(() => decode(resealed(listed))).toThrow(MalformedError);
       expect(() => decode(payload)).toThrow(MalformedError);
@@ -112,32 +88,10 @@ describe("hostile bodies", () => {
 });
 
 describe("damage", () => {
-  const chunk = { name: "s-1-2", bytes: 900, offset: 300, data: new Uint8Array(64).fill(7) };
-  const samples = [
-    encodeMessages([appendOf(2, [new Uint8Array(20), new Uint8Array(5)]), heartbeatOf(2, 9)]),
-    encodeMessages([
-      { from: n1, to: n2, term: (2 ** 40) as Term, type: "voteResponse", granted: true },
-    ]),
-    encodeForward([new Uint8Array(10), new Uint8Array(3)]),
-    encodeHelloReply({
-      name: n1,
-      fresh: true,
-      knowsAnother: false,
-      silentMs: 5,
-      clientUrl: "http://127.0.0.1:4001",
-    }),
-    encodeSnapshotChunk({ ...chunk, term: 3 as Term }),
-    seal([
-      0,
-      7,
-      [
-        [1, 7],
-        [2, 7],
-      ],
-    ]),
-    seal([1, 7, [0, "n2"]]),
-    seal([0, 7, 12]),
-  ];
+  const samples = ALL_CALLS.flatMap(([name, { request, reply }]) => [
+    ...CALL_EXAMPLES[name].request.map(request.encode),
+    ...CALL_EXAMPLES[name].reply.map(reply.encode),
+  ]).filter(({ length }) => length < 200);
   const random = new Prng("damage");
 
   /** Some bytes changed, cut out, repeated or put in. */
@@ -179,9 +133,8 @@ describe("damage", () => {
   test("a hundred thousand damaged and random bodies: refused, or harmless", () => {
     let taken = 0;
     let refused = 0;
-    const list = Object.values(decoders);
     for (let i = 0; i < 100_000; i++) {
-      const decode = random.pick(list);
+      const decode = random.pick(decoders);
       const payload = random.chance(20) ? randomBody() : mutate(random.pick(samples).subarray(6));
       // Mostly with a seal in order, as the seal alone would stop nearly all of them.
       const body = random.chance(90) ? resealed(payload) : payload;

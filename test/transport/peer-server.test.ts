@@ -4,13 +4,8 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
-import { encodeVouch } from "../../src/transport/call-codec.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
-import {
-  MESSAGES_BODY_BYTES_MAX,
-  PATHS,
-  SNAPSHOT_BODY_BYTES_MAX,
-} from "../../src/transport/protocol.ts";
+import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import { heartbeatOf, n1 } from "./arbitrary.ts";
 import { IDENTITY_LINES as identity, Lab, type RunningServer, until } from "./peers.ts";
 
@@ -96,9 +91,9 @@ describe("bodies", () => {
   test("one whose length is said to be too large, before it is sent", async () => {
     const server = await lab.server();
     const length = (bytes: number) => `content-length: ${bytes}`;
-    const headers = [...identity, msgpack, length(MESSAGES_BODY_BYTES_MAX + 1)];
+    const headers = [...identity, msgpack, length(PEER_CALLS.messages.bytesMax + 1)];
     expect((await new Wire(server).head(path, headers).answered()).status).toBe(413);
-    const chunk = [...identity, msgpack, length(SNAPSHOT_BODY_BYTES_MAX + 1)];
+    const chunk = [...identity, msgpack, length(PEER_CALLS.snapshot.bytesMax + 1)];
     expect((await new Wire(server).head("/raft/v1/snapshot", chunk).answered()).status).toBe(413);
     const hello = [...identity, msgpack, length(2000)];
     expect((await new Wire(server).head("/raft/v1/hello", hello).answered()).status).toBe(413);
@@ -197,9 +192,9 @@ describe("connections", () => {
   test("one of a stranger makes room, though it asks what anybody may ask", async () => {
     const admission = { admit: () => "later" as const };
     const server = await lab.server({ limits: { connectionsMax: 1 }, admission });
-    const question = encodeVouch({ id: n1, incarnation: "made-up" });
+    const question = PEER_CALLS.vouch.request.encode({ id: n1, incarnation: "made-up" });
     const headers = [...identity, msgpack, `content-length: ${question.length}`];
-    const stranger = new Wire(server).head(PATHS.vouch, headers).bytes(question);
+    const stranger = new Wire(server).head(PEER_CALLS.vouch.path, headers).bytes(question);
     await until(() => stranger.status === 200, "the stranger has its answer");
     const next = new Wire(server);
     await until(() => stranger.closed, "the stranger's is closed");
@@ -221,7 +216,7 @@ describe("a handler", () => {
   test("may find that the contents of a chunk are malformed", async () => {
     const server = await lab.server({
       handlers: {
-        onMessages: () => {
+        messages: () => {
           throw new MalformedError("not so");
         },
       },
@@ -229,7 +224,7 @@ describe("a handler", () => {
     expect((await post(server, [msgpack], body)).answer).toContain('{"code":"MALFORMED"');
   });
 
-  test.each(["onMessages", "onForward", "onReadIndex"])(
+  test.each(["messages", "forward", "readIndex"])(
     "with a bug ends the process: %s",
     async (handler) => {
       const script = join(import.meta.dirname, "broken-handler.ts");

@@ -20,7 +20,7 @@ import {
   type PeerServerLimits,
   peerServerLimits,
 } from "../../src/transport/peer-server.ts";
-import type { PeerHandlers } from "../../src/transport/peer-requests.ts";
+import type { PeerHandlers } from "../../src/transport/peer-calls.ts";
 import { n1, n2 } from "./arbitrary.ts";
 import { eventually } from "../eventually.ts";
 import { REPORT } from "./report-example.ts";
@@ -184,25 +184,25 @@ export class Lab {
 function politeHandlers(received: Message[]): PeerHandlers {
   const term = 7 as Term;
   return {
-    onMessages: (messages) => {
+    messages: (_sender, messages) => {
       received.push(...messages);
     },
-    onForward: (_from, proposals) => {
+    forward: (_from, proposals) => {
       const positions = proposals.map((_, i) => ({ index: (10 + i) as Index, term }));
       return Promise.resolve({ type: "taken", term, positions });
     },
-    onReadIndex: () =>
+    readIndex: () =>
       Promise.resolve({ type: "confirmed", term, index: 12 as Index, byLease: false }),
-    onHello: () => {
+    hello: () => {
       const about = { name: n2, clientUrl: "http://127.0.0.1:4002" };
       return Promise.resolve({ ...about, fresh: true, knowsAnother: false, silentMs: null });
     },
-    onSnapshotChunk: () => Promise.resolve({ type: "refused", reason: "not_wanted" }),
-    onVouch: ({ incarnation }) => incarnation === "n2-first",
-    onMembers: () => Promise.resolve({ type: "changed", result: { index: 13 as Index, term } }),
-    onDigest: () => Promise.resolve({ chain: "00000000000000ff", page: null, capacity: null }),
-    onReport: () => REPORT,
-    onCatchUp: () => Promise.resolve(true),
+    snapshot: () => Promise.resolve({ type: "refused", reason: "not_wanted" }),
+    vouch: (_sender, { incarnation }) => incarnation === "n2-first",
+    members: () => Promise.resolve({ type: "changed", result: { index: 13 as Index, term } }),
+    digest: () => Promise.resolve({ chain: "00000000000000ff", page: null, capacity: null }),
+    report: () => REPORT,
+    catchUp: () => Promise.resolve(true),
   };
 }
 

@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
-import type { ChunkReply, SnapshotChunk } from "../../src/transport/call-codec.ts";
+import type { ChunkReply, SnapshotChunk } from "../../src/transport/call-schemas.ts";
 import { n2 } from "./arbitrary.ts";
 import { Lab, type RawServer, type RunningServer, until } from "./peers.ts";
 
@@ -78,7 +78,7 @@ test("chunks are as large as they may be, no larger", async () => {
   const sizes: number[] = [];
   const server = await lab.server({
     handlers: {
-      onSnapshotChunk: (_from, { offset, data }) => {
+      snapshot: (_from, { offset, data }) => {
         sizes.push(data.length);
         return Promise.resolve({ type: "want", offset: offset + data.length });
       },
@@ -192,7 +192,7 @@ describe("a transfer that gets nowhere ends", () => {
       if (reply.type === "want" && reply.offset === 0) receiver.file.length = 0;
       return reply;
     };
-    const server = await lab.server({ handlers: { onSnapshotChunk } });
+    const server = await lab.server({ handlers: { snapshot: onSnapshotChunk } });
     expect(await ended(sender(server.url).send())).toEqual([[false]]);
     expect(receiver.chunks.length).toBeLessThan(50);
   });
@@ -210,7 +210,7 @@ describe("a transfer that gets nowhere ends", () => {
       await new Promise((resolve) => setTimeout(resolve, 20));
       return receiver.onSnapshotChunk(from, chunk);
     };
-    const server = await lab.server({ handlers: { onSnapshotChunk: slow } });
+    const server = await lab.server({ handlers: { snapshot: slow } });
     const start = performance.now();
     const done = sender(server.url, { snapshotProgressTimeoutMs: 300 }).send();
     expect(await ended(done)).toEqual([[true]]);
@@ -256,11 +256,11 @@ describe("a transfer ends early", () => {
 
 test("messages and calls go on beside a transfer that hangs", async () => {
   const server = await lab.server({
-    handlers: { onSnapshotChunk: () => new Promise<ChunkReply>(() => {}) },
+    handlers: { snapshot: () => new Promise<ChunkReply>(() => {}) },
   });
   const { transport, send } = sender(server.url);
   const done = send();
   await until(() => server.posts === 1, "a chunk is under way");
-  expect(await transport.calls.readIndex(n2, 1000)).toMatchObject({ type: "confirmed" });
+  expect(await transport.calls.readIndex(n2, false, 1000)).toMatchObject({ type: "confirmed" });
   expect(done).not.toHaveBeenCalled();
 });

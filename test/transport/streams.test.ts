@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { ForwardReply } from "../../src/transport/call-codec.ts";
+import type { ForwardReply } from "../../src/transport/call-schemas.ts";
 import type { Term } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { type Admission, identityHeaders } from "../../src/transport/identity.ts";
@@ -41,7 +41,7 @@ describe("a stream carries", () => {
     const { calls } = transport;
     const replies = await Promise.all([
       calls.forward(n2, put, 1000),
-      calls.readIndex(n2, 1000),
+      calls.readIndex(n2, false, 1000),
       calls.forward(n2, put, 1000),
     ]);
     expect(replies.map(({ type }) => type)).toEqual(["taken", "confirmed", "taken"]);
@@ -86,7 +86,7 @@ describe("a stream ends", () => {
     const never = new Promise<never>(() => {});
     const server = await lab.server({
       handlers: {
-        onForward: () => {
+        forward: () => {
           isAsked();
           return never;
         },
@@ -103,13 +103,13 @@ describe("a stream ends", () => {
   test("when the peer stops, without leaving the outcome of a call unknown", async () => {
     const forwarded = Promise.withResolvers<ForwardReply>();
     const onForward = vi.fn(() => forwarded.promise);
-    const server = await lab.server({ handlers: { onForward } });
+    const server = await lab.server({ handlers: { forward: onForward } });
     const { transport } = await streaming(server);
     const earlier = transport.calls.forward(n2, put, 10_000);
     await until(() => onForward.mock.calls.length === 1, "asked");
     const closed = server.app.close();
     // The peer has begun to close when it refuses a call.
-    const refusal = (): Promise<unknown> => transport.calls.readIndex(n2, 10_000).then(refusal);
+    const refusal = (): Promise<unknown> => transport.calls.readIndex(n2, false, 10_000).then(refusal);
     expect(await failure(refusal())).toMatchObject({ sent: false });
     expect(await failure(transport.calls.forward(n2, put, 10_000))).toMatchObject({ sent: false });
     const reply: ForwardReply = { type: "refused", reason: "busy", leader: n2, term: 1 as Term };
@@ -134,7 +134,7 @@ describe("a stream ends", () => {
     const admit = vi.fn<() => "yes" | "removed">(() => "yes");
     const forwarded = Promise.withResolvers<ForwardReply>();
     const onForward = vi.fn(() => forwarded.promise);
-    const server = await lab.server({ admission: { admit }, handlers: { onForward } });
+    const server = await lab.server({ admission: { admit }, handlers: { forward: onForward } });
     const { transport } = await streaming(server);
     const earlier = transport.calls.forward(n2, put, 10_000);
     await until(() => onForward.mock.calls.length === 1, "asked");

@@ -80,7 +80,7 @@ export function findMembers(
 /** The addresses of all members, as this one knows them. Empty: it does not answer. */
 async function toldBy({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
   try {
-    return (await transport.calls.report(id, ANSWER_MS))?.members ?? [];
+    return (await transport.calls.report(id, null, ANSWER_MS)).members;
   } catch (error) {
     if (!(error instanceof PeerCallError)) throw error;
     return [];

@@ -6,7 +6,7 @@ import type { Clock, Millis } from "../../lib/clock.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { membersOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
-import type { PeerCalls } from "../../transport/call.ts";
+import type { PeerCalls } from "../../transport/peer-calls.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
 import { asCallError } from "../../cluster/leader-calls.ts";
 import type { LeaderWatch } from "../../cluster/leader-watch.ts";
@@ -57,7 +57,7 @@ export class Propagation {
     endAfter(this.#lagging.has(id) ? Math.min(waitMs, SHORT_PROPAGATION_MS) : waitMs);
     // The call outlasts a short wait, so that a member that is back gets the full time again.
     const confirm = async () => {
-      const reply = await calls.catchUp(id, PROPAGATION_MS).catch(asCallError);
+      const reply = await calls.catchUp(id, null, PROPAGATION_MS).catch(asCallError);
       if (reply === true) this.#lagging.delete(id);
       else if (!(reply instanceof PeerCallError) || reply.sent) this.#lagging.add(id);
       if (reply === true) ended.resolve();

@@ -80,8 +80,8 @@ export const crowds: readonly Mutation[] = [
     edits: [
       {
         file: "src/transport/peer-server.ts",
-        from: "PATHS.vouch) return sender;",
-        to: "PATHS.vouch) {\n    trust(request.raw.socket);\n    return sender;\n  }",
+        from: '=== "strangers") return sender;',
+        to: '=== "strangers") {\n    trust(request.raw.socket);\n    return sender;\n  }',
       },
     ],
     tests: ["test/transport/peer-server.test.ts"],

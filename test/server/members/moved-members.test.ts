@@ -26,7 +26,7 @@ test("the token for joining does not go to the address of a removed member", asy
     peers,
     leaders: { leader: null },
     opened: { node: { currentMembers: () => ({ configuration }) } },
-    transport: { calls: { report: async () => null } },
+    transport: { calls: { report: async () => ({ members: [] }) } },
   } as unknown as Parts;
   const network = new MockAgent({ enableCallHistory: true });
   network.disableNetConnect();

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Proofs } from "../../../src/cluster/proofs.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
-import type { Claim } from "../../../src/transport/call-codec.ts";
+import type { Claim } from "../../../src/transport/call-schemas.ts";
 import type { Sender } from "../../../src/transport/identity.ts";
 
 const [n2, n3] = ["n2" as NodeId, "n3" as NodeId] as const;

@@ -1,0 +1,163 @@
+/**
+ * Combinators that describe a format once, for both writing and reading. A medium, such as plain
+ * bytes or msgpack, supplies the codecs of single values, and `combinators` builds on them.
+ */
+import { assert } from "./assert.ts";
+import { type ByteReader, type ByteWriter, MalformedError, NewerError } from "./bytes.ts";
+
+export interface Codec<Value, Out, In> {
+  encode(out: Out, value: Value): void;
+  /** Throws MalformedError. */
+  decode(source: In): Value;
+}
+
+export type ValueOf<C> = C extends { decode(...input: never): infer Value } ? Value : never;
+type Fields<Shape> = { readonly [Name in keyof Shape]: ValueOf<Shape[Name]> };
+type Variants<Table> = {
+  [Type in keyof Table]: { readonly type: Type } & ValueOf<Table[Type]>;
+}[keyof Table];
+
+/** `tag` is the codec of the numbers that stand for names and variants. */
+export function combinators<Out, In>(tag: Codec<number, Out, In>) {
+  type Of<Value> = Codec<Value, Out, In>;
+
+  /** An object, as its fields in the order of the shape. */
+  function fields<Shape extends Record<string, Of<unknown>>>(shape: Shape): Of<Fields<Shape>> {
+    const parts = Object.entries(shape).map(([name, codec]) => ({ name, codec }));
+    return {
+      encode(out, value) {
+        for (const { name, codec } of parts) codec.encode(out, value[name]);
+      },
+      decode(source) {
+        const value: Record<string, unknown> = {};
+        for (const { name, codec } of parts) value[name] = codec.decode(source);
+        return value as Fields<Shape>;
+      },
+    };
+  }
+
+  /** An object with the fields of `first`, followed by those of `second`. */
+  const merged = <A extends object, B>(first: Of<A>, second: Of<B>): Of<A & B> => ({
+    encode(out, value) {
+      first.encode(out, value);
+      second.encode(out, value);
+    },
+    decode: (source) => Object.assign(first.decode(source), second.decode(source)),
+  });
+
+  /** One of these values, as its position. New ones go to the end. */
+  const oneOf = <const Item>(items: readonly Item[]): Of<Item> => ({
+    encode(out, item) {
+      const at = items.indexOf(item);
+      assert(at >= 0, "a value that the format does not have");
+      tag.encode(out, at);
+    },
+    decode(source) {
+      const at = tag.decode(source);
+      if (at >= items.length) throw new NewerError(`a part of kind ${at}`);
+      return items[at] as Item;
+    },
+  });
+
+  /** A union by `type`: its position in the table, then its fields. New types go to the end. */
+  function variants<Table extends Record<string, Of<object>>>(table: Table): Of<Variants<Table>> {
+    const types = oneOf(Object.keys(table));
+    return {
+      encode(out, value) {
+        types.encode(out, value.type as string);
+        table[value.type]?.encode(out, value);
+      },
+      decode(source) {
+        const type = types.decode(source);
+        const value = table[type]?.decode(source) as { type?: string };
+        value.type = type;
+        return value as Variants<Table>;
+      },
+    };
+  }
+
+  /** A union without a `type`: 0 and the first form, or 1 and the second. */
+  function either<A, B>(first: Of<A>, second: Of<B>, isSecond: (value: A | B) => boolean) {
+    const forms = oneOf<Of<A | B>>([first, second]);
+    const codec: Of<A | B> = {
+      encode(out, value) {
+        const form: Of<A | B> = isSecond(value) ? second : first;
+        forms.encode(out, form);
+        form.encode(out, value);
+      },
+      decode: (source) => forms.decode(source).decode(source),
+    };
+    return codec;
+  }
+
+  /** A value that is stored in another form. `read` may throw MalformedError. */
+  const mapped = <Stored, Value>(
+    codec: Of<Stored>,
+    write: (value: Value) => Stored,
+    read: (stored: Stored) => Value,
+  ): Of<Value> => ({
+    encode: (out, value) => codec.encode(out, write(value)),
+    decode: (source) => read(codec.decode(source)),
+  });
+
+  /** Refuses to read a value that is not valid, with `problem` as the message. */
+  const checked = <Value>(
+    codec: Of<Value>,
+    isValid: (value: Value) => boolean,
+    problem: string,
+  ): Of<Value> => ({
+    encode: (out, value) => codec.encode(out, value),
+    decode(source) {
+      const value = codec.decode(source);
+      if (!isValid(value)) throw new MalformedError(problem);
+      return value;
+    },
+  });
+
+  return { fields, merged, oneOf, variants, either, mapped, checked };
+}
+
+/**
+ * The codecs and combinators for plain bytes.
+ *
+ * ```
+ * number = varint                    text  = length (varint), bytes
+ * flag   = 0 or 1 (u8)               maybe = 0 (u8), or 1 and the value
+ * list   = count (varint), items     the tag of `oneOf` and `variants` = u8
+ * ```
+ */
+export function byteCodecs<Out extends ByteWriter>() {
+  type Of<Value> = Codec<Value, Out, ByteReader>;
+  const all = combinators<Out, ByteReader>({
+    encode: (out, value) => out.u8(value),
+    decode: (source) => source.u8(),
+  });
+  const flag = all.oneOf<boolean>([false, true]);
+  const number: Of<number> = {
+    encode: (out, value) => out.varint(value),
+    decode: (source) => source.varint(),
+  };
+  const text: Of<string> = {
+    encode: (out, value) => out.sizedString(value),
+    decode: (source) => source.sizedString(),
+  };
+  const maybe = <Value>(item: Of<Value>): Of<Value | null> => ({
+    encode(out, value) {
+      flag.encode(out, value !== null);
+      if (value !== null) item.encode(out, value);
+    },
+    decode: (source) => (flag.decode(source) ? item.decode(source) : null),
+  });
+  const list = <Value>(item: Of<Value>): Of<readonly Value[]> => ({
+    encode(out, values) {
+      out.varint(values.length);
+      for (const value of values) item.encode(out, value);
+    },
+    decode(source) {
+      const count = source.varint();
+      if (count > source.remaining) throw new MalformedError("a list is longer than its bytes");
+      return Array.from({ length: count }, () => item.decode(source));
+    },
+  });
+  return { ...all, flag, number, text, maybe, list };
+}

@@ -1,0 +1,179 @@
+/** The requests and replies of peer calls. Other versions read them, so they never change. */
+import { MalformedError } from "../lib/bytes.ts";
+import type { ValueOf } from "../lib/codec.ts";
+import { isClientUrl, isPeerUrl } from "../lib/node-url.ts";
+import { isPlainName } from "../lib/text.ts";
+import type { MemberChange } from "../raft/change.ts";
+import { MEMBERS_MAX } from "../raft/membership.ts";
+import type { ChangeRefusal } from "../raft/reconfigure.ts";
+import { FORWARD_COUNT_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
+import * as wire from "./wire.ts";
+
+const { bool, checked, either, fields, index, list, mapped, merged, nodeId } = wire;
+const { nullable, oneOf, term, text, tuple, uint, variants } = wire;
+
+const plainName = checked(text, isPlainName, "not a name");
+const position = tuple(fields({ index, term }));
+
+export const nothing = tuple<null>({ encode: () => {}, decode: () => null });
+export const flag = tuple(bool);
+
+/** Nothing was proposed, or no read was confirmed. `leader`: as far as the replying node knows. */
+const refused = merged(
+  fields({ term }),
+  tuple(fields({ reason: oneOf(["not_leader", "busy"]), leader: nullable(nodeId) })),
+);
+
+export const proposals = list(wire.copiedBytes, FORWARD_COUNT_MAX);
+
+/** `taken`: the leader of `term` has appended the proposals to its log at these positions. */
+export const forwardReply = tuple(
+  variants({ taken: fields({ term, positions: list(position, FORWARD_COUNT_MAX) }), refused }),
+);
+
+/**
+ * `confirmed`: a state that has applied `index` has everything that was committed before the call.
+ * `byLease`: this relies on the leader's lease, and so on the bound on clock drift.
+ */
+export const readIndexReply = tuple(
+  variants({
+    confirmed: merged(fields({ term }), tuple(fields({ index, byLease: bool }))),
+    refused,
+  }),
+);
+
+/** Has no incarnation, as a node proves with it who it is. */
+export const helloReply = tuple(
+  fields({
+    name: nodeId,
+    /** The replying node has a new data directory, and was never in a cluster. */
+    fresh: bool,
+    /** The replying node knows the caller with another data directory. */
+    knowsAnother: bool,
+    /** How long ago that other one last sent a request; null: never since the start. */
+    silentMs: nullable(uint),
+    /** Of the replying node. It will be in headers of responses to clients. */
+    clientUrl: checked(text, isClientUrl, "not a URL"),
+  }),
+);
+
+export const claim = tuple(fields({ id: nodeId, incarnation: plainName }));
+
+/** A part of a snapshot file of `bytes` bytes, from the leader of `term`. */
+export const snapshotChunk = checked(
+  tuple(fields({ term, name: plainName, bytes: uint, offset: uint, data: wire.sharedBytes })),
+  ({ name, bytes, offset, data: { length } }) =>
+    /^[A-Za-z0-9]/.test(name) &&
+    length > 0 &&
+    length <= Math.min(SNAPSHOT_CHUNK_BYTES_MAX, bytes - offset),
+  "not a part of a snapshot",
+);
+
+export const chunkReply = tuple(
+  variants({
+    /** The receiver needs the data from `offset` on. At the end of the file, it has all. */
+    want: fields({ offset: uint }),
+    /** The sender leads no longer, the receiver needs no snapshot, or its disk is too full. */
+    refused: fields({ reason: oneOf(["stale_term", "not_wanted", "no_space"]) }),
+  }),
+);
+
+const digest = nullable(checked(text, (hex) => /^[0-9a-f]{16}$/.test(hex), "not a digest"));
+/** `chain` covers commands and their results, `page` a page of keys. Null: it is not known. */
+const digests = { chain: digest, page: digest };
+
+export const digestQuestion = tuple(
+  fields({
+    term,
+    /** The number of this comparison. */
+    round: uint,
+    /** The digest `chain` covers so many commands. */
+    commandCount: uint,
+    /** The first key of the page, which is read at `revision`. */
+    start: wire.copiedBytes,
+    revision: uint,
+    /** The digests that a majority had in an earlier round. Null: this is the first round. */
+    majority: nullable(tuple(fields({ round: uint, ...digests }))),
+  }),
+);
+
+/** `capacity`: how much the node can hold, as kv/quota.ts counts it. Null: it is not known. */
+export const digestReply = tuple(
+  fields({ ...digests, capacity: nullable(tuple(fields({ bytes: uint, isDiskLow: bool }))) }),
+);
+
+/** All types of changes have the same fields. Those that a type does not use are empty. */
+const memberChange = mapped(
+  tuple(
+    fields({
+      type: oneOf(["add", "promote", "demote", "remove", "move"]),
+      id: nodeId,
+      peerUrl: text,
+      incarnation: checked(text, (name) => name === "" || isPlainName(name), "not a name"),
+      isJoining: bool,
+    }),
+  ),
+  (change: MemberChange) => ({ peerUrl: "", incarnation: "", isJoining: false, ...change }),
+  ({ type, id, peerUrl, incarnation, isJoining }): MemberChange => {
+    if (type !== "add" && type !== "move") return { type, id };
+    if (!isPeerUrl(peerUrl)) throw new MalformedError("not a URL");
+    return type === "add" ? { type, id, peerUrl, incarnation, isJoining } : { type, id, peerUrl };
+  },
+);
+
+export const memberQuestion = tuple(
+  variants({
+    change: fields({ changes: list(memberChange, MEMBERS_MAX) }),
+    /** Null: to the member with the longest log. */
+    transfer: fields({ target: nullable(nodeId) }),
+  }),
+);
+
+/** All refusals have the same fields, as changes do. */
+const changeRefusal = mapped(
+  tuple(
+    fields({
+      refused: oneOf(["not_leader", "not_ready", "in_progress", "behind", "unsafe", "problem"]),
+      problem: oneOf([
+        ...(["exists", "url_taken", "unknown", "not_learner", "not_voter"] as const),
+        ...(["named_twice", "no_voters", "too_many"] as const),
+      ]),
+      ids: list(nodeId, MEMBERS_MAX),
+    }),
+  ),
+  (refusal: ChangeRefusal) => {
+    const ids = "id" in refusal && refusal.id !== null ? [refusal.id] : [];
+    return { problem: "exists" as const, ids, ...refusal };
+  },
+  ({ refused: why, problem, ids }): ChangeRefusal => {
+    if (why === "problem") return { refused: why, problem, id: ids[0] ?? null };
+    return why === "behind" || why === "unsafe" ? { refused: why, ids } : { refused: why };
+  },
+);
+
+const transferResult = either(
+  fields({ target: nodeId }),
+  oneOf(["not_leader", "in_progress", "no_target"]),
+  (result) => typeof result === "string",
+);
+
+export const memberReply = tuple(
+  variants({
+    changed: fields({ result: either(position, changeRefusal, (result) => "refused" in result) }),
+    transferred: fields({ result: transferResult }),
+  }),
+);
+
+export type ForwardReply = ValueOf<typeof forwardReply>;
+export type CallRefused = Extract<ForwardReply, { readonly type: "refused" }>;
+export type ReadIndexReply = ValueOf<typeof readIndexReply>;
+export type HelloReply = ValueOf<typeof helloReply>;
+export type Claim = ValueOf<typeof claim>;
+export type ChunkReply = ValueOf<typeof chunkReply>;
+export type DigestQuestion = ValueOf<typeof digestQuestion>;
+export type DigestReply = ValueOf<typeof digestReply>;
+export type Digests = Pick<DigestReply, "chain" | "page">;
+export type MajorityDigests = NonNullable<DigestQuestion["majority"]>;
+export type Capacity = NonNullable<DigestReply["capacity"]>;
+export type MemberQuestion = ValueOf<typeof memberQuestion>;
+export type MemberReply = ValueOf<typeof memberReply>;

@@ -1,0 +1,145 @@
+/** The table of all requests between nodes. The sender, the server and the tests follow from it. */
+import type { ValueOf } from "../lib/codec.ts";
+import type { NodeId } from "../raft/types.ts";
+import * as schemas from "./call-schemas.ts";
+import { decodeMessages, type Envelope, encodeMessages } from "./codec.ts";
+import type { Sender } from "./identity.ts";
+import { KIB, MESSAGES_BODY_BYTES_MAX, MESSAGES_FRAME, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
+import { reportReply } from "./report-codec.ts";
+import { type Sealed, sealed } from "./wire.ts";
+
+export interface PeerCall<Request = unknown, Reply = unknown> {
+  readonly path: string;
+  /** Limits the body of a request. */
+  readonly bytesMax: number;
+  /** The kind of its frames on a stream. Left out: it is always sent by POST. */
+  readonly frame?: number;
+  /**
+   * Who may call besides members. `newcomers`: nodes that may yet become members. `strangers`: any
+   * node that names this cluster and this node.
+   */
+  readonly openTo?: "newcomers" | "strangers";
+  readonly request: {
+    encode(request: Request): Uint8Array;
+    decode(body: Uint8Array, envelope: Envelope): Request;
+  };
+  readonly reply: { encode(reply: Reply): Uint8Array; decode(body: Uint8Array): Reply };
+  /** Whether the reply is a possible one for this request. */
+  fits?(request: Request, reply: Reply): boolean;
+}
+
+const call = <Request, Reply>(declared: PeerCall<Request, Reply>) => declared;
+const nothing = sealed(schemas.nothing);
+const flag = sealed(schemas.flag);
+const noBody: Sealed<void> = { encode: () => new Uint8Array(0), decode: () => {} };
+
+export const PEER_CALLS = {
+  /** Raft messages, in order. */
+  messages: call({
+    path: "/raft/v1/messages",
+    bytesMax: MESSAGES_BODY_BYTES_MAX,
+    frame: MESSAGES_FRAME,
+    request: { encode: encodeMessages, decode: decodeMessages },
+    reply: noBody,
+  }),
+  /** Asks the leader to append proposals to its log, in order: all of them or none. */
+  forward: call({
+    path: "/raft/v1/forward",
+    bytesMax: MESSAGES_BODY_BYTES_MAX,
+    frame: 1,
+    request: sealed(schemas.proposals),
+    reply: sealed(schemas.forwardReply),
+    fits: ({ length }, reply) => reply.type === "refused" || reply.positions.length === length,
+  }),
+  /** Asks the leader for the index of a linearizable read. True: its lease is enough. */
+  readIndex: call({
+    path: "/raft/v1/read-index",
+    bytesMax: KIB,
+    frame: 2,
+    request: flag,
+    reply: sealed(schemas.readIndexReply),
+  }),
+  /** Asks a member for the digests of its state, and sends the majority's earlier ones. */
+  digest: call({
+    path: "/raft/v1/digest",
+    bytesMax: 5 * KIB, // It has a key of up to 4 KiB.
+    frame: 3,
+    request: sealed(schemas.digestQuestion),
+    reply: sealed(schemas.digestReply),
+  }),
+  /** Asks a node who it is, and what it knows about the sender. */
+  hello: call({
+    path: "/raft/v1/hello",
+    bytesMax: KIB,
+    openTo: "newcomers",
+    request: nothing,
+    reply: sealed(schemas.helloReply),
+  }),
+  /**
+   * Asks whether a node has this incarnation, which cannot be guessed. Two nodes that meet ask each
+   * other, so each must reply before it knows the other.
+   */
+  vouch: call({
+    path: "/raft/v1/vouch",
+    bytesMax: KIB,
+    openTo: "strangers",
+    request: sealed(schemas.claim),
+    reply: flag,
+  }),
+  /** A chunk can come again. The handler may keep it, with the memory of the request. */
+  snapshot: call({
+    path: "/raft/v1/snapshot",
+    bytesMax: SNAPSHOT_CHUNK_BYTES_MAX + KIB,
+    request: sealed(schemas.snapshotChunk),
+    reply: sealed(schemas.chunkReply),
+    fits: ({ bytes }, reply) => reply.type === "refused" || reply.offset <= bytes,
+  }),
+  /** Asks the leader to change the members, or to transfer leadership. */
+  members: call({
+    path: "/raft/v1/members",
+    bytesMax: 256 * KIB, // It can have the names and URLs of all members.
+    request: sealed(schemas.memberQuestion),
+    reply: sealed(schemas.memberReply),
+  }),
+  /** Asks a node for its status. Older versions do not know this call. */
+  report: call({
+    path: "/raft/v1/report",
+    bytesMax: KIB,
+    request: nothing,
+    reply: sealed(reportReply),
+  }),
+  /**
+   * Asks a member to apply everything that is committed now. False: it could not. Older versions do
+   * not know this call.
+   */
+  catchUp: call({ path: "/raft/v1/catch-up", bytesMax: KIB, request: nothing, reply: flag }),
+} as const;
+
+export type CallName = keyof typeof PEER_CALLS;
+type RequestOf<Name extends CallName> = ValueOf<(typeof PEER_CALLS)[Name]["request"]>;
+type ReplyOf<Name extends CallName> = ValueOf<(typeof PEER_CALLS)[Name]["reply"]>;
+
+export const ALL_CALLS = Object.entries(PEER_CALLS) as readonly (readonly [CallName, PeerCall])[];
+
+/**
+ * Each rejects with a PeerCallError if there is no reply. None is repeated, as a repeated proposal
+ * would be applied twice: the caller decides what to do.
+ */
+export type PeerCalls = {
+  readonly [Name in CallName]: (
+    peer: NodeId,
+    request: RequestOf<Name>,
+    timeoutMs: number,
+  ) => Promise<ReplyOf<Name>>;
+};
+
+/**
+ * Null: the sender is not proven yet, and should call again. A MalformedError refuses the request.
+ * Any other exception fails the call with an unknown outcome.
+ */
+export type PeerHandlers = {
+  readonly [Name in CallName]: (
+    sender: Sender,
+    request: RequestOf<Name>,
+  ) => ReplyOf<Name> | Promise<ReplyOf<Name> | null>;
+};

@@ -1,0 +1,89 @@
+/** The codecs from which the bodies of peer requests and replies are built: see lib/codec.ts. */
+import { assert } from "../lib/assert.ts";
+import { MalformedError } from "../lib/bytes.ts";
+import { type Codec, combinators } from "../lib/codec.ts";
+import { type Index, isNodeId, type NodeId, type Term } from "../raft/types.ts";
+import { type MsgpackReader, type Packable, seal, unseal } from "./msgpack.ts";
+
+/** Writes and reads elements of a msgpack array. */
+export type Wire<Value> = Codec<Value, Packable[], MsgpackReader>;
+
+function single<Value extends Packable>(decode: (source: MsgpackReader) => Value): Wire<Value> {
+  return { encode: (out, value) => void out.push(value), decode };
+}
+
+export const uint = single((source) => source.uint());
+export const bool = single((source) => source.bool());
+export const text = single((source) => source.text());
+/** Shares the memory of the body. */
+export const sharedBytes = single((source) => source.bin());
+export const copiedBytes = single<Uint8Array>((source) => source.bin().slice());
+
+export const { fields, merged, oneOf, variants, either, mapped, checked } = combinators(uint);
+
+export const index = uint as Wire<Index>;
+export const term = uint as Wire<Term>;
+export const nodeId = checked(text, isNodeId, "not the name of a node") as Wire<NodeId>;
+
+/** An array with the elements that `inner` writes. */
+export function tuple<Value>(inner: Wire<Value>): Wire<Value> {
+  return {
+    encode(out, value) {
+      const elements: Packable[] = [];
+      inner.encode(elements, value);
+      out.push(elements);
+    },
+    decode(source) {
+      const outer = source.enter();
+      const value = inner.decode(source);
+      source.leave(outer);
+      return value;
+    },
+  };
+}
+
+/** An array of at most `countMax` items, of one element each. */
+export function list<Item>(item: Wire<Item>, countMax: number): Wire<readonly Item[]> {
+  return tuple({
+    encode(out, items) {
+      assert(items.length <= countMax, "too many items");
+      for (const each of items) item.encode(out, each);
+    },
+    decode(source) {
+      if (source.left > countMax) throw new MalformedError("too many items");
+      const items: Item[] = [];
+      while (source.left > 0) items.push(item.decode(source));
+      return items;
+    },
+  });
+}
+
+export function nullable<Value>(item: Wire<Value>): Wire<Value | null> {
+  return {
+    encode: (out, value) => (value === null ? void out.push(null) : item.encode(out, value)),
+    decode: (source) => (source.takeNil() ? null : item.decode(source)),
+  };
+}
+
+/** A whole body: one element, sealed with a checksum. */
+export interface Sealed<Value> {
+  readonly encode: (value: Value) => Uint8Array;
+  /** Throws MalformedError. */
+  readonly decode: (body: Uint8Array) => Value;
+}
+
+export function sealed<Value>(codec: Wire<Value>): Sealed<Value> {
+  return {
+    encode(value) {
+      const out: Packable[] = [];
+      codec.encode(out, value);
+      return seal(out[0] ?? null);
+    },
+    decode(body) {
+      const source = unseal(body);
+      const value = codec.decode(source);
+      source.end();
+      return value;
+    },
+  };
+}

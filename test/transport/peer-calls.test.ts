@@ -1,0 +1,128 @@
+/** The bodies of peer calls: they are those of the releases, and all else is refused. */
+import { describe, expect, test } from "vitest";
+import { MalformedError } from "../../src/lib/bytes.ts";
+import { MEMBERS_MAX } from "../../src/raft/membership.ts";
+import { type Packable, seal } from "../../src/transport/msgpack.ts";
+import { ALL_CALLS, PEER_CALLS } from "../../src/transport/peer-calls.ts";
+import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
+import golden from "../golden/peer-calls.json" with { type: "json" };
+import { n1, n2 } from "./arbitrary.ts";
+import { CALL_EXAMPLES } from "./call-examples.ts";
+
+const { forward, readIndex, hello, snapshot, members, digest } = PEER_CALLS;
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
+
+describe.each(ALL_CALLS)("%s", (name, call) => {
+  test("has the recorded path and kind of frame", () => {
+    expect(golden[name]).toMatchObject({ path: call.path, frame: call.frame ?? null });
+  });
+
+  test.each(["request", "reply"])("writes and reads the recorded bytes of each %s", (part) => {
+    const { encode, decode } = call[part];
+    const recorded = golden[name][part];
+    const read = (body: string) => decode(Buffer.from(body, "hex"), { from: n1, to: n2 });
+    expect(CALL_EXAMPLES[name][part].map(encode).map(hex)).toEqual(recorded);
+    expect(recorded.map(read)).toStrictEqual(CALL_EXAMPLES[name][part]);
+  });
+});
+
+test("proposals and keys are copies that do not keep the body", () => {
+  const proposals = forward.request.decode(forward.request.encode([new Uint8Array(3)]));
+  const { start } = digest.request.decode(digest.request.encode(CALL_EXAMPLES.digest.request[0]));
+  for (const copy of [...proposals, start]) expect(copy.buffer.byteLength).toBe(copy.length);
+});
+
+test("the longest key fits into a request for digests", () => {
+  const [, question] = CALL_EXAMPLES.digest.request;
+  const body = digest.request.encode({ ...question, start: new Uint8Array(4_096 + 1) });
+  expect(body.length).toBeLessThan(digest.bytesMax - 100);
+});
+
+test("a receiver cannot want data beyond the end of a snapshot", () => {
+  const fits = (offset: number) => snapshot.fits({ bytes: 10 }, { type: "want", offset });
+  expect([fits(10), fits(11)]).toEqual([true, false]);
+});
+
+describe("invalid bodies", () => {
+  const read =
+    ({ decode }) =>
+    (...fields: readonly Packable[]) =>
+    () =>
+      decode(seal(fields));
+  const [asked, answered] = [members.request, members.reply].map(read);
+  const [askedDigests, gaveDigests] = [digest.request, digest.reply].map(read);
+  const [proposed, indexed, chunk] = [forward.request, readIndex.reply, snapshot.request].map(read);
+  const changed = (...change: readonly Packable[]) => asked(0, [change]);
+  const url = "http://n4.test:5001";
+  const many = Array.from({ length: MEMBERS_MAX + 1 }, () => [3, "n4", "", "", false]);
+  const key = new Uint8Array(2);
+  const chain = "0123456789abcdef";
+
+  test.each<[string, () => unknown]>([
+    ["an unknown reason for a refusal", read(forward.reply)(1, 7, [2, null])],
+    ["a leader that is no node", indexed(1, 7, [0, "a b"])],
+    ["a read index that is neither confirmed nor refused", indexed(2, 7, [12, true])],
+    ["a read index without its proof", indexed(0, 7, 12)],
+    ["too many proposals", proposed(...Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => key))],
+    ["a proposal of text", proposed("put")],
+    ["a hello without a name", read(hello.reply)("", true, true, null, url)],
+    ["a hello without a URL", read(hello.reply)("n2", true, true, null, "a\r\nb")],
+    ["an empty request with a field", read(hello.request)(1)],
+    ["a flag that is missing", read(readIndex.request)()],
+    ["a number for a flag", read(readIndex.request)(1)],
+    ["a chunk beyond the end", chunk(7, "s", 10, 9, key)],
+    ["a chunk of nothing", chunk(7, "s", 10, 9, new Uint8Array())],
+    ["a chunk that is too large", chunk(7, "s", 2 ** 30, 0, new Uint8Array(2 ** 20 + 1))],
+    ["a chunk of a file elsewhere", chunk(7, "../s", 10, 0, key)],
+    ["a chunk of a hidden file", chunk(7, "..", 10, 0, key)],
+    ["an unknown refusal of a chunk", read(snapshot.reply)(1, 9)],
+    ["a question without a key", askedDigests(7, 1, 2, 3, null)],
+    ["a key of text", askedDigests(7, 1, 2, "key", 3, null)],
+    ["a verdict of no round", askedDigests(7, 1, 2, key, 3, [chain, chain])],
+    ["a verdict that is no digest", askedDigests(7, 1, 2, key, 3, [0, "chain", null])],
+    ["an answer with too little", gaveDigests(chain)],
+    ["an answer with too much", gaveDigests(chain, chain, null, chain)],
+    ["room that is no number", gaveDigests(chain, chain, ["1", false])],
+    ["a digest that is too short", gaveDigests("0123456789abcde", null, null)],
+    ["a digest with other letters", gaveDigests(null, "0123456789ABCDEF", null)],
+    ["an unknown question", asked(2, null)],
+    ["a question with too much", asked(1, null, 0)],
+    ["a target that is no node", asked(1, "a b")],
+    ["an empty target", asked(1, "")],
+    ["changes that are no list", asked(0, "n4")],
+    ["more changes than there can be members", asked(0, many)],
+    ["an unknown change", changed(5, "n4", url, "", false)],
+    ["a change with too little", changed(0, "n4", url, "")],
+    ["a change with too much", changed(0, "n4", url, "", false, 1)],
+    ["a member that is no node", changed(3, "a/b", "", "", false)],
+    ["a new member without a URL", changed(0, "n4", "", "", false)],
+    ["a new member at no origin", changed(0, "n4", "http://n4.test/raft", "", false)],
+    ["a move to no URL", changed(4, "n4", "n4.test:5001", "", false)],
+    ["an incarnation that is no name", changed(0, "n4", url, "a b", false)],
+    ["a flag that is a number", changed(0, "n4", url, "", 1)],
+    ["an unknown answer", answered(2, 0, 13)],
+    ["neither yes nor no", answered(0, 2, 13)],
+    ["an answer with too little", answered(0, 0)],
+    ["a place that is none", answered(0, 0, [-1, 1])],
+    ["a place without a term", answered(0, 0, [13])],
+    ["a term that is none", answered(0, 0, [13, -1])],
+    ["a refusal without a reason", answered(0, 1, 13)],
+    ["an unknown reason", answered(0, 1, [6, 0, []])],
+    ["an unknown problem", answered(0, 1, [5, 8, []])],
+    ["a problem with what is no node", answered(0, 1, [5, 0, ["a b"]])],
+    ["a target that is no node", answered(1, 0, "")],
+    ["an unknown reason not to hand over", answered(1, 1, 3)],
+  ])("%s", (_what, decode) => {
+    expect(decode).toThrow(MalformedError);
+  });
+
+  test("differ from valid ones only in the named fault", () => {
+    expect(chunk(7, "s", 10, 8, key)()).toMatchObject({ offset: 8 });
+    expect(indexed(1, 7, [0, "a.b"])()).toMatchObject({ leader: "a.b" });
+    expect(askedDigests(7, 1, 2, key, 3, [0, chain, null])()).toMatchObject({ revision: 3 });
+    expect(gaveDigests(null, chain, null)()).toMatchObject({ page: chain });
+    expect(changed(3, "n4", "", "", false)().changes).toEqual([{ type: "remove", id: "n4" }]);
+    expect(answered(0, 1, [5, 7, ["n4"]])().result).toMatchObject({ problem: "too_many" });
+    expect(answered(1, 1, 2)().result).toBe("no_target");
+  });
+});
