@@ -4,7 +4,13 @@ import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
 import type { Refusal } from "../raft/message.ts";
 import { asIndex, type NodeId } from "../raft/types.ts";
-import type { CallRefused, ForwardReply, ReadIndexReply, MemberQuestion, MemberReply } from "../transport/call-schemas.ts";
+import type {
+  CallRefused,
+  ForwardReply,
+  ReadIndexReply,
+  MemberQuestion,
+  MemberReply,
+} from "../transport/call-schemas.ts";
 
 export type AskedNode = Pick<
   RaftNode<unknown>,

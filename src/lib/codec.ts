@@ -36,15 +36,6 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     };
   }
 
-  /** An object with the fields of `first`, followed by those of `second`. */
-  const merged = <A extends object, B>(first: Of<A>, second: Of<B>): Of<A & B> => ({
-    encode(out, value) {
-      first.encode(out, value);
-      second.encode(out, value);
-    },
-    decode: (source) => Object.assign(first.decode(source), second.decode(source)),
-  });
-
   /** One of these values, as its position. New ones go to the end. */
   const oneOf = <const Item>(items: readonly Item[]): Of<Item> => ({
     encode(out, item) {
@@ -90,31 +81,49 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     return codec;
   }
 
-  /** A value that is stored in another form. `read` may throw MalformedError. */
-  const mapped = <Stored, Value>(
-    codec: Of<Stored>,
-    write: (value: Value) => Stored,
-    read: (stored: Stored) => Value,
-  ): Of<Value> => ({
+  return { fields, oneOf, variants, either };
+}
+
+/** An object with the fields of `first`, followed by those of `second`. */
+export function merged<A extends object, B, Out, In>(
+  first: Codec<A, Out, In>,
+  second: Codec<B, Out, In>,
+): Codec<A & B, Out, In> {
+  return {
+    encode(out, value) {
+      first.encode(out, value);
+      second.encode(out, value);
+    },
+    decode: (source) => Object.assign(first.decode(source), second.decode(source)),
+  };
+}
+
+/** A value that is stored in another form. `read` may throw MalformedError. */
+export function mapped<Stored, Value, Out, In>(
+  codec: Codec<Stored, Out, In>,
+  write: (value: Value) => NoInfer<Stored>,
+  read: (stored: Stored) => Value,
+): Codec<Value, Out, In> {
+  return {
     encode: (out, value) => codec.encode(out, write(value)),
     decode: (source) => read(codec.decode(source)),
-  });
+  };
+}
 
-  /** Refuses to read a value that is not valid, with `problem` as the message. */
-  const checked = <Value>(
-    codec: Of<Value>,
-    isValid: (value: Value) => boolean,
-    problem: string,
-  ): Of<Value> => ({
+/** Refuses to read a value that is not valid, with `problem` as the message. */
+export function checked<Value, Out, In>(
+  codec: Codec<Value, Out, In>,
+  isValid: (value: NoInfer<Value>) => boolean,
+  problem: string,
+): Codec<Value, Out, In> {
+  return {
     encode: (out, value) => codec.encode(out, value),
     decode(source) {
       const value = codec.decode(source);
       if (!isValid(value)) throw new MalformedError(problem);
       return value;
     },
-  });
-
-  return { fields, merged, oneOf, variants, either, mapped, checked };
+  };
 }
 
 /**

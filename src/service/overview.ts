@@ -134,7 +134,12 @@ export class Overviews {
     }
     const now = clock.now();
     this.#answeredAt.set(name, now);
-    return { name, isReachable: true, roundTripMs: now - askedAt, report: hasFailed ? null : reply };
+    return {
+      name,
+      isReachable: true,
+      roundTripMs: now - askedAt,
+      report: hasFailed ? null : reply,
+    };
   }
 
   #silentMs(name: NodeId): number | null {

@@ -1,19 +1,24 @@
 /** The requests and replies of peer calls. Other versions read them, so they never change. */
 import { MalformedError } from "../lib/bytes.ts";
-import type { ValueOf } from "../lib/codec.ts";
+import { checked, mapped, merged, type ValueOf } from "../lib/codec.ts";
 import { isClientUrl, isPeerUrl } from "../lib/node-url.ts";
 import { isPlainName } from "../lib/text.ts";
 import type { MemberChange } from "../raft/change.ts";
 import { MEMBERS_MAX } from "../raft/membership.ts";
 import type { ChangeRefusal } from "../raft/reconfigure.ts";
+import type { Position } from "../raft/types.ts";
 import { FORWARD_COUNT_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
 import * as wire from "./wire.ts";
 
-const { bool, checked, either, fields, index, list, mapped, merged, nodeId } = wire;
+const { bool, either, fields, index, list, nodeId } = wire;
 const { nullable, oneOf, term, text, tuple, uint, variants } = wire;
 
 const plainName = checked(text, isPlainName, "not a name");
-const position = tuple(fields({ index, term }));
+/** Written out, as each forwarded write has one, and `fields` is slower. */
+const position = tuple<Position>({
+  encode: (out, value) => void out.push(value.index, value.term),
+  decode: (source) => ({ index: index.decode(source), term: term.decode(source) }),
+});
 
 export const nothing = tuple<null>({ encode: () => {}, decode: () => null });
 export const flag = tuple(bool);

@@ -6,6 +6,7 @@
  * same bytes and checksums to its disk.
  */
 import { MalformedError } from "../lib/bytes.ts";
+import { checked, mapped } from "../lib/codec.ts";
 import { decodeEntry, type Entry } from "../raft/entry.ts";
 import type { Message, MessageOf } from "../raft/message.ts";
 import type { NodeId } from "../raft/types.ts";
@@ -23,7 +24,7 @@ export interface Envelope {
 /** All messages but `snapshot`, which a node's own driver makes when a snapshot is complete. */
 type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 
-const entry = wire.mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntry);
+const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntry);
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
 
@@ -32,7 +33,7 @@ const message = wire.variants({
   preVoteResponse: fields({ term, round: uint, granted: bool }),
   vote: fields({ term, lastIndex: index, lastTerm: term, isTransfer: bool }),
   voteResponse: fields({ term, granted: bool }),
-  append: wire.checked(append, isLog, "entries are not a log"),
+  append: checked(append, isLog, "entries are not a log"),
   appended: fields({ term, matchIndex: index }),
   appendRejected: fields({ term, prevIndex: index, hint: index, hintTerm: term }),
   heartbeat: fields({ term, commit: index, readSeq: uint }),
@@ -74,5 +75,10 @@ export function encodeMessages(all: readonly Message[]): Uint8Array {
  */
 export function decodeMessages(body: Uint8Array, envelope: Envelope): readonly Message[] {
   if (body.length > MESSAGES_BODY_BYTES_MAX) throw new MalformedError("body is too large");
-  return messages.decode(new Uint8Array(body)).map((each) => Object.assign(each, envelope));
+  const all = messages.decode(new Uint8Array(body));
+  for (const each of all as readonly { from?: NodeId; to?: NodeId }[]) {
+    each.from = envelope.from;
+    each.to = envelope.to;
+  }
+  return all as readonly Message[];
 }

@@ -7,7 +7,7 @@
  * next. Anything else is refused at once.
  */
 import { pack } from "msgpackr";
-import { byteString, MalformedError } from "../lib/bytes.ts";
+import { byteString, MalformedError, putU32 } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 
 /** There are no maps, and so no keys. */
@@ -24,8 +24,7 @@ const SEAL_BYTES = 6;
  */
 export function seal(payload: Packable): Uint8Array {
   const body = pack([TWO_32 - 1, payload]);
-  const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
-  view.setUint32(SEAL.length, crc32c(body.subarray(SEAL_BYTES)));
+  putU32(body, SEAL.length, crc32c(body.subarray(SEAL_BYTES)));
   return body;
 }
 
@@ -34,12 +33,12 @@ export function unseal(body: Uint8Array): MsgpackReader {
   if (body.length < SEAL_BYTES || body[0] !== SEAL[0] || body[1] !== SEAL[1]) {
     throw new MalformedError("not a sealed body");
   }
-  const payload = body.subarray(SEAL_BYTES);
-  const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
-  if (view.getUint32(SEAL.length) !== crc32c(payload)) {
+  const reader = new MsgpackReader(body);
+  reader.enter();
+  if (reader.uint() !== crc32c(body.subarray(SEAL_BYTES))) {
     throw new MalformedError("body checksum is wrong");
   }
-  return new MsgpackReader(payload);
+  return reader;
 }
 
 /** Every method reads one value, and throws MalformedError if the next value is of another type. */

@@ -4,7 +4,12 @@ import type { NodeId } from "../raft/types.ts";
 import * as schemas from "./call-schemas.ts";
 import { decodeMessages, type Envelope, encodeMessages } from "./codec.ts";
 import type { Sender } from "./identity.ts";
-import { KIB, MESSAGES_BODY_BYTES_MAX, MESSAGES_FRAME, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
+import {
+  KIB,
+  MESSAGES_BODY_BYTES_MAX,
+  MESSAGES_FRAME,
+  SNAPSHOT_CHUNK_BYTES_MAX,
+} from "./protocol.ts";
 import { reportReply } from "./report-codec.ts";
 import { type Sealed, sealed } from "./wire.ts";
 

@@ -4,8 +4,9 @@
  */
 import { z } from "zod";
 import { MalformedError } from "../lib/bytes.ts";
+import { mapped } from "../lib/codec.ts";
 import { isNodeId } from "../raft/types.ts";
-import { mapped, sharedBytes, tuple } from "./wire.ts";
+import { sharedBytes, tuple } from "./wire.ts";
 
 const number = z.number().nonnegative();
 

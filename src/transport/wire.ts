@@ -1,7 +1,7 @@
 /** The codecs from which the bodies of peer requests and replies are built: see lib/codec.ts. */
 import { assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
-import { type Codec, combinators } from "../lib/codec.ts";
+import { checked, type Codec, combinators } from "../lib/codec.ts";
 import { type Index, isNodeId, type NodeId, type Term } from "../raft/types.ts";
 import { type MsgpackReader, type Packable, seal, unseal } from "./msgpack.ts";
 
@@ -19,7 +19,7 @@ export const text = single((source) => source.text());
 export const sharedBytes = single((source) => source.bin());
 export const copiedBytes = single<Uint8Array>((source) => source.bin().slice());
 
-export const { fields, merged, oneOf, variants, either, mapped, checked } = combinators(uint);
+export const { fields, oneOf, variants, either } = combinators(uint);
 
 export const index = uint as Wire<Index>;
 export const term = uint as Wire<Term>;

@@ -54,7 +54,9 @@ async function speak({ random, nodes }: Field): Promise<void> {
   const reply = await answer?.arrayBuffer().catch(() => null);
   if (answer?.ok !== true || !reply) return;
   // To be told that the name is in use opens no door.
-  const isTold = path === PEER_CALLS.hello.path && PEER_CALLS.hello.reply.decode(new Uint8Array(reply)).knowsAnother;
+  const isTold =
+    path === PEER_CALLS.hello.path &&
+    PEER_CALLS.hello.reply.decode(new Uint8Array(reply)).knowsAnother;
   if (!isTold) to.problems.push(`${to.name} has taken ${path} from a stranger`);
 }
 

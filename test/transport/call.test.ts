@@ -157,14 +157,17 @@ describe("answers", () => {
     await expect(connected(server.url).calls.forward(n2, many, 1000)).rejects.toThrow("too many");
   });
 
-  test.each([1, 3])("a reply with %i positions for two proposals is not believed", async (length) => {
-    const positions = Array.from({ length }, () => ({ index: 1, term }));
-    const server = await lab.server({
-      handlers: { forward: () => ({ type: "taken", term, positions }) },
-    });
-    const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
-    expect(error.sent).toBe(true);
-  });
+  test.each([1, 3])(
+    "a reply with %i positions for two proposals is not believed",
+    async (length) => {
+      const positions = Array.from({ length }, () => ({ index: 1, term }));
+      const server = await lab.server({
+        handlers: { forward: () => ({ type: "taken", term, positions }) },
+      });
+      const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
+      expect(error.sent).toBe(true);
+    },
+  );
 });
 
 describe("certainly nothing happened (sent: false)", () => {
@@ -187,7 +190,9 @@ describe("certainly nothing happened (sent: false)", () => {
     const server = await lab.server();
     const transport = connected(server.url);
     await transport.close();
-    expect(await failure(transport.calls.readIndex(n2, false, 1000))).toMatchObject({ sent: false });
+    expect(await failure(transport.calls.readIndex(n2, false, 1000))).toMatchObject({
+      sent: false,
+    });
   });
 
   test("the peer refuses this node", async () => {

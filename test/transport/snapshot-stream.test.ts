@@ -20,7 +20,7 @@ class Receiver {
   /** Called before a chunk is looked at. */
   before: (nth: number) => ChunkReply | null = () => null;
 
-  readonly onSnapshotChunk = (_from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
+  readonly snapshot = (_from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
     this.chunks.push(chunk);
     const reply = this.before(this.chunks.length);
     if (reply !== null) return Promise.resolve(reply);
@@ -188,7 +188,7 @@ describe("a transfer that gets nowhere ends", () => {
     const receiver = new Receiver();
     receiver.before = (nth) => (nth % 3 === 0 ? { type: "want", offset: 0 } : null);
     const onSnapshotChunk = async (from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
-      const reply = await receiver.onSnapshotChunk(from, chunk);
+      const reply = await receiver.snapshot(from, chunk);
       if (reply.type === "want" && reply.offset === 0) receiver.file.length = 0;
       return reply;
     };
@@ -208,7 +208,7 @@ describe("a transfer that gets nowhere ends", () => {
     const receiver = new Receiver();
     const slow = async (from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
       await new Promise((resolve) => setTimeout(resolve, 20));
-      return receiver.onSnapshotChunk(from, chunk);
+      return receiver.snapshot(from, chunk);
     };
     const server = await lab.server({ handlers: { snapshot: slow } });
     const start = performance.now();

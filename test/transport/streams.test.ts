@@ -109,7 +109,8 @@ describe("a stream ends", () => {
     await until(() => onForward.mock.calls.length === 1, "asked");
     const closed = server.app.close();
     // The peer has begun to close when it refuses a call.
-    const refusal = (): Promise<unknown> => transport.calls.readIndex(n2, false, 10_000).then(refusal);
+    const refusal = (): Promise<unknown> =>
+      transport.calls.readIndex(n2, false, 10_000).then(refusal);
     expect(await failure(refusal())).toMatchObject({ sent: false });
     expect(await failure(transport.calls.forward(n2, put, 10_000))).toMatchObject({ sent: false });
     const reply: ForwardReply = { type: "refused", reason: "busy", leader: n2, term: 1 as Term };

@@ -1,21 +1,14 @@
 /**
- * Changes of users, and the users of a snapshot, as bytes: a type (u8), then the fields that the
- * tables below have for it. New types and fields go to the end.
- *
- * ```
- * text   = length (varint), bytes
- * maybe  = 0 (u8), or 1 and the value
- * flag   = 0 or 1 (u8)
- * range  = see query.ts;  permission = right (u8: 0 read, 1 write, 2 both), range
- * list   = count (varint), items
- * ```
+ * Changes of users, and the users of a snapshot, as bytes: see `byteCodecs`. New types and fields go
+ * to the end. query.ts describes a range.
  */
-import { type ByteReader, MalformedError } from "../../lib/bytes.ts";
+import type { ByteReader } from "../../lib/bytes.ts";
+import { byteCodecs, type Codec, merged } from "../../lib/codec.ts";
 import type { CommandWriter } from "../format.ts";
-import { decodeRange, encodeRange, type KeyRange, oneOf } from "../query.ts";
+import { decodeRange, encodeRange, type KeyRange } from "../query.ts";
 import type { AuthChange } from "./change.ts";
 import type { Token } from "./tokens.ts";
-import { type Permission, RIGHTS, type Role, type User, type Users } from "./users.ts";
+import { RIGHTS, type Role, type User, type Users } from "./users.ts";
 
 /** Part of a snapshot. */
 export type UsersRecord =
@@ -24,127 +17,40 @@ export type UsersRecord =
   | (Role & { readonly type: "role" })
   | (Token & { readonly type: "token" });
 
-interface Codec<Value> {
-  encode(out: CommandWriter, value: Value): void;
-  decode(source: ByteReader): Value;
-}
+type Bytes<Value> = Codec<Value, CommandWriter, ByteReader>;
 
-const text: Codec<string> = {
-  encode: (out, value) => out.sizedString(value),
-  decode: (source) => source.sizedString(),
-};
-const flag: Codec<boolean> = {
-  encode: (out, value) => out.u8(value ? 1 : 0),
-  decode: (source) => oneOf([false, true], source.u8()),
-};
-const number: Codec<number> = {
-  encode: (out, value) => out.varint(value),
-  decode: (source) => source.varint(),
-};
-const range: Codec<KeyRange> = { encode: encodeRange, decode: decodeRange };
-const permission: Codec<Permission> = {
-  encode(out, value) {
-    out.u8(RIGHTS.indexOf(value.right));
-    range.encode(out, value);
-  },
-  decode: (source) => ({ right: oneOf(RIGHTS, source.u8()), ...range.decode(source) }),
-};
-const FIELDS = {
-  user: text,
-  role: text,
-  name: text,
-  hash: text,
-  passwordHash: maybe(text),
-  purpose: maybe(text),
-  isEnabled: flag,
-  isOperator: flag,
-  revision: number,
-  authRevision: number,
-  ttlMs: number,
-  endsAt: number,
-  range,
-  permission,
-  roles: listOf(text),
-  newRoles: maybe(listOf(text)),
-  permissions: listOf(permission),
-} as const;
+const { fields, flag, list, maybe, number, oneOf, text, variants } = byteCodecs<CommandWriter>();
+const range: Bytes<KeyRange> = { encode: encodeRange, decode: decodeRange };
+const permission = merged(fields({ right: oneOf(RIGHTS) }), range);
+const passwordHash = maybe(text);
+const token = { hash: text, user: text, purpose: maybe(text), ttlMs: number };
+const rights = { permissions: list(permission), isOperator: flag };
 
-type Field = keyof typeof FIELDS;
-/** The fields of each type, whose place is its number. */
-type Table<Item extends { readonly type: string }> = readonly (readonly [
-  Item["type"],
-  ...Field[],
-])[];
+export const changeCodec: Bytes<AuthChange> = variants({
+  enable: fields({ passwordHash }),
+  disable: fields({}),
+  addUser: fields({ user: text, passwordHash }),
+  setPassword: fields({ user: text, passwordHash }),
+  deleteUser: fields({ user: text }),
+  grantRole: fields({ user: text, role: text }),
+  revokeRole: fields({ user: text, role: text }),
+  addRole: fields({ role: text }),
+  deleteRole: fields({ role: text }),
+  grantPermission: fields({ role: text, permission }),
+  revokePermission: fields({ role: text, range }),
+  addToken: fields(token),
+  renewToken: fields({ hash: text }),
+  deleteToken: fields({ hash: text }),
+  putUser: fields({ user: text, passwordHash, newRoles: maybe(list(text)) }),
+  putRole: fields({ role: text, ...rights }),
+});
 
-const CHANGES: Table<AuthChange> = [
-  ["enable", "passwordHash"],
-  ["disable"],
-  ["addUser", "user", "passwordHash"],
-  ["setPassword", "user", "passwordHash"],
-  ["deleteUser", "user"],
-  ["grantRole", "user", "role"],
-  ["revokeRole", "user", "role"],
-  ["addRole", "role"],
-  ["deleteRole", "role"],
-  ["grantPermission", "role", "permission"],
-  ["revokePermission", "role", "range"],
-  ["addToken", "hash", "user", "purpose", "ttlMs"],
-  ["renewToken", "hash"],
-  ["deleteToken", "hash"],
-  ["putUser", "user", "passwordHash", "newRoles"],
-  ["putRole", "role", "permissions", "isOperator"],
-];
-const RECORDS: Table<UsersRecord> = [
-  ["users", "isEnabled", "revision"],
-  ["user", "name", "passwordHash", "roles", "authRevision"],
-  ["role", "name", "permissions", "isOperator"],
-  ["token", "hash", "user", "purpose", "ttlMs", "endsAt"],
-];
-
-export const changeCodec = codecOf(CHANGES);
-export const recordCodec = codecOf(RECORDS);
-
-function maybe<Value>(item: Codec<Value>): Codec<Value | null> {
-  return {
-    encode(out, value) {
-      flag.encode(out, value !== null);
-      if (value !== null) item.encode(out, value);
-    },
-    decode: (source) => (flag.decode(source) ? item.decode(source) : null),
-  };
-}
-
-function listOf<Value>(item: Codec<Value>): Codec<readonly Value[]> {
-  return {
-    encode(out, values) {
-      out.varint(values.length);
-      for (const value of values) item.encode(out, value);
-    },
-    decode(source) {
-      const count = source.varint();
-      if (count > source.remaining)
-        throw new MalformedError("a list that is longer than its bytes");
-      return Array.from({ length: count }, () => item.decode(source));
-    },
-  };
-}
-
-function codecOf<Item extends { readonly type: string }>(table: Table<Item>): Codec<Item> {
-  return {
-    encode(out, item) {
-      const at = table.findIndex(([type]) => type === item.type);
-      out.u8(at);
-      const [, ...fields] = oneOf(table, at);
-      for (const field of fields) FIELDS[field].encode(out, item[field as keyof Item] as never);
-    },
-    decode(source) {
-      const [type, ...fields] = oneOf(table, source.u8());
-      const values = fields.map((field) => [field, FIELDS[field].decode(source)] as const);
-      // The table has the fields of each type.
-      return { type, ...Object.fromEntries(values) } as unknown as Item;
-    },
-  };
-}
+export const recordCodec: Bytes<UsersRecord> = variants({
+  users: fields({ isEnabled: flag, revision: number }),
+  user: fields({ name: text, passwordHash, roles: list(text), authRevision: number }),
+  role: fields({ name: text, ...rights }),
+  token: fields({ ...token, endsAt: number }),
+});
 
 /** All that a snapshot needs. Later changes do not touch it. */
 export function recordsOf({ isEnabled, revision, users, roles, tokens }: Users): UsersRecord[] {
