@@ -3,7 +3,7 @@ import type { RaftNode } from "../node/node.ts";
 import type { PeerBook } from "../node/identity.ts";
 import type { ConsistencyCheck } from "../cluster/consistency-check.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
-import type { SelfReport } from "../service/self-report.ts";
+import type { SelfReport } from "../cluster/self-report.ts";
 import type { CallRefused, Claim } from "../transport/call-schemas.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Identity, Sender } from "../transport/identity.ts";

@@ -16,7 +16,7 @@ import type { Listener } from "../../src/net/listener.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
-import type { Overviews } from "../../src/service/overview.ts";
+import type { Overviews } from "../../src/cluster/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
 import { overviewsOf } from "../service/overviews.ts";
 import { closed, eventually } from "../eventually.ts";

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../src/kv/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import type { Overview, Overviews } from "../../src/service/overview.ts";
+import type { Overview, Overviews } from "../../src/cluster/overview.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { must } from "../../src/lib/assert.ts";
 import { eventually } from "../eventually.ts";

@@ -1,8 +1,8 @@
 /** The overviews of nodes in one process, which tell each other how they are doing. */
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { Overviews } from "../../src/service/overview.ts";
-import { SelfReport, type ProcessStatus } from "../../src/service/self-report.ts";
+import { Overviews } from "../../src/cluster/overview.ts";
+import { SelfReport, type ProcessStatus } from "../../src/cluster/self-report.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import type { LabNode } from "./lab.ts";
 

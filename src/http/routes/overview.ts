@@ -1,7 +1,7 @@
 /** The state of all nodes, for the live page and for `quorate top`. */
 import { z } from "zod";
 import type { Gate } from "../../service/gate.ts";
-import type { Overview, MemberOverview } from "../../service/overview.ts";
+import type { Overview, MemberOverview } from "../../cluster/overview.ts";
 import { ANY_ERRORS, AUTH_ERRORS, component, json } from "../openapi/parts.ts";
 import { jsonAnswer } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";

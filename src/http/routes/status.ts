@@ -4,7 +4,7 @@ import { z } from "zod";
 import { NO_QUOTA } from "../../kv/quota.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Overview } from "../../service/overview.ts";
+import type { Overview } from "../../cluster/overview.ts";
 import { flag } from "../params.ts";
 import { ANY_ERRORS, AUTH_ERRORS, json, text } from "../openapi/parts.ts";
 import { type Answer, jsonAnswer } from "../responses.ts";

@@ -2,10 +2,10 @@
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
-import type { LastBackup } from "./backups.ts";
-import type { KvService } from "./kv-service.ts";
-import type { LeaderWatch } from "../cluster/leader-watch.ts";
-import { isQuotaShort } from "../cluster/space.ts";
+import type { LastBackup } from "../service/backups.ts";
+import type { KvService } from "../service/kv-service.ts";
+import type { LeaderWatch } from "./leader-watch.ts";
+import { isQuotaShort } from "./space.ts";
 
 /** What only the process knows. */
 export interface ProcessStatus

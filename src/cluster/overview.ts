@@ -9,8 +9,8 @@ import type { Configuration, NodeId } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
-import { asCallError } from "../cluster/leader-calls.ts";
-import type { KvService, StoreStatus } from "./kv-service.ts";
+import { asCallError } from "./leader-calls.ts";
+import type { KvService, StoreStatus } from "../service/kv-service.ts";
 import type { SelfReport } from "./self-report.ts";
 
 /** `no_majority`: writes wait. `degraded`: the text says what is not well. */
