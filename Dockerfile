@@ -9,7 +9,7 @@ COPY docs/openapi.json docs/
 COPY src src
 RUN node dev/build.ts && chmod +x dist/quorate.js
 
-FROM node:26-bookworm-slim
+FROM node:26-bookworm-slim AS base
 # Without QUORATE_CLIENT_URL, a node advertises its client port on DEFAULT_CLIENT_HOST.
 ENV NODE_ENV=production \
     QUORATE_DATA_DIR=/data \
@@ -18,10 +18,23 @@ ENV NODE_ENV=production \
 COPY --from=build /app/dist /opt/quorate
 COPY deploy/docker/healthy.sh /opt/quorate/
 # Platforms that choose the user id at random run it in the group root.
-RUN ln -s /opt/quorate/quorate.js /usr/local/bin/quorate && install -d -o node -g root -m 0770 /data
+RUN ln -s /opt/quorate/quorate.js /usr/local/bin/quorate \
+    && ln -s /opt/quorate/quorate.js /usr/local/bin/etcd \
+    && install -d -o node -g root -m 0770 /data
 # Commands written for 0.1.0 run `node dist/src/main.js` here.
 WORKDIR /app
 RUN ln -s /opt/quorate dist
+
+# `docker build --target etcd` makes an image to use in place of etcd's. Like that one it runs as
+# root, as installers such as kubeadm mount files that only root can read.
+FROM base AS etcd
+ENV QUORATE_DATA_DIR= QUORATE_CLIENT_LISTEN=
+WORKDIR /var/lib/etcd
+EXPOSE 2379 2380
+ENTRYPOINT []
+CMD ["/usr/local/bin/etcd"]
+
+FROM base
 USER node
 VOLUME /data
 EXPOSE 4001 5001

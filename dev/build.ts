@@ -18,6 +18,9 @@ mkdirSync(join(DIST, "src/client"), { recursive: true });
 const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
 writeFileSync(join(DIST, "src/main.js"), main, { mode: 0o755 });
 writeFileSync(join(DIST, "src/client/index.js"), 'export * from "../../client.js";\n');
+// The program acts as etcd under this name. It is not in `bin`, where installing the package would
+// hide an installed etcd or fail because of it: the package quorate-etcd does that on request.
+writeFileSync(join(DIST, "etcd.js"), main.replace("../", "./"), { mode: 0o755 });
 const { name, version, description, license, type, engines } = about;
 const manifest = {
   name,
@@ -27,7 +30,7 @@ const manifest = {
   type,
   engines,
   bin: { quorate: "quorate.js" },
-  exports: { ".": { types: "./client/index.d.ts", default: "./client.js" } },
+  exports: { ".": { types: "./client/index.d.ts", default: "./client.js" }, "./etcd": "./etcd.js" },
 };
 writeFileSync(join(DIST, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
 for (const file of ["README.md", "LICENSE"]) copyFileSync(join(ROOT, file), join(DIST, file));

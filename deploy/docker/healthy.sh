@@ -1,11 +1,19 @@
 #!/bin/bash
 # Says whether the node in this container is ready. Bash asks by itself, as starting Node.js for each
 # check would cost more than an idle node does.
-host=${QUORATE_CLIENT_LISTEN%:*}
+# With etcd's configuration the address is not known here, and etcd's image has no check either.
+mapfile -d '' args </proc/1/cmdline
+for arg in "${args[@]:0:5}"; do
+  [[ $arg = serve ]] && break
+  [[ ${arg##*/} = etcd ]] && exit 0
+done
+first=${QUORATE_CLIENT_LISTEN%%,*}
+address=${first#*://}
+host=${address%:*}
 host=${host//[\[\]]/}
-exec 3<>"/dev/tcp/$host/${QUORATE_CLIENT_LISTEN##*:}" || exit 1
+exec 3<>"/dev/tcp/$host/${address##*:}" || exit 1
 # Bash speaks no TLS: then a node is healthy as long as it takes connections.
-[[ -n $QUORATE_CERT_FILE || $QUORATE_AUTO_TLS = true ]] && exit 0
+[[ $first != http://* && (-n $QUORATE_CERT_FILE || $QUORATE_AUTO_TLS = true) ]] && exit 0
 printf 'GET /readyz HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n' >&3
 read -r _ status _ <&3
 [[ $status = 200 ]]

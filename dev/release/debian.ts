@@ -1,6 +1,6 @@
 /** Makes a package for Debian and Ubuntu, by `dpkg-deb`. It needs no rights of root. */
 import { execFileSync } from "node:child_process";
-import { chmodSync, copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, copyFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { gzipSync } from "node:zlib";
 import about from "../../package.json" with { type: "json" };
@@ -29,13 +29,8 @@ export function buildDebian(
   folder: string,
   { executable, arch, licenses, time }: DebianOptions,
 ): string {
-  process.umask(0o022); // The files of the package have these rights, too.
   const file = join(folder, `quorate_${version}_${DEBIAN_NAMES[arch]}.deb`);
-  const tree = join(folder, `${DEBIAN_NAMES[arch]}.tree`);
-  const place = (path: string) => {
-    mkdirSync(dirname(join(tree, path)), { recursive: true });
-    return join(tree, path);
-  };
+  const { place, pack } = packageTree(file, time);
   for (const [path, content] of textsOf(time)) writeFileSync(place(path), content);
   // It may hold a token.
   chmodSync(place("etc/quorate/quorate.conf"), 0o640);
@@ -50,11 +45,58 @@ export function buildDebian(
   for (const name of SCRIPTS) {
     copyFileSync(join(ROOT, "deploy/debian", name), place(`DEBIAN/${name}`));
   }
-  const env = { ...process.env, SOURCE_DATE_EPOCH: String(time) };
-  const build = ["--root-owner-group", "-Zzstd", "--build", tree, file];
-  execFileSync("dpkg-deb", build, { env, stdio: "pipe" });
-  rmSync(tree, { recursive: true });
-  return file;
+  return pack();
+}
+
+/**
+ * Writes the package `quorate-etcd` into `folder`, and returns its path. It makes /usr/bin/etcd a
+ * link to Quorate. An installed etcd is kept beside it, and returns when the package is removed.
+ */
+export function buildEtcdDebian(folder: string, time: number): string {
+  const { place, pack } = packageTree(join(folder, `quorate-etcd_${version}_all.deb`), time);
+  symlinkSync("quorate", place("usr/bin/etcd"));
+  copyFileSync(
+    join(ROOT, "deploy/systemd/etcd-override.conf"),
+    place("usr/lib/systemd/system/etcd.service.d/quorate.conf"),
+  );
+  writeFileSync(place("usr/share/doc/quorate-etcd/copyright"), COPYRIGHT);
+  writeFileSync(place("usr/share/doc/quorate-etcd/changelog.gz"), changelog(time));
+  writeFileSync(place("DEBIAN/control"), ETCD_CONTROL);
+  for (const name of ["preinst", "postinst", "postrm"]) {
+    copyFileSync(join(ROOT, "deploy/debian/etcd", name), place(`DEBIAN/${name}`));
+  }
+  return pack();
+}
+
+const ETCD_CONTROL = `Package: quorate-etcd
+Version: ${version}
+Architecture: all
+Maintainer: ${MAINTAINER}
+Depends: quorate (>= ${version})
+Section: database
+Priority: optional
+Description: run Quorate in place of etcd
+ This package makes /usr/bin/etcd start Quorate with etcd's configuration. An
+ installed etcd is kept as /usr/bin/etcd.distrib until this package is removed.
+`;
+
+/** `place` returns where to write a file of the package, and `pack` builds it. */
+function packageTree(file: string, time: number) {
+  process.umask(0o022); // The files of the package have these rights, too.
+  const tree = `${file}.tree`;
+  return {
+    place(this: void, path: string): string {
+      mkdirSync(dirname(join(tree, path)), { recursive: true });
+      return join(tree, path);
+    },
+    pack(this: void): string {
+      const env = { ...process.env, SOURCE_DATE_EPOCH: String(time) };
+      const build = ["--root-owner-group", "-Zzstd", "--build", tree, file];
+      execFileSync("dpkg-deb", build, { env, stdio: "pipe" });
+      rmSync(tree, { recursive: true });
+      return file;
+    },
+  };
 }
 
 function control(arch: Architecture): string {
@@ -76,6 +118,18 @@ function textsOf(time: number): readonly (readonly [string, string | Buffer])[] 
   const print = (...args: readonly string[]) => {
     return execFileSync(process.execPath, [join(ROOT, "src", "main.ts"), ...args]);
   };
+  return [
+    ["etc/quorate/quorate.conf", configuration()],
+    ["usr/share/man/man1/quorate.1.gz", gzipSync(print("man"), { level: 9 })],
+    [`usr/share/bash-completion/completions/quorate`, print("completion", "bash")],
+    [`usr/share/zsh/vendor-completions/_quorate`, print("completion", "zsh")],
+    [`usr/share/fish/vendor_completions.d/quorate.fish`, print("completion", "fish")],
+    ["usr/share/doc/quorate/changelog.gz", changelog(time)],
+    ["usr/share/doc/quorate/copyright", COPYRIGHT],
+  ];
+}
+
+function changelog(time: number): Buffer {
   const date = new Date(time * 1_000).toUTCString().replace("GMT", "+0000");
   const changes = `quorate (${version}) stable; urgency=medium
 
@@ -83,15 +137,7 @@ function textsOf(time: number): readonly (readonly [string, string | Buffer])[] 
 
  -- ${MAINTAINER}  ${date}
 `;
-  return [
-    ["etc/quorate/quorate.conf", configuration()],
-    ["usr/share/man/man1/quorate.1.gz", gzipSync(print("man"), { level: 9 })],
-    [`usr/share/bash-completion/completions/quorate`, print("completion", "bash")],
-    [`usr/share/zsh/vendor-completions/_quorate`, print("completion", "zsh")],
-    [`usr/share/fish/vendor_completions.d/quorate.fish`, print("completion", "fish")],
-    ["usr/share/doc/quorate/changelog.gz", gzipSync(changes, { level: 9 })],
-    ["usr/share/doc/quorate/copyright", COPYRIGHT],
-  ];
+  return gzipSync(changes, { level: 9 });
 }
 
 const COPYRIGHT = `Format: https://www.debian.org/doc/packaging-manuals/copyright-format/1.0/

@@ -4,11 +4,12 @@
  */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
 import { packageLicenses } from "../licenses.ts";
-import { buildDebian } from "./debian.ts";
+import { buildDebian, buildEtcdDebian } from "./debian.ts";
+import { writeEtcdPackage } from "./etcd-package.ts";
 import { type Architecture, buildExecutable, fetchNode } from "./executable.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
@@ -29,6 +30,10 @@ for (const [script, folder] of [
   run("npm", "run", `${script}`);
   run("npm", "pack", `./${folder}`, "--loglevel=error", "--pack-destination", RELEASE);
 }
+const etcdPackage = writeEtcdPackage(join(RELEASE, "etcd"));
+run("npm", "pack", etcdPackage, "--loglevel=error", "--pack-destination", RELEASE);
+rmSync(etcdPackage, { recursive: true });
+buildEtcdDebian(RELEASE, time);
 for (const arch of ARCHITECTURES) {
   const folder = join(RELEASE, arch);
   const node = fetchNode(join(folder, "node"), arch);
@@ -36,9 +41,12 @@ for (const arch of ARCHITECTURES) {
   const licenses = `=== Node.js\n\n${readFileSync(node.license, "utf8")}\n${packageLicenses()}`;
   writeFileSync(join(folder, "LICENSES"), licenses);
   buildDebian(RELEASE, { executable, arch, licenses, time });
+  // In a folder, so that unpacking the archive beside an installed etcd does not replace that.
+  mkdirSync(join(folder, "as-etcd"));
+  symlinkSync("../quorate", join(folder, "as-etcd", "etcd"));
   const archive = join(RELEASE, `quorate-${about.version}-linux-${arch}.tar.gz`);
   const sameBytes = ["--owner=0", "--group=0", "--numeric-owner", `--mtime=@${time}`];
-  run("tar", "-czf", archive, ...sameBytes, "-C", folder, "quorate", "LICENSES");
+  run("tar", "-czf", archive, ...sameBytes, "-C", folder, "quorate", "as-etcd", "LICENSES");
   rmSync(folder, { recursive: true });
 }
 writeFileSync(join(RELEASE, `quorate-${about.version}.cdx.json`), billOfMaterials());
