@@ -78,3 +78,25 @@ test("only a token that was signed by the key, and has not ended, is believed", 
   ];
   for (const token of forged) expect(await tokens?.verify(token), token).toBeNull();
 });
+
+test("a private key alone signs and verifies", async () => {
+  const tokens = await openSignedTokens(`jwt, priv-key=${folder}/own.key,sign-method=ES256,ttl=,`);
+  const verifier = await openSignedTokens(setting("ES256", "own.pub"));
+  const author = { user: "ann", authRevision: 3 };
+  const token = await tokens.sign(author);
+  expect(await tokens.verify(token)).toMatchObject({ author });
+  expect(await verifier.verify(token)).toMatchObject({ author });
+});
+
+test("the secret of HS256 is the exact bytes of its file, which must not be empty", async () => {
+  const path = join(folder, "a=secret");
+  writeFileSync(path, "secret\n");
+  const tokens = await openSignedTokens(`jwt,priv-key=${path},sign-method=HS256`);
+  const token = await tokens.sign({ user: "ann", authRevision: 3 });
+  const [header, payload, signature] = token.split(".");
+  const hmac = createHmac("sha256", "secret\n").update(`${header}.${payload}`);
+  expect(signature).toBe(hmac.digest("base64url"));
+  expect(await tokens.verify(token)).not.toBeNull();
+  writeFileSync(path, "");
+  await expect(openSignedTokens(`jwt,priv-key=${path},sign-method=HS256`)).rejects.toThrow(path);
+});

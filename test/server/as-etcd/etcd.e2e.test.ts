@@ -1,0 +1,88 @@
+/** The program under the name `etcd`, as a real process. */
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { request } from "undici";
+import { expect, onTestFinished, test } from "vitest";
+import { cleanEnv, PROGRAM } from "../../integration/node-process.ts";
+import { freePorts } from "../../integration/ports.ts";
+import { until } from "../../integration/until.ts";
+import { temporaryFolder } from "../offline/data-dirs.ts";
+
+function linkIn(folder: string): string {
+  symlinkSync(PROGRAM, join(folder, "etcd"));
+  return join(folder, "etcd");
+}
+
+async function start(folder: string, args: readonly string[], env = {}) {
+  const child = spawn(process.execPath, [join(folder, "etcd"), ...args], {
+    cwd: folder,
+    env: { ...cleanEnv(), ...env },
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let log = "";
+  child.stderr.on("data", (text) => (log += text));
+  await until("it is ready", () => {
+    if (child.exitCode !== null) throw new Error(log);
+    return log.includes("ready to serve client requests");
+  });
+  return async () => {
+    child.kill();
+    expect((await once(child, "exit"))[0]).toBe(0);
+  };
+}
+
+async function post(url: string, body: object, headers = {}) {
+  const response = await request(url, { method: "POST", body: JSON.stringify(body), headers });
+  return { status: response.statusCode, body: await response.body.json() };
+}
+
+test("--version and --help print what scripts parse", () => {
+  const link = linkIn(temporaryFolder());
+  const print = (flag: string) => String(execFileSync(process.execPath, [link, flag]));
+  expect(print("--version")).toMatch(/^etcd Version: 3\.\d+\.\d+\n/);
+  expect(print("-h")).toContain("\n  --listen-client-urls ");
+});
+
+test("a node serves all its addresses, and survives alone by --force-new-cluster", async () => {
+  const folder = temporaryFolder();
+  linkIn(folder);
+  const ports = await freePorts(5);
+  const [first, second, peer, metrics, lost] = ports.map((port) => `http://127.0.0.1:${port}`);
+  const args = [
+    `--listen-client-urls=${first},${second}`,
+    `--advertise-client-urls=${first}`,
+    `--listen-peer-urls=${peer}`,
+    `--initial-advertise-peer-urls=${peer}`,
+    `--listen-metrics-urls=${metrics}`,
+    "--log-outputs=stderr,etcd.log",
+    "--election-timeout=500",
+    "--strict-reconfig-check=false",
+  ];
+  const script = '#!/bin/sh\necho "$1" >notified.tmp && /bin/mv notified.tmp notified\n';
+  writeFileSync(join(folder, "systemd-notify"), script, { mode: 0o755 });
+  const stop = await start(folder, args, { NOTIFY_SOCKET: "@test", PATH: folder });
+  await until("systemd is notified", () => existsSync(join(folder, "notified")));
+  expect(readFileSync(join(folder, "notified"), "utf8")).toBe("--ready\n");
+
+  const pair = { key: "YQ==", value: "Yg==" };
+  const foreign = { host: "etcd.example.com", origin: "https://app.example.com" };
+  expect((await post(`${second}/v3/kv/put`, pair, foreign)).status).toBe(200);
+  expect(await (await fetch(`${metrics}/metrics`)).text()).toContain("etcd_server_has_leader 1");
+  const statuses = ["livez", "readyz", "health", "v1/kv/a", "v1/status", "livez/../v1/kv/a"].map(
+    async (path) => (await fetch(`${metrics}/${path}`)).status,
+  );
+  expect(await Promise.all(statuses)).toEqual([200, 200, 200, 404, 404, 404]);
+  const added = await post(`${first}/v3/cluster/member/add`, { peerURLs: [lost], isLearner: true });
+  expect(added.body.members).toHaveLength(2);
+  await stop();
+  expect(readFileSync(join(folder, "etcd.log"), "utf8")).toContain("ready to serve");
+
+  const cluster = `--initial-cluster=default=${peer},lost=${lost}`;
+  const stopAgain = await start(folder, [...args, cluster, "--force-new-cluster"]);
+  expect((await post(`${first}/v3/kv/range`, { key: pair.key })).body.kvs).toMatchObject([pair]);
+  const { members } = (await post(`${first}/v3/cluster/member/list`, {})).body;
+  expect(members).toMatchObject([{ name: "default", peerURLs: [peer] }]);
+  await stopAgain();
+});

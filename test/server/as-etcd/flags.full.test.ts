@@ -1,0 +1,13 @@
+/** The table of flags, against the help of the etcd that is installed. */
+import { spawnSync } from "node:child_process";
+import { expect, test } from "vitest";
+import { etcdFlags } from "../../../src/server/as-etcd/flags.ts";
+
+const help = spawnSync("etcd", ["--help"], { encoding: "utf8" });
+
+test.skipIf(help.error !== undefined)("every flag of etcd is in the table", () => {
+  const text = help.stdout + help.stderr;
+  const names = [...text.matchAll(/^ {2}--([a-z\d-]+)/gm)].map(([, name]) => name);
+  expect(names.length).toBeGreaterThan(50);
+  expect(names.filter((name) => !etcdFlags.has(name))).toEqual([]);
+});

@@ -1,0 +1,65 @@
+/** Compaction on etcd's schedules, with a real store and a simulated clock. */
+import { expect, test } from "vitest";
+import { encodeCommand } from "../../src/kv/command.ts";
+import { KvStore } from "../../src/kv/store.ts";
+import { type CompactionPolicy, startAutoCompaction } from "../../src/service/auto-compaction.ts";
+import { putOf } from "./lab.ts";
+
+const MINUTE = 60;
+
+function nodeWith(policy: CompactionPolicy) {
+  const store = new KvStore();
+  const leaders = { self: "n1", leader: "n1" };
+  let now = 0;
+  let timer = () => {};
+  const clock = { now: () => now, after: (_ms: number, run: () => void) => void (timer = run) };
+  const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0) };
+  startAutoCompaction({ node, store, leaders, clock } as never, policy);
+  /** Lets time pass, with one write each second if `isBusy`. */
+  const pass = (seconds: number, isBusy = true) => {
+    for (let second = 0; second < seconds; second++) {
+      if (isBusy) store.apply(encodeCommand(putOf("a", "b")), 0);
+      now += 1_000;
+      timer();
+    }
+  };
+  return { store, leaders, pass };
+}
+
+test("periodic compaction keeps between one and two periods", () => {
+  const { store, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
+  pass(MINUTE);
+  for (let second = 0; second < 5 * MINUTE; second++) {
+    pass(1);
+    expect(store.revision - store.compactRevision).toBeGreaterThanOrEqual(MINUTE);
+    expect(store.revision - store.compactRevision).toBeLessThanOrEqual(2 * MINUTE + 2);
+  }
+});
+
+test("it goes on while nothing is written, as in a cluster that is full", () => {
+  const { store, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
+  pass(10);
+  pass(3 * MINUTE, false);
+  expect(store.compactRevision).toBe(store.revision);
+});
+
+test("a follower proposes nothing, and compacts as soon as it leads", () => {
+  const { store, leaders, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
+  leaders.leader = "n2";
+  pass(3 * MINUTE);
+  expect(store.compactRevision).toBeLessThanOrEqual(1);
+  leaders.leader = "n1";
+  pass(1);
+  expect(store.revision - store.compactRevision).toBe(MINUTE + 1);
+});
+
+test("compaction by revision runs every five minutes", () => {
+  const { store, pass } = nodeWith({ mode: "revision", keep: 10 });
+  pass(5 * MINUTE - 1);
+  expect(store.compactRevision).toBeLessThanOrEqual(1);
+  pass(1);
+  const first = store.revision - 10;
+  expect(store.compactRevision).toBe(first);
+  pass(5 * MINUTE - 1);
+  expect(store.compactRevision).toBe(first);
+});
