@@ -10,12 +10,14 @@ import type { Gate } from "../service/gate.ts";
 import { HttpError } from "./errors.ts";
 
 export interface AccessRules {
-  /** Names and addresses of this node, as URLs write them. */
+  /** Names and addresses of this node, as URLs write them; `*`: any name. */
   readonly hosts: readonly string[];
   /** Whether requests may also name any IP address and any private name. */
   readonly allowPrivateHosts: boolean;
   /** Origins whose pages may read and write; `*`: pages of any origin may read. */
   readonly origins: readonly string[];
+  /** Whether `*` in `origins` also allows writes, as in etcd. */
+  readonly mayAnyOriginWrite?: boolean;
 }
 
 /** The names of every node on its own machine. */
@@ -47,17 +49,19 @@ export class Access {
   readonly #hosts: ReadonlySet<string>;
   readonly #allowPrivateHosts: boolean;
   readonly #origins: ReadonlySet<string>;
+  readonly #isOpenToAll: boolean;
   readonly #memberOrigins: () => readonly string[];
   /** The host that was last found to be this node: most requests name the same. */
   #known = "";
 
   constructor(
-    { hosts, allowPrivateHosts, origins }: AccessRules,
+    { hosts, allowPrivateHosts, origins, mayAnyOriginWrite = false }: AccessRules,
     members: () => readonly string[],
   ) {
     this.#hosts = new Set([...LOCAL_HOSTS, ...hosts]);
     this.#allowPrivateHosts = allowPrivateHosts;
     this.#origins = new Set(origins);
+    this.#isOpenToAll = mayAnyOriginWrite && origins.includes(ANY);
     this.#memberOrigins = members;
   }
 
@@ -86,10 +90,11 @@ export class Access {
   }
 
   #isAllowed(origin: string): boolean {
-    return this.#origins.has(origin) || this.#memberOrigins().includes(origin);
+    return this.#isOpenToAll || this.#origins.has(origin) || this.#memberOrigins().includes(origin);
   }
 
   #isOwnHost(host: string): boolean {
+    if (this.#hosts.has(ANY)) return true;
     const name = withoutPort(host).toLowerCase().replace(/\.$/, "");
     return this.#hosts.has(name) || (this.#allowPrivateHosts && isPrivate(name));
   }

@@ -151,5 +151,6 @@ function accessRules({
     // etcd's --host-whitelist makes no exception for private names.
     allowPrivateHosts: !isEtcd && listening.some(({ host }) => !isLoopback(host)),
     origins: [...advertised.map(({ origin }) => origin), ...allowOrigin],
+    mayAnyOriginWrite: isEtcd,
   };
 }

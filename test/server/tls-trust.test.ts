@@ -34,7 +34,8 @@ async function certify(name: string, issuer, extensions: x509.Extension[]) {
 }
 
 const CA = new x509.BasicConstraintsExtension(true, undefined, true);
-const forHost = (value: string) => new x509.SubjectAlternativeNameExtension([{ type: "dns", value }]);
+const forHost = (value: string) =>
+  new x509.SubjectAlternativeNameExtension([{ type: "dns", value }]);
 const root = await certify("root", null, [CA]);
 const ours = await certify("ours", root, [CA]);
 const theirs = await certify("theirs", root, [CA]);
@@ -71,7 +72,8 @@ async function securityWith(given: Record<string, string | Buffer>) {
   const warnings: string[] = [];
   const log = { info() {}, error() {}, warn: (line: string) => warnings.push(line) };
   const security = await openSecurity(configWith(Object.fromEntries(flags)), log as never);
-  for (const added of process.listeners("SIGHUP").slice(before.length)) process.off("SIGHUP", added);
+  for (const added of process.listeners("SIGHUP").slice(before.length))
+    process.off("SIGHUP", added);
   return { ...security, warnings };
 }
 
@@ -95,7 +97,11 @@ async function verdictOf(socket): Promise<string> {
 
 async function clientPortWith(flags: Record<string, string | Buffer>) {
   const own = { "cert-file": node.cert, "key-file": node.key, "trusted-ca-file": ours.pem };
-  const { clientPort, warnings } = await securityWith({ ...own, "client-cert-auth": "1", ...flags });
+  const { clientPort, warnings } = await securityWith({
+    ...own,
+    "client-cert-auth": "1",
+    ...flags,
+  });
   const port = await serve(clientPort);
   const ask = ({ cert, key }, options: ConnectionOptions = {}) => {
     const target = { port, host: "127.0.0.1", servername: "n1", ca: root.pem };
@@ -157,7 +163,10 @@ test("only the given versions and cipher suites are negotiated", async () => {
   expect(await ask(ann, old("ECDHE-ECDSA-AES256-GCM-SHA384"))).toBe("ann");
   expect(await ask(ann, old("ECDHE-ECDSA-AES128-GCM-SHA256"))).toBe("no handshake");
   expect(await ask(ann, { minVersion: "TLSv1.3" })).toBe("no handshake");
-  for (const flags of [{ "tls-min-version": "TLS1.3" }, { "cipher-suites": "TLS_AES_128_GCM_SHA256" }]) {
+  for (const flags of [
+    { "tls-min-version": "TLS1.3" },
+    { "cipher-suites": "TLS_AES_128_GCM_SHA256" },
+  ]) {
     const newest = await clientPortWith(flags);
     expect(await newest.ask(ann)).toBe("ann");
     expect(await newest.ask(ann, { maxVersion: "TLSv1.2" })).toBe("no handshake");

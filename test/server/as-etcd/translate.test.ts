@@ -76,7 +76,10 @@ test.each([
   ],
   ["--log-level=fatal --log-outputs=default,x", { logLevel: "error", logOutput: ["stderr", "x"] }],
   [`${TLS} --trusted-ca-file=a`, { clientCertAuth: true, clientCertUsers: false }],
-  [`${TLS} --trusted-ca-file=a --client-cert-auth`, { clientCertAuth: true, clientCertUsers: true }],
+  [
+    `${TLS} --trusted-ca-file=a --client-cert-auth`,
+    { clientCertAuth: true, clientCertUsers: true },
+  ],
   [`${TLS} --auto-tls`, { autoTls: false, certFile: file("c") }],
   [`${PEER_TLS} --peer-cert-allowed-cn=a,b`, { peerCertAllowedCn: ["a", "b"] }],
   ["--host-whitelist=a --cors=https://b", { allowHost: ["a"], allowOrigin: ["https://b"] }],
@@ -162,7 +165,20 @@ test("--force-new-cluster applies only to a directory with data", () => {
 });
 
 test("any flag with any value is used or refused", () => {
-  const values = ["", "0", "-1", "1", "true", "5s", "1e400", "9".repeat(400), "a=b", "*", ",", "\0"];
+  const values = [
+    "",
+    "0",
+    "-1",
+    "1",
+    "true",
+    "5s",
+    "1e400",
+    "9".repeat(400),
+    "a=b",
+    "*",
+    ",",
+    "\0",
+  ];
   const urls = ["http://:1", "https://[::]:99999", "unix://", "a=http://x:1", "http://a:1,unix:b"];
   const flag = fc.tuple(fc.constantFrom(...etcdFlags.keys()), fc.constantFrom(...values, ...urls));
   let used = 0;
@@ -180,7 +196,12 @@ test("any flag with any value is used or refused", () => {
 
 describe("variables", () => {
   test("empty ones are unset, and unknown ones are named without their values", () => {
-    const env = { ETCD_NAME: "a\r", ETCD_CERT_FILE: "", ETCD_ROOT_PASSWORD: "x", ETCD_VERSION: "3" };
+    const env = {
+      ETCD_NAME: "a\r",
+      ETCD_CERT_FILE: "",
+      ETCD_ROOT_PASSWORD: "x",
+      ETCD_VERSION: "3",
+    };
     expect(run("", env)).toMatchObject({
       config: { name: "a", certFile: null },
       warnings: ["unrecognized environment variables are ignored: ETCD_ROOT_PASSWORD"],
