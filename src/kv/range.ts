@@ -149,6 +149,22 @@ function* countKeys(index: KeyIndex, span: Span, revision: number): IncrementalR
   }
 }
 
+/** With more changed keys, it is not worth looking for the first change among them. */
+const CHANGED_KEYS_MAX = 64;
+
+/**
+ * A revision, from `revision` on, up to which no key of the range has changed; usually the one
+ * before the next change. Null: none has changed.
+ */
+export function unchangedUntil(index: KeyIndex, span: Span, revision: number): number | null {
+  const firsts: number[] = [];
+  for (const newest of index.changedIn(span, revision)) {
+    if (firsts.push(index.firstAfter(newest, revision).modRevision) > CHANGED_KEYS_MAX)
+      return revision;
+  }
+  return firsts.length === 0 ? null : Math.min(...firsts) - 1;
+}
+
 /** Counts the keys and common prefixes of a range. */
 export function* countRange(
   index: KeyIndex,

@@ -1,13 +1,14 @@
 /** The state machine: commands in, results out, the same on every node. */
 import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
+import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import { answer, type RangeResult } from "./answer.ts";
 import { recordsOf } from "./auth/codec.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
 import { type Author, Users } from "./auth/users.ts";
 import { applyCommand } from "./apply.ts";
 import { StateHash } from "./state-hash.ts";
-import { type Command, decodeCommand, type Quota } from "./command.ts";
+import { type Command, decodeCommand, decodeType, type Quota } from "./command.ts";
 import type { Change } from "./deleted-range.ts";
 import { Digest } from "./digest.ts";
 import type { Key } from "./key.ts";
@@ -24,6 +25,7 @@ import {
   readAll,
   readQuery,
   type IncrementalRead,
+  unchangedUntil,
 } from "./range.ts";
 import {
   hasPlenty,
@@ -39,7 +41,7 @@ import { type KvResult, resultBytes } from "./result.ts";
 import { encodeSnapshot } from "./snapshot.ts";
 import { SnapshotReader } from "./snapshot-reader.ts";
 import type { Txn } from "./operation.ts";
-import { type Query, spanOf } from "./query.ts";
+import { type KeyRange, type Query, spanOf } from "./query.ts";
 import { type Retention, Timeline } from "./retention.ts";
 import { FIXED } from "./rules.ts";
 import { isReadOnly } from "./txn.ts";
@@ -62,6 +64,8 @@ const PURGE_PER_COMMAND = 32;
  * give equal states, results, digests and snapshots on every node.
  */
 export class KvStore {
+  /** For the changes that callers make outside the node's turn, and for listeners. */
+  readonly guard: Guard;
   private hash = new StateHash({ commands: 0, hash: new Digest() });
   private state: State;
   private time = 0;
@@ -69,7 +73,8 @@ export class KvStore {
   private readonly listeners = new Set<(change: StoreChange) => void>();
 
   /** `deletedSinglyMax`: see Keyspace; for tests. */
-  constructor(deletedSinglyMax?: number) {
+  constructor(deletedSinglyMax?: number, guard = UNGUARDED) {
+    this.guard = guard;
     this.state = {
       keyspace: new Keyspace(1, deletedSinglyMax),
       leases: new Leases(),
@@ -114,6 +119,11 @@ export class KvStore {
   changesFrom(revision: number): Iterable<Change> {
     assert(revision >= this.compactRevision, "these changes are compacted");
     return this.keyspace.changesFrom(revision);
+  }
+
+  /** See `unchangedUntil` in range.ts. `revision` must be one that `changesFrom` can follow. */
+  unchangedUntil(range: KeyRange, revision: number): number {
+    return unchangedUntil(this.keyspace.index, spanOf(range), revision) ?? this.revision;
   }
 
   /** The number of the last change; 1 while there was none. */
@@ -331,7 +341,15 @@ export class KvStore {
    * be freed now. 4,096 take some milliseconds.
    */
   purge(count: number): number {
-    return this.keyspace.purge(count);
+    return this.guard.critical(() => this.keyspace.purge(count));
+  }
+
+  typeOf(command: Uint8Array): string {
+    try {
+      return decodeType(command);
+    } catch {
+      return "unreadable";
+    }
   }
 
   /** See `resultBytes`. */
@@ -342,8 +360,10 @@ export class KvStore {
   /** The state as it is now, to be encoded bit by bit while this one goes on. */
   freeze(): { chunks(): Iterator<Uint8Array>; release(): void } {
     const { keyspace, leases, responses, users, quota, format, clusterIds } = this.state;
-    leases.settle();
-    const view = keyspace.freeze();
+    const view = this.guard.critical(() => {
+      leases.settle();
+      return keyspace.freeze();
+    });
     const fields = {
       ...this.hash.freeze(),
       time: this.time,
@@ -357,7 +377,7 @@ export class KvStore {
     };
     return {
       chunks: () => encodeSnapshot(view, fields),
-      release: () => keyspace.release(view),
+      release: () => this.guard.critical(() => keyspace.release(view)),
     };
   }
 
@@ -379,7 +399,8 @@ export class KvStore {
   }
 
   private tell(change: StoreChange): void {
-    for (const listener of this.listeners) listener(change);
+    for (const listener of this.listeners)
+      this.guard.contained("a listener", () => listener(change));
   }
 }
 

@@ -1,6 +1,6 @@
 /** Assertions that stay on in production: a broken invariant stops the process, never the data. */
 
-/** A bug in this program. Nothing catches it: the process must end. */
+/** A bug in this program. In the core it stops the node, elsewhere one request: see guard.ts. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }

@@ -1,6 +1,8 @@
 /** Drives one Raft core: queues its inputs, and carries out what the core decides. */
-import { MalformedError } from "../lib/bytes.ts";
+import { MalformedError, NewerError } from "../lib/bytes.ts";
+import type { Guard } from "../lib/guard.ts";
 import type { MemberChange } from "../raft/change.ts";
+import type { Entry } from "../raft/entry.ts";
 import type { Input, Message, Ready, Refusal } from "../raft/message.ts";
 import { whyImplausible } from "../raft/plausible.ts";
 import type { Raft } from "../raft/raft.ts";
@@ -12,6 +14,7 @@ import type { Millis, Runtime } from "../lib/clock.ts";
 import type { FrozenState, StateMachine, Transport } from "./ports.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
+import { ApplyError } from "./apply-error.ts";
 import type { SnapshotChunk } from "./incoming.ts";
 import { SleepWatch } from "./sleep-watch.ts";
 import type { ChunkAnswer, SavedSnapshot, Snapshots } from "./snapshots.ts";
@@ -32,6 +35,7 @@ export interface NodeDeps<Result> {
   readonly runtime: Runtime;
   readonly machine: StateMachine<Result>;
   readonly snapshots: Snapshots;
+  readonly guard: Guard;
   /** Called after a turn that changed role, term, leader, `isRecovering` or `isRolledBack`. */
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   /** Called after a turn in which the configuration changed or was committed. */
@@ -86,12 +90,14 @@ export class RaftNode<Result> {
   private awake = false;
   private isTickTimed = false;
   private isRetired = false;
+  /** The last command, whose postponed work may still fail. */
+  private lastCommand: Entry | null = null;
   private lastStatus: RaftStatus;
   private lastConfiguration: CurrentConfiguration | null = null;
 
   constructor(deps: NodeDeps<Result>) {
     this.deps = deps;
-    this.waiters = new Waiters((result) => deps.machine.resultBytes(result));
+    this.waiters = new Waiters((result) => deps.machine.resultBytes(result), deps.guard);
     this.answeredAt = deps.runtime.now();
     this.lastStatus = deps.raft.status(this.answeredAt);
     this.sleep = new SleepWatch(deps.runtime, deps.raft.core.options.electionMs);
@@ -109,14 +115,16 @@ export class RaftNode<Result> {
    * sends no messages and applies no entries.
    */
   retire(): void {
-    const { raft } = this.deps;
-    raft.stepDown();
-    const { messages, readsLost } = raft.drain();
-    this.send(messages);
-    for (const token of readsLost) this.answerRead(token, null, "quorum");
-    this.isRetired = true;
-    this.answerAll();
-    this.notifyChange();
+    const { raft, guard } = this.deps;
+    guard.critical(() => {
+      raft.stepDown();
+      const { messages, readsLost } = raft.drain();
+      this.send(messages);
+      for (const token of readsLost) this.answerRead(token, null, "quorum");
+      this.isRetired = true;
+      this.answerAll();
+      this.notifyChange();
+    });
   }
 
   status(): RaftStatus {
@@ -135,13 +143,16 @@ export class RaftNode<Result> {
       const reason = whyImplausible(this.deps.raft.core, message);
       if (reason !== null) throw new MalformedError(reason);
     }
-    for (const message of messages) this.enqueue({ type: "message", message });
+    this.deps.guard.critical(() => {
+      for (const message of messages) this.enqueue({ type: "message", message });
+    });
   }
 
   /** Takes a part of a peer's snapshot. Calls `answer` once, with what to send next. */
   receiveSnapshot(chunk: SnapshotChunk, answer: (answer: ChunkAnswer) => void): void {
     if (this.isRetired) return answer({ type: "refused", reason: "not_wanted" });
-    this.deps.snapshots.receive(chunk, this.deps.raft.core, answer);
+    const { snapshots, raft, guard } = this.deps;
+    guard.critical(() => snapshots.receive(chunk, raft.core, this.guarded(answer)));
   }
 
   /** The core gets the input in the next turn. */
@@ -155,7 +166,7 @@ export class RaftNode<Result> {
    * this node refused: then none of them will ever be applied.
    */
   submit(data: readonly Uint8Array[], taken: (result: Position | Refusal) => void): void {
-    this.ask((now) => taken(this.deps.raft.propose(data, now)));
+    this.ask((now) => this.deps.raft.propose(data, now), taken);
   }
 
   /**
@@ -166,7 +177,7 @@ export class RaftNode<Result> {
     changes: readonly MemberChange[],
     taken: (result: ChangeTaken | ChangeRefusal) => void,
   ): void {
-    this.ask((now) => taken(this.deps.raft.change(changes, now)));
+    this.ask((now) => this.deps.raft.change(changes, now), taken);
   }
 
   /**
@@ -177,7 +188,7 @@ export class RaftNode<Result> {
     target: NodeId | null,
     begun: (result: { readonly target: NodeId } | TransferRefusal) => void,
   ): void {
-    this.ask((now) => begun(this.deps.raft.transfer(target, now)));
+    this.ask((now) => this.deps.raft.transfer(target, now), begun);
   }
 
   currentMembers(): CurrentConfiguration {
@@ -203,7 +214,7 @@ export class RaftNode<Result> {
 
   /** Sends the peer the commit index as soon as `index` is committed, as clients wait there. */
   awaitCommit(peer: NodeId, index: Index): void {
-    this.deps.raft.awaitCommit(peer, index);
+    this.deps.guard.critical(() => this.deps.raft.awaitCommit(peer, index));
   }
 
   /**
@@ -252,12 +263,16 @@ export class RaftNode<Result> {
 
   /** See Snapshots.request. */
   saveSnapshot(done: (saved: SavedSnapshot) => void): void {
-    this.deps.snapshots.request(done);
+    this.deps.snapshots.request(this.guarded(done));
     this.wake();
   }
 
-  private ask(request: (now: Millis) => void): void {
-    this.requests.push(request);
+  private guarded<Reply>(done: (reply: Reply) => void): (reply: Reply) => void {
+    return (reply) => this.deps.guard.contained("a request to the node", () => done(reply));
+  }
+
+  private ask<Reply>(request: (now: Millis) => Reply, done: (reply: Reply) => void): void {
+    this.requests.push((now) => this.guarded(done)(request(now)));
     if (!this.isGathering) this.wake();
     else if (this.requests.length === 1) this.deps.runtime.after(GATHER_MS, () => this.wake());
   }
@@ -270,7 +285,7 @@ export class RaftNode<Result> {
   private wake(): void {
     if (this.awake) return;
     this.awake = true;
-    this.deps.runtime.defer(() => this.turn());
+    this.deps.runtime.defer(() => this.deps.guard.critical(() => this.turn()));
   }
 
   private turn(): void {
@@ -317,10 +332,10 @@ export class RaftNode<Result> {
   /** The reads arrived together, so one confirmation by a quorum serves all of them. */
   private readTogether(reads: readonly ReadDone[], wanted: ReadProof): void {
     if (reads.length === 0) return;
-    const { raft, runtime } = this.deps;
+    const { raft, runtime, guard } = this.deps;
     const token = ++this.readToken;
     const answer: ReadDone = (index, proof) => {
-      for (const done of reads) done(index, proof);
+      for (const done of reads) guard.contained("a read", () => done(index, proof));
     };
     const now = runtime.now();
     const lease = wanted === "lease" && !this.sleep.mayHaveSlept(now) ? { now } : null;
@@ -362,23 +377,24 @@ export class RaftNode<Result> {
     const { write, messagesAfterPersist: promises } = ready;
     if (write === null && promises.length === 0) return;
     if (write !== null) this.writesUnderWay += 1;
-    this.deps.log.write(write, () => {
+    const written = () => {
       this.send(promises);
       if (write === null) return;
       this.writesUnderWay -= 1;
       this.enqueue({ type: "persisted", write: write.number });
-    });
+    };
+    this.deps.log.write(write, () => this.deps.guard.critical(written));
   }
 
   private apply(ready: Ready): void {
     this.deps.runtime.doing("apply");
-    const { machine, raft, runtime } = this.deps;
+    const { raft, runtime } = this.deps;
     const { log } = raft.core;
     const start = runtime.now();
     const isOver = () => runtime.now() - start >= APPLY_MS;
     const settle = () => {
-      let isSettled = machine.settle();
-      while (!isSettled && !isOver()) isSettled = machine.settle();
+      let isSettled = this.settle();
+      while (!isSettled && !isOver()) isSettled = this.settle();
       return isSettled;
     };
     for (const entry of ready.committed) {
@@ -387,12 +403,37 @@ export class RaftNode<Result> {
         this.wake();
         break;
       }
-      const isCommand = entry.kind === "command";
-      const result = isCommand ? machine.apply(entry.data, entry.time) : null;
-      this.waiters.applied(entry, result);
+      this.waiters.applied(entry, entry.kind === "command" ? this.applyCommand(entry) : null);
     }
     this.waiters.reached(log.applied);
     if (!settle()) this.wake();
+  }
+
+  private applyCommand(entry: Entry): Result {
+    this.lastCommand = entry;
+    try {
+      return this.deps.machine.apply(entry.data, entry.time);
+    } catch (error) {
+      throw this.blamed(error);
+    }
+  }
+
+  private settle(): boolean {
+    try {
+      const isSettled = this.deps.machine.settle();
+      if (isSettled) this.lastCommand = null;
+      return isSettled;
+    } catch (error) {
+      throw this.blamed(error);
+    }
+  }
+
+  /** A command of a newer version is sound: this node has to be upgraded. */
+  private blamed(error: unknown): unknown {
+    const entry = this.lastCommand;
+    if (entry === null || (error instanceof Error && error.cause instanceof NewerError))
+      return error;
+    return new ApplyError(entry, this.deps.machine.typeOf(entry.data), error);
   }
 
   private answerRead(token: number, index: Index | null, proof: ReadProof): void {

@@ -1,6 +1,7 @@
 /** Opens a data directory: repairs the log, restores the snapshot, and creates the node. */
 import { must } from "../lib/assert.ts";
 import { NewerError } from "../lib/bytes.ts";
+import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import type { Random } from "../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import type { Write } from "../raft/message.ts";
@@ -30,6 +31,8 @@ export interface OpenNodeOptions<Result> {
   readonly disk: Disk;
   readonly runtime: Runtime;
   readonly transport: Transport;
+  /** Left out: exceptions are passed on. */
+  readonly guard?: Guard;
   /** Must be empty: it is restored from the snapshot. */
   readonly machine: StateMachine<Result>;
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
@@ -99,7 +102,7 @@ function assemble<Result>(
   options: OpenNodeOptions<Result>,
   storage: OpenStorage & { readonly headroom: Headroom },
 ): OpenNode<Result> {
-  const { runtime, transport, machine, disk } = options;
+  const { runtime, transport, machine, disk, guard = UNGUARDED } = options;
   const { wal, headroom } = storage;
   const raftOptions = { ...options.raft, random: options.random };
   const raft = new Raft(raftOptions, storage.saved, runtime.now());
@@ -115,7 +118,7 @@ function assemble<Result>(
     defer: (run) =>
       runtime.defer(() => {
         runtime.doing("a received snapshot");
-        run();
+        guard.critical(run);
       }),
     wal,
     onEvent: options.onSnapshot,
@@ -128,7 +131,7 @@ function assemble<Result>(
     heal: (damage, done) => snapshots.healFromMemory(damage, done),
   });
   const { onChange, onConfiguration } = options;
-  const events = { onChange, onConfiguration };
+  const events = { onChange, onConfiguration, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
   const segment = must(wal.durable.at(-1), "the start has created a segment").sequence;
   const start = startNumber(segment, options.random);

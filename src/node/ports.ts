@@ -29,6 +29,8 @@ export interface StateMachine<Result> {
    * true when all is done. `apply` and `freeze` first do all that is left.
    */
   settle(): boolean;
+  /** The type of a command, for the log. Never throws. */
+  typeOf(command: Uint8Array): string;
   /** About how many bytes of memory the result keeps in use. */
   resultBytes(result: Result): number;
   /** About how many bytes of memory the state uses; a snapshot is no larger. */

@@ -1,5 +1,6 @@
 /** Calls back when entries are applied, with their results. */
 import { must } from "../lib/assert.ts";
+import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import type { Index, Position, Term } from "../raft/types.ts";
 
 /**
@@ -43,11 +44,14 @@ export class Waiters<Result> {
   private recentBytes = 0;
   private readonly bytesOf: (result: Result) => number;
   private readonly proposals = new Map<Index, WaitingProposal<Result>[]>();
-  private indexes: { readonly index: Index; readonly done: () => void }[] = [];
+  /** Reads that were confirmed together share an index, so there are few indexes. */
+  private readonly indexes = new Map<Index, Set<{ readonly done: () => void }>>();
+  private readonly guard: Guard;
 
   /** `bytesOf`: about how many bytes of memory a result keeps in use. */
-  constructor(bytesOf: (result: Result) => number) {
+  constructor(bytesOf: (result: Result) => number, guard = UNGUARDED) {
     this.bytesOf = bytesOf;
+    this.guard = guard;
   }
 
   /** Calls `done` at once, for an index that is applied: `unknown` if that was too long ago. */
@@ -60,7 +64,9 @@ export class Waiters<Result> {
   /** Calls `done` when the entry at this position is applied. Returns how to cancel that. */
   addProposal(position: Position, done: Waiter<Result>): () => void {
     const { index, term } = position;
-    const waiting = { term, done };
+    const guarded: Waiter<Result> = (outcome) =>
+      this.guard.contained("a write", () => done(outcome));
+    const waiting = { term, done: guarded };
     const list = this.proposals.get(index);
     if (list === undefined) this.proposals.set(index, [waiting]);
     else list.push(waiting);
@@ -69,10 +75,11 @@ export class Waiters<Result> {
 
   /** Calls `done` when everything up to `index` is applied. Returns how to cancel that. */
   addIndex(index: Index, done: () => void): () => void {
-    const waiting = { index, done };
-    this.indexes.push(waiting);
+    const waiting = { done };
+    const all = this.indexes.get(index) ?? new Set();
+    this.indexes.set(index, all.add(waiting));
     return () => {
-      this.indexes = this.indexes.filter((other) => other !== waiting);
+      if (all.delete(waiting) && all.size === 0) this.indexes.delete(index);
     };
   }
 
@@ -98,11 +105,11 @@ export class Waiters<Result> {
 
   /** Must be called when everything up to `index` is applied. */
   reached(index: Index): void {
-    if (this.indexes.length === 0) return;
-    const ready = this.indexes.filter((waiting) => waiting.index <= index);
-    if (ready.length === 0) return;
-    this.indexes = this.indexes.filter((waiting) => waiting.index > index);
-    for (const { done } of ready) done();
+    for (const [at, all] of this.indexes) {
+      if (at > index) continue;
+      this.indexes.delete(at);
+      for (const { done } of all) this.guard.contained("a read", done);
+    }
   }
 
   private remember(applied: Applied<Result>): void {

@@ -1,6 +1,7 @@
 /** Creates and connects the parts of a node. None of them listens or runs yet. */
 import { randomBytes } from "node:crypto";
 import type { Config } from "./config.ts";
+import { Guard } from "../lib/guard.ts";
 import type { Histogram } from "../lib/histogram.ts";
 import { Prng } from "../lib/random.ts";
 import type { Turns } from "../lib/turns.ts";
@@ -107,7 +108,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   let service: KvService | null = null;
   const { transport, peers } = connect(options, { self, book, disk, random, nodeOf: () => node });
   const leaders = new LeaderWatch(config.name);
-  const store = new KvStore();
+  const store = new KvStore(undefined, guardOf(options));
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
@@ -119,6 +120,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     runtime: { ...nodeClock, doing: (what) => turns.begin(what) },
     transport,
     machine: store,
+    guard: store.guard,
     onConfiguration: (now) => {
       if (node !== null) follow(peers, node);
       service?.members.update();
@@ -153,6 +155,13 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   });
   follow(peers, node);
   return { disk, self, book, transport, peers, opened, store, leaders, service };
+}
+
+function guardOf({ log }: AssembleOptions): Guard {
+  return new Guard({
+    failStop: (error) => failStop(log, error),
+    report: (error, what) => log.error({ err: error }, `a bug has failed ${what}`),
+  });
 }
 
 interface ServiceParts extends Pick<Parts, "peers" | "transport"> {

@@ -1,6 +1,7 @@
 /** Runs the server until a signal or an error ends it: exit codes, and the last line of the log. */
 import { ENDING_SIGNALS, exitCodeOf } from "../cli/exit.ts";
 import { NewerError } from "../lib/bytes.ts";
+import { ApplyError } from "../node/apply-error.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Log } from "./log.ts";
 
@@ -77,8 +78,18 @@ function leaveThreads(code: number): void {
 export function failStop(log: Log, error: unknown): never {
   if (error instanceof StartError || error instanceof StorageError) log.fatal(error.message);
   else if (error instanceof Error && error.cause instanceof NewerError) log.fatal(error.message);
+  else if (error instanceof ApplyError)
+    log.fatal({ err: error.cause, ...error.entry }, adviceOn(error));
   else log.fatal({ err: error }, "a bug has stopped this node: it is safe to start it again");
   process.exit(1);
+}
+
+function adviceOn({ message, entry }: ApplyError): string {
+  return (
+    `${message}. The entry is committed, so this node may fail on it at every start. If other ` +
+    "members keep running, replace this one. If all fail on this entry, stop them, copy the data " +
+    `directory of one, and run on it: quorate recover --before-entry ${entry.index}`
+  );
 }
 
 function isAbort(error: unknown): boolean {

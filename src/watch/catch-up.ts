@@ -7,6 +7,9 @@ import type { Group, PartialBatch, Watcher } from "./watcher.ts";
 /** The first changes are read in small slices, as code that is not optimised yet is slow. */
 const WARM_UP = { changes: 4_000, sliceChanges: 250 };
 
+/** Up to so many watchers skip the changes of other keys. More share the cost of the scan. */
+const SKIPPING_MAX = 32;
+
 /** A part of the history. */
 interface Slice {
   /** It has the changes after `from`, up to and including `to`. */
@@ -73,7 +76,19 @@ export class CatchUp {
     return next !== null;
   }
 
+  /** Moves watchers that are far behind to their next event. */
+  #skipOtherKeys(): void {
+    const { unsynced, store, limits } = this.#context;
+    if (unsynced.size > SKIPPING_MAX) return;
+    for (const watcher of unsynced) {
+      if (watcher.partial !== null || store.revision - watcher.cursor <= limits.sliceChanges)
+        continue;
+      watcher.cursor = store.unchangedUntil(watcher.group.selection, watcher.cursor);
+    }
+  }
+
   #sendSlice(): void {
+    this.#skipOtherKeys();
     const from = this.#nextPosition();
     if (from === null) return;
     const { unsynced, limits } = this.#context;

@@ -5,6 +5,7 @@ import { Meter } from "../lib/recent-counts.ts";
 import { Shares } from "../lib/shares.ts";
 import { CatchUp } from "./catch-up.ts";
 import { Groups } from "./groups.ts";
+import { GuardedSink } from "./guarded-sink.ts";
 import { type WatchLimits, watchLimits } from "./limits.ts";
 import { Live } from "./live.ts";
 import type { Selection } from "./selection.ts";
@@ -84,7 +85,7 @@ export class WatchHub {
     this.#shares = new Shares(limits.watchersMax);
     this.#live = new Live(context);
     this.#catchUp = new CatchUp(context, this.#live);
-    this.#stopListening = store.listen((change) => this.#onChange(change));
+    this.#stopListening = store.listen((change) => this.#guarded(() => this.#onChange(change)));
   }
 
   /** The number of open watches. */
@@ -116,11 +117,11 @@ export class WatchHub {
     if (refusal !== null) return refusal;
     this.#shares.take(client);
     const group = this.#groups.enter(selection, messageBytes);
-    const watcher = new Watcher(
+    const watcher: Watcher = new Watcher(
       {
         group,
         eventsSent: this.eventsSent,
-        sink,
+        sink: new GuardedSink(sink, this.#deps.store.guard, () => this.#close(watcher)),
         cursor: since,
         client,
         progressMs,
@@ -163,6 +164,20 @@ export class WatchHub {
     this.#schedule();
   }
 
+  /** After an exception in the hub, events may be missing: all clients must watch again. */
+  #guarded(work: () => void): void {
+    const isDone = this.#deps.store.guard.contained("watches", () => {
+      work();
+      return true;
+    });
+    if (isDone) return;
+    this.#live.reset();
+    for (const watcher of this.#watchers) {
+      this.#close(watcher);
+      watcher.sink.abort();
+    }
+  }
+
   #onChange(change: StoreChange): void {
     if (change === "restored") this.#onRestored();
     if (change === "applied") this.#live.onApplied();
@@ -189,8 +204,8 @@ export class WatchHub {
     if (this.#isScheduled || !(this.#catchUp.hasWork || this.#live.hasWork)) return;
     this.#isScheduled = true;
     const waitMs = this.#catchUp.hasWork ? 0 : this.#roundDueMs();
-    if (waitMs <= 0) this.#deps.clock.defer(() => this.#turn());
-    else this.#deps.clock.after(waitMs, () => this.#turn());
+    if (waitMs <= 0) this.#deps.clock.defer(() => this.#guarded(() => this.#turn()));
+    else this.#deps.clock.after(waitMs, () => this.#guarded(() => this.#turn()));
   }
 
   #turn(): void {
@@ -219,7 +234,7 @@ export class WatchHub {
     this.#isTicking = true;
     this.#deps.clock.after(this.#limits.tickMs, () => {
       this.#isTicking = false;
-      this.#tick();
+      this.#guarded(() => this.#tick());
       this.#tickLater();
     });
   }

@@ -149,6 +149,7 @@ export class Live {
 
   /** Makes a watcher unsynced. */
   #remove(watcher: Watcher): void {
+    if (watcher.state === "closed") return;
     watcher.group.synced.delete(watcher);
     watcher.state = "unsynced";
     watcher.cursor = Math.max(watcher.cursor, this.#sentTo);

@@ -107,7 +107,7 @@ const OTHER_NUMBERS = {
     "version.ts: STRING_BYTES_MAX",
   ],
   "they are local to a node": [
-    "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS",
+    "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",
     "result.ts: RESULT_BYTES",
     "retention.ts: SAMPLE_MS SAMPLES_MAX",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",

@@ -1,6 +1,7 @@
 /** What a turn of a node does at most. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
+import { Guard } from "../../src/lib/guard.ts";
 import { Prng } from "../prng.ts";
 import { encodeCommand } from "../../src/kv/command.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
@@ -28,6 +29,8 @@ class Alone {
   /** The names that the node has given to its work. */
   readonly named: string[] = [];
   readonly machine = new KvStore();
+  /** Left out: every exception is passed on. */
+  guard?: Guard;
   readonly #pump = new Pump();
   #deferred: (() => void)[] = [];
 
@@ -60,6 +63,7 @@ class Alone {
         },
         transport: { send: () => {}, sendSnapshot: () => {} },
         machine,
+        guard: this.guard,
         onChange: () => {},
         onConfiguration: () => {},
         onSnapshot: () => {},
@@ -197,3 +201,58 @@ test("each part of a received snapshot is measured apart from the work before it
     expect(alone.named.splice(0)).toContain("a received snapshot");
   }
 });
+
+/** A leader whose guard records what reaches it. */
+function guarded() {
+  const alone = new Alone();
+  const [stops, reports]: [unknown[], string[]] = [[], []];
+  alone.guard = new Guard({
+    failStop: (error) => void stops.push(error) as never,
+    report: (_, what) => void reports.push(what),
+  });
+  const node = alone.lead();
+  const turns = () => {
+    for (let at = 0; at < 10 && stops.length === 0; at++) alone.turn();
+  };
+  turns();
+  return { alone, node, stops, reports, turns };
+}
+
+function fail(): never {
+  throw new Error("planted");
+}
+
+test("a callback that throws fails alone, and the node goes on", () => {
+  const { node, stops, reports, turns } = guarded();
+  const done: string[] = [];
+  node.submit([encodeCommand(put("a", "v"))], fail);
+  node.submit([encodeCommand(put("b", "v"))], (position) => {
+    node.whenApplied(position, fail);
+    node.whenApplied(position, ({ kind }) => done.push(kind));
+    node.whenReached(position.index, fail);
+    node.whenReached(position.index, () => done.push("reached"));
+  });
+  node.readIndex(fail);
+  node.readIndex(() => done.push("read"));
+  turns();
+  expect(stops).toEqual([]);
+  expect(reports.toSorted()).toEqual(["a read", "a read", "a request to the node", "a write"]);
+  expect(done.toSorted()).toEqual(["applied", "reached", "read"]);
+});
+
+test.each(["apply", "settle"] as const)(
+  "a failure of %s stops the node, and names the entry",
+  (step) => {
+    const { alone, node, stops, turns } = guarded();
+    const { machine } = alone;
+    machine[step] = step === "apply" ? fail : () => machine.liveKeys === 0 || fail();
+    let position = {};
+    node.submit([encodeCommand(put("a", "v"))], (taken) => {
+      position = taken;
+    });
+    turns();
+    expect(stops).toMatchObject([
+      { entry: { ...position, type: "put" }, cause: { message: "planted" } },
+    ]);
+  },
+);

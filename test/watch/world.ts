@@ -6,6 +6,7 @@ import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import { keyAfter } from "../../src/kv/key.ts";
 import type { Operation } from "../../src/kv/operation.ts";
 import { isIn, prefixRange } from "../../src/kv/query.ts";
+import { UNGUARDED } from "../../src/lib/guard.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { encodeBookmark, encodeEvents, encodeFailure } from "../../src/http/routes/sse.ts";
 import type { Fragment } from "../../src/watch/batch.ts";
@@ -150,9 +151,9 @@ export class World {
   compacted = 0;
   readonly #keys = new Map<string, Told>();
 
-  constructor(limits: Partial<WatchLimits> = {}) {
+  constructor(limits: Partial<WatchLimits> = {}, guard = UNGUARDED) {
     // Ranges are deleted as one change of the history, however few keys they have.
-    this.store = new KvStore(0);
+    this.store = new KvStore(0, guard);
     const { store, clock } = this;
     this.hub = new WatchHub({ store, clock, hasLeader: () => this.isLed, limits });
   }

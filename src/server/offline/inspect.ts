@@ -106,7 +106,7 @@ function inspectDisk(disk: ReadableDisk, path: string): Inspected {
 }
 
 /** Reads the whole file. Throws MalformedError if it is damaged. */
-function inspectSnapshot(disk: ReadableDisk, name: string): InspectedSnapshot {
+export function inspectSnapshot(disk: ReadableDisk, name: string): InspectedSnapshot {
   const state = new SnapshotReader(() => {});
   const onChunk = (chunk: Uint8Array) => {
     if (state.header === null) state.feed(chunk);

@@ -1,12 +1,14 @@
 /** Makes a cluster of one from a surviving node, if a majority is lost permanently. */
 import { existsSync } from "node:fs";
+import { decodeCommand, decodeType } from "../../kv/command.ts";
+import { malformedIn } from "../../lib/bytes.ts";
 import { type NodeIdentity, PEERS_FILE, readIdentity, writeIdentity } from "../../node/identity.ts";
 import { type Entry, makeEntry } from "../../raft/entry.ts";
 import { configurationOf, encodeConfiguration, memberOf } from "../../raft/membership.ts";
 import type { Saved } from "../../raft/options.ts";
 import { asIndex, asTerm, type ClusterTime, type Index } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
-import { openStorage } from "../../storage/open.ts";
+import { type OpenStorage, openStorage } from "../../storage/open.ts";
 import { segmentSequence } from "../../storage/segment.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import type { Config } from "../config.ts";
@@ -14,30 +16,36 @@ import { SEGMENT_BYTES_MAX } from "../limits.ts";
 import { newClusterId } from "../members/first-start.ts";
 import { newIncarnation } from "../members/local-identity.ts";
 import { QUARANTINE_FILE } from "../quarantine.ts";
+import { inspectSnapshot } from "./inspect.ts";
 import { durable, withDisk } from "./offline-disk.ts";
 import { bumpEntry } from "./restore.ts";
 
 /** The state of the survivor. */
 export interface Recovered {
   readonly cluster: string;
-  /** The last entry in its log. All entries are kept. */
+  /** The last entry that is kept. */
   readonly lastIndex: number;
   readonly lastTerm: number;
   /** The node was recovering from a loss of its own, so more may be missing. */
   readonly wasRecovering: boolean;
 }
 
+export interface RecoverOptions {
+  /** Drops this entry and all later ones. Left out: the whole log is kept. */
+  readonly beforeEntry?: number | undefined;
+}
+
 /**
- * Makes this node the only member of a new cluster. Its whole log is committed, whether or not it
- * was ever acknowledged. Messages of the old members are refused, as the cluster id is another.
+ * Makes this node the only member of a new cluster. The log that it keeps is committed, whether or
+ * not it was ever acknowledged. Messages of the old members are refused, as the cluster id differs.
  *
  * The identity is written first. If the command is interrupted after that, it can run again. Throws
  * StorageError if the directory is in use, damaged, or belongs to another node.
  */
-export async function recover({
-  name,
-  dataDir,
-}: Pick<Config, "name" | "dataDir">): Promise<Recovered> {
+export async function recover(
+  { name, dataDir }: Pick<Config, "name" | "dataDir">,
+  { beforeEntry }: RecoverOptions = {},
+): Promise<Recovered> {
   if (!existsSync(dataDir)) throw new StorageError(`there is no ${dataDir}: ${NAME_A_SURVIVOR}`);
   return withDisk(dataDir, async (disk) => {
     const survivor = survivorIn(disk, { name, dataDir });
@@ -45,8 +53,10 @@ export async function recover({
     const recoveringAs = wasRecovering ? survivor.incarnation : null;
     const opened = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
     const { wal } = opened;
-    const saved = withoutForged(opened.saved, dataDir);
-    const isChanged = saved !== opened.saved;
+    const kept = beforeEntry === undefined ? opened.saved : before(opened.saved, beforeEntry);
+    const saved = withoutForged(kept, dataDir);
+    const isChanged = saved !== kept;
+    const revision = revisionReached(disk, opened);
     const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
     const at = asIndex(lastIndex + 1);
     const identity = aloneInNewCluster(survivor, at);
@@ -55,13 +65,51 @@ export async function recover({
     await durable((done) => writeIdentity(disk, identity, done));
     const first = recoveryEntry(saved, identity);
     // Clients may have seen later revisions than this node has.
-    const added = [first, bumpEntry({ ...first, index: asIndex(at + 1) })];
+    const added = [first, bumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
     const entries = isChanged ? [...saved.entries, ...added] : added;
     const hardState = { term: first.term, vote: null };
     const reset = isChanged ? saved.base : null;
     await durable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
     return { cluster: identity.cluster, lastIndex, lastTerm, wasRecovering };
   });
+}
+
+/** The log without the entries from `index` on. The entries that are written next replace them. */
+function before(saved: Saved, index: number): Saved {
+  const { snapshot, base, entries } = saved;
+  const last = (entries.at(-1) ?? base).index;
+  if (index > last) {
+    throw new StorageError(
+      `there is no entry ${index}, as this log ends with entry ${last}: use a node that has ` +
+        "failed on that entry",
+    );
+  }
+  const covered = snapshot?.index ?? base.index;
+  if (index <= covered) {
+    throw new StorageError(
+      `entry ${index} is already part of the snapshot that ends with entry ${covered}: name a ` +
+        "later entry, use another node, or restore a backup",
+    );
+  }
+  return { ...saved, entries: entries.slice(0, index - base.index - 1) };
+}
+
+/** The revision of the snapshot or of a later bump: the log is not applied, as that may fail. */
+function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): number {
+  let revision = 0;
+  const problem = malformedIn(() => {
+    if (snapshotName !== null) ({ revision } = inspectSnapshot(disk, snapshotName));
+  });
+  if (problem !== null)
+    throw new StorageError(`${snapshotName} cannot be read: ${problem.message}`);
+  for (const { kind, data } of saved.entries) {
+    malformedIn(() => {
+      const command =
+        kind === "command" && decodeType(data) === "bump" ? decodeCommand(data) : null;
+      if (command?.type === "bump") revision = Math.max(revision, command.revision);
+    });
+  }
+  return revision;
 }
 
 /**

@@ -101,9 +101,12 @@ function firstLog(
 /**
  * Raises the revision far above all that clients of the old cluster have seen, as they may know
  * later revisions than the restored state has: docs/adr/017-bumped-revisions.md. `from` is the
- * revision of that state, where it is known.
+ * revision of that state.
  */
-export function bumpEntry(position: Pick<EntryFields, "index" | "term" | "time">, from = 0): Entry {
+export function bumpEntry(
+  position: Pick<EntryFields, "index" | "term" | "time">,
+  from: number,
+): Entry {
   const now = Date.now();
   // Long revisions come from a bump to the microseconds since 1970, and only that clock is ahead.
   const byClock =

@@ -2,7 +2,7 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
-import { decodeCommand } from "../../../src/kv/command.ts";
+import { decodeCommand, encodeCommand } from "../../../src/kv/command.ts";
 import { must } from "../../../src/lib/assert.ts";
 import { writeIdentity } from "../../../src/node/identity.ts";
 import { durable, withDisk } from "../../../src/server/offline/offline-disk.ts";
@@ -146,4 +146,38 @@ test("is refused where it would be of no use or of harm, and then changes nothin
   rmSync(join(dataDir, "wal-0000000000000001.log"));
   await expect(recovered()).rejects.toThrow(/holds no data of a node/);
   await expect(recovered()).rejects.toThrow(StorageError);
+});
+
+/** Appends commands to the log, and returns the index of the first. */
+async function append(...commands: readonly Uint8Array[]): Promise<number> {
+  return withDisk(dataDir, async (disk) => {
+    const { saved, wal } = openStorage(disk, { segmentBytesMax: 1e6 });
+    const { index, term, time } = must(saved.entries.at(-1), "a log");
+    const entries = commands.map((data, at) =>
+      makeEntry({ index: asIndex(index + 1 + at), term, time, kind: "command", data }),
+    );
+    await durable((done) => wal.write({ number: 0, hardState: null, reset: null, entries }, done));
+    return index + 1;
+  });
+}
+
+test("drops the entries from a given one on, which must be in the log", async () => {
+  const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
+  const before = await contentsOf(dataDir);
+  const from = (beforeEntry: number) => recover({ name, dataDir }, { beforeEntry });
+  await expect(from(index + 3)).rejects.toThrow(`this log ends with entry ${index + 2}`);
+  await expect(from(before.saved.base.index)).rejects.toThrow("already part of the snapshot");
+  expect(await contentsOf(dataDir)).toEqual(before);
+  expect(await from(index + 1)).toMatchObject({ lastIndex: index });
+  const { entries } = (await contentsOf(dataDir)).saved;
+  expect(entries.slice(0, -2)).toEqual(before.saved.entries.slice(0, -2));
+  expect(entries.at(-2)).toMatchObject({ index: index + 1, kind: "config" });
+});
+
+test("stays ahead of a revision that an earlier version has taken from the clock", async () => {
+  const revision = (Date.now() - 86_400_000) * 1_000;
+  await append(encodeCommand({ type: "bump", revision }));
+  await recovered();
+  const bump = must((await contentsOf(dataDir)).saved.entries.at(-1), "a bump");
+  expect(decodeCommand(bump.data).revision).toBeGreaterThan(revision + 86_000_000_000);
 });

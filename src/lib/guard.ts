@@ -1,0 +1,45 @@
+/** Decides what an exception ends: the node if it comes from the core, else only one request. */
+
+export interface GuardDeps {
+  /** Ends the process. */
+  readonly failStop: (error: unknown) => never;
+  /** Logs and counts an exception that the node survives. `what` names the work that failed. */
+  readonly report: (error: unknown, what: string) => void;
+}
+
+export class Guard {
+  private readonly deps: GuardDeps;
+
+  constructor(deps: GuardDeps) {
+    this.deps = deps;
+  }
+
+  /**
+   * Runs work that changes Raft, the log or the state. An exception may leave them half changed, so
+   * it stops the node here, where no `catch` of a caller can hide it.
+   */
+  critical<Result>(work: () => Result): Result {
+    try {
+      return work();
+    } catch (error) {
+      return this.deps.failStop(error);
+    }
+  }
+
+  /** Runs a callback from the core into a request. Returns undefined if that throws. */
+  contained<Result>(what: string, callback: () => Result): Result | undefined {
+    try {
+      return callback();
+    } catch (error) {
+      this.deps.report(error, what);
+      return undefined;
+    }
+  }
+}
+
+function rethrow(error: unknown): never {
+  throw error;
+}
+
+/** Passes every exception on: for offline commands, tests and the simulator. */
+export const UNGUARDED = new Guard({ failStop: rethrow, report: rethrow });
