@@ -145,9 +145,10 @@ export class ReadBudget {
     while (!this.isSpent && changed.next().done !== true) this.keys--;
   }
 
-  /** At most how many keys of the range are deleted before it is read. */
+  /** At most how many keys of the range are deleted before it is read; one alone is not counted. */
   private deletedBefore(range: KeyRange): number {
-    this.keys -= this.deletes.length;
+    if (range.end === undefined) return 0;
+    this.keys -= this.deletes.length / FIXED.overlapsPerKey;
     const overlapping = this.deletes.filter((each) => overlap(each, range));
     return overlapping.reduce((sum, each) => sum + this.countIn(each), 0);
   }

@@ -86,6 +86,8 @@ export const FIXED = {
 
   /** With `countsWholeRanges`: how far back the reads of a transaction may go in total. */
   txnRevisionsMax: 100_000,
+  /** To check so many ranges for an overlap counts as one key. */
+  overlapsPerKey: 32,
   /** What a returned key counts besides its name and its value. */
   readKeyBytes: 128,
   /** The longest counter: 16 digits and a sign. */

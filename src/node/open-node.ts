@@ -1,7 +1,6 @@
 /** Opens a data directory: repairs the log, restores the snapshot, and creates the node. */
 import { must } from "../lib/assert.ts";
 import { NewerError } from "../lib/bytes.ts";
-import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import type { Random } from "../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import type { Write } from "../raft/message.ts";
@@ -31,8 +30,6 @@ export interface OpenNodeOptions<Result> {
   readonly disk: Disk;
   readonly runtime: Runtime;
   readonly transport: Transport;
-  /** Left out: exceptions are passed on. */
-  readonly guard?: Guard;
   /** Must be empty: it is restored from the snapshot. */
   readonly machine: StateMachine<Result>;
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
@@ -102,7 +99,8 @@ function assemble<Result>(
   options: OpenNodeOptions<Result>,
   storage: OpenStorage & { readonly headroom: Headroom },
 ): OpenNode<Result> {
-  const { runtime, transport, machine, disk, guard = UNGUARDED } = options;
+  const { runtime, transport, machine, disk } = options;
+  const { guard } = machine;
   const { wal, headroom } = storage;
   const raftOptions = { ...options.raft, random: options.random };
   const raft = new Raft(raftOptions, storage.saved, runtime.now());

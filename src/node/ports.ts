@@ -1,4 +1,5 @@
 /** The interfaces that a node uses. Production and the simulator implement them differently. */
+import type { Guard } from "../lib/guard.ts";
 import type { Message } from "../raft/message.ts";
 import type { ClusterTime, NodeId } from "../raft/types.ts";
 
@@ -22,6 +23,8 @@ export interface OutgoingSnapshot {
 
 /** Deterministic: the same commands in the same order give the same results and bytes. */
 export interface StateMachine<Result> {
+  /** Shared with the node: what happens after an exception in the core, or in a callback. */
+  readonly guard: Guard;
   /** Called with each committed command, in order. May keep the bytes. */
   apply(command: Uint8Array, time: ClusterTime): Result;
   /**

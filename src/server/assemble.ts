@@ -120,7 +120,6 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     runtime: { ...nodeClock, doing: (what) => turns.begin(what) },
     transport,
     machine: store,
-    guard: store.guard,
     onConfiguration: (now) => {
       if (node !== null) follow(peers, node);
       service?.members.update();

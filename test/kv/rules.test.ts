@@ -58,6 +58,7 @@ const FORMAT_1 = {
   countsUsers: false,
   keepsSessions: false,
   // Only format 3 uses these.
+  overlapsPerKey: 32,
   largeTxnPartsMax: 16_384,
   largeTxnDepthMax: 128,
   sessionsShare: 0.125,

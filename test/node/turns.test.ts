@@ -29,8 +29,6 @@ class Alone {
   /** The names that the node has given to its work. */
   readonly named: string[] = [];
   readonly machine = new KvStore();
-  /** Left out: every exception is passed on. */
-  guard?: Guard;
   readonly #pump = new Pump();
   #deferred: (() => void)[] = [];
 
@@ -63,7 +61,6 @@ class Alone {
         },
         transport: { send: () => {}, sendSnapshot: () => {} },
         machine,
-        guard: this.guard,
         onChange: () => {},
         onConfiguration: () => {},
         onSnapshot: () => {},
@@ -206,7 +203,7 @@ test("each part of a received snapshot is measured apart from the work before it
 function guarded() {
   const alone = new Alone();
   const [stops, reports]: [unknown[], string[]] = [[], []];
-  alone.guard = new Guard({
+  alone.machine.guard = new Guard({
     failStop: (error) => void stops.push(error) as never,
     report: (_, what) => void reports.push(what),
   });

@@ -10,6 +10,11 @@ import type { Password } from "./passwords.ts";
  */
 export type Proof = string | (Password & { readonly client: string });
 
+interface Entry {
+  readonly author: Author;
+  readonly until: number;
+}
+
 /** As many as there can be users. */
 const COUNT_MAX = 10_000;
 /** In a full cache, a user with so many entries loses its own oldest one for each new one. */
@@ -20,7 +25,9 @@ export class RememberedProofs {
   /** Without it, a hash from this cache is no help in guessing a password. */
   readonly #secret = newToken();
   /** The last used come last. */
-  readonly #known = new Map<string, { readonly author: Author; readonly until: number }>();
+  readonly #known = new Map<string, Entry>();
+  /** The hashes of each user, in the same order. */
+  readonly #byUser = new Map<string, Set<string>>();
 
   constructor(clock: Pick<Clock, "now">) {
     this.#clock = clock;
@@ -28,7 +35,7 @@ export class RememberedProofs {
 
   add(proof: Proof, author: Author, forMs = Number.POSITIVE_INFINITY): Author {
     if (this.#known.size >= COUNT_MAX) this.#forgetOne(author.user);
-    this.#known.set(this.#hashOf(proof), { author, until: this.#clock.now() + forMs });
+    this.#set(this.#hashOf(proof), { author, until: this.#clock.now() + forMs });
     return author;
   }
 
@@ -38,17 +45,31 @@ export class RememberedProofs {
     const hash = this.#hashOf(proof);
     const found = this.#known.get(hash);
     if (found === undefined) return undefined;
-    this.#known.delete(hash);
-    if (found.until <= this.#clock.now()) return undefined;
-    this.#known.set(hash, found);
+    if (found.until <= this.#clock.now()) return void this.#delete(hash);
+    this.#set(hash, found);
     return found.author;
   }
 
   /** A stream whose entry is gone ends, so one user must not push out those of all others. */
   #forgetOne(user: string): void {
-    const own = [...this.#known].filter(([, { author }]) => author.user === user);
-    const [oldest] = own.length >= OWN_MAX ? own : this.#known;
-    if (oldest !== undefined) this.#known.delete(oldest[0]);
+    const own = this.#byUser.get(user);
+    const [oldest] = own !== undefined && own.size >= OWN_MAX ? own : this.#known.keys();
+    if (oldest !== undefined) this.#delete(oldest);
+  }
+
+  #set(hash: string, entry: Entry): void {
+    const { user } = entry.author;
+    this.#delete(hash);
+    this.#known.set(hash, entry);
+    this.#byUser.set(user, (this.#byUser.get(user) ?? new Set<string>()).add(hash));
+  }
+
+  #delete(hash: string): void {
+    const user = this.#known.get(hash)?.author.user;
+    if (user === undefined) return;
+    this.#known.delete(hash);
+    const own = this.#byUser.get(user);
+    if (own?.delete(hash) && own.size === 0) this.#byUser.delete(user);
   }
 
   #hashOf(proof: Proof): string {
