@@ -44,12 +44,11 @@ import {
   type LeaseChoice,
   NO_LEASE,
   RETURN_PREVIOUS,
-  type Txn,
   VALUE_STAYS,
 } from "./operation.ts";
 import { decodeFlags, decodeKey } from "./query.ts";
 import { FIXED } from "./rules.ts";
-import { isLargeTxn, validateTxn } from "./txn-shape.ts";
+import { isLargeTxn } from "./txn-shape.ts";
 import {
   type CommandProblem,
   mayBeOnce,
@@ -252,7 +251,7 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
     case "bump":
       return { type, revision: source.varint() };
     case "txn":
-      return { type, ...decodeWholeTxn(source) };
+      return { type, ...decodeTxn(source) };
     case "grant":
       return { type, id: source.varint64(), ttlMs: source.varint() };
     case "renew":
@@ -295,13 +294,6 @@ export function decodeQuota(source: ByteReader): Quota {
     ...((flags & 2) !== 0 && { keepsHistory: true }),
     ...((flags & 4) !== 0 && { isInherited: true }),
   };
-}
-
-function decodeWholeTxn(source: ByteReader): Txn {
-  const txn = decodeTxn(source);
-  const problem = validateTxn(txn);
-  if (problem !== null) throw new MalformedError(problem);
-  return txn;
 }
 
 function decodeIds(source: ByteReader): LeaseId[] {

@@ -1,12 +1,11 @@
 /** Checks a transaction as such, without the state: its size, and that it writes no key twice. */
 import type { Key } from "./key.ts";
 import { DEPTH_MAX, type Operation, type Txn, TXN_LENGTH_MAX, txnsIn } from "./operation.ts";
-import { spanOf } from "./query.ts";
 import { FIXED } from "./rules.ts";
-import { compareKeys } from "./tree.ts";
 import { placeOf } from "./tree-node.ts";
 
 type List = readonly Operation[];
+type Write = Extract<Operation, { readonly type: "put" | "increment" | "delete" }>;
 
 export const WRITTEN_TWICE = "a key is written twice in one transaction";
 
@@ -52,18 +51,21 @@ function lengthOf({ compares, success, failure }: Txn): number {
 /** `all`: as `txnsIn` returns them. */
 function writesTwice(txn: Txn, all: readonly Txn[]): boolean {
   if (all.length === 1 && txn.success.length < 2 && txn.failure.length < 2) return false;
-  const keys: Key[] = [];
+  const keys = new Set<Key>();
   const sizes = new Map<List, number>();
   const sizeOf = (list: List) => sizes.get(list) ?? 0;
+  let hasRanges = false;
   for (const list of all.toReversed().flatMap(({ success, failure }) => [success, failure])) {
     let size = list.length;
     for (const each of list) {
       if (each.type === "txn") size += sizeOf(each.success) + sizeOf(each.failure);
-      else if (each.type === "put" || each.type === "increment") keys.push(each.key);
+      else if (each.type === "delete") hasRanges ||= each.end !== undefined;
+      else if (each.type !== "get") keys.add(each.key);
     }
     sizes.set(list, size);
   }
-  return keys.length > 0 && new Writes(keys.toSorted(compareKeys), sizeOf).conflictsIn(txn);
+  const ordered = hasRanges ? [...keys].toSorted() : [...keys];
+  return keys.size > 0 && new Writes(ordered, sizeOf).conflictsIn(txn);
 }
 
 /**
@@ -72,8 +74,9 @@ function writesTwice(txn: Txn, all: readonly Txn[]): boolean {
  * is done with the smaller one: then no operation is set aside more than log n times.
  */
 class Writes {
-  /** All keys that are put, in order. The counts below are by the first place of a key here. */
+  /** All keys that are put; in order, if a range is deleted. The counts are by their places here. */
   private readonly keys: readonly Key[];
+  private readonly places = new Map<Key, number>();
   private readonly sizeOf: (list: List) => number;
   private readonly puts: PrefixSums;
   /** Plus 1 where a deleted range begins, and minus 1 where it ends. */
@@ -81,6 +84,7 @@ class Writes {
 
   constructor(keys: readonly Key[], sizeOf: (list: List) => number) {
     this.keys = keys;
+    for (const key of keys) this.places.set(key, this.places.size);
     this.sizeOf = sizeOf;
     this.puts = new PrefixSums(keys.length);
     this.deletes = new PrefixSums(keys.length);
@@ -89,47 +93,61 @@ class Writes {
   conflictsIn({ success, failure }: Txn): boolean {
     const isSuccessSmaller = this.sizeOf(success) < this.sizeOf(failure);
     const [smaller, larger] = isSuccessSmaller ? [success, failure] : [failure, success];
-    if (smaller.some((each) => this.conflicts(each))) return true;
-    for (const each of smaller) this.count(each, -1);
-    if (larger.some((each) => this.conflicts(each))) return true;
-    for (const each of smaller) this.count(each, 1);
+    if (this.conflicts(smaller)) return true;
+    this.count(smaller, -1);
+    if (this.conflicts(larger)) return true;
+    this.count(smaller, 1);
     return false;
   }
 
-  private conflicts(operation: Operation): boolean {
-    if (operation.type === "txn") return this.conflictsIn(operation);
-    if (operation.type === "get") return false;
-    const [from, to] = this.placesOf(operation);
-    if (this.puts.before(to) > this.puts.before(from)) return true;
-    if (operation.type !== "delete" && this.deletes.before(to) > 0) return true;
-    this.count(operation, 1);
+  private conflicts(list: List): boolean {
+    for (const each of list) {
+      if (each.type === "txn" && this.conflictsIn(each)) return true;
+      if (each.type === "txn" || each.type === "get") continue;
+      const span = this.placesOf(each);
+      if (span === null) continue;
+      if (this.puts.before(span.to) > this.puts.before(span.from)) return true;
+      if (each.type !== "delete" && this.deletes.before(span.to) > 0) return true;
+      this.countOne(each, 1);
+    }
     return false;
   }
 
-  private count(operation: Operation, by: 1 | -1): void {
-    if (operation.type === "txn") {
-      for (const each of [...operation.success, ...operation.failure]) this.count(each, by);
-    } else if (operation.type === "delete") {
-      const [from, to] = this.placesOf(operation);
-      this.deletes.add(from, by);
-      this.deletes.add(to, -by);
-    } else if (operation.type !== "get") this.puts.add(placeOf(this.keys, operation.key), by);
+  private count(list: List, by: 1 | -1): void {
+    for (const each of list) {
+      if (each.type === "txn") {
+        this.count(each.success, by);
+        this.count(each.failure, by);
+      } else if (each.type !== "get") this.countOne(each, by);
+    }
   }
 
-  private placesOf(write: Exclude<Operation, Txn>): readonly [from: number, to: number] {
+  private countOne(write: Write, by: 1 | -1): void {
+    const span = this.placesOf(write);
+    if (span === null) return;
+    if (write.type !== "delete") return this.puts.add(span.from, by);
+    this.deletes.add(span.from, by);
+    this.deletes.add(span.to, -by);
+  }
+
+  /** Null: it deletes none of the keys that are put. */
+  private placesOf(write: Write): { readonly from: number; readonly to: number } | null {
+    if (write.type !== "delete" || write.end === undefined) {
+      const from = this.places.get(write.key);
+      return from === undefined ? null : { from, to: from + 1 };
+    }
     const from = placeOf(this.keys, write.key);
-    if (write.type !== "delete") return [from, from + 1];
-    const { end } = spanOf(write);
-    return [from, end === null ? this.keys.length : Math.max(from, placeOf(this.keys, end))];
+    const to = write.end === null ? this.keys.length : placeOf(this.keys, write.end);
+    return from < to ? { from, to } : null;
   }
 }
 
 /** A Fenwick tree. */
 class PrefixSums {
-  private readonly sums: number[];
+  private readonly sums: Int32Array;
 
   constructor(length: number) {
-    this.sums = Array.from({ length: length + 1 }, () => 0);
+    this.sums = new Int32Array(length + 1);
   }
 
   add(place: number, by: number): void {

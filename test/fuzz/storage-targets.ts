@@ -1,6 +1,7 @@
 /** What is read from disk, and from snapshots on their way: the log, snapshots, commands. */
 import { assert } from "../../src/lib/assert.ts";
 import {
+  checkForwarded,
   type Command,
   decodeCommand,
   encodeCommand,
@@ -101,7 +102,10 @@ const command: Target = {
     return mutator.bytes(random.pick(encodedCommands), random.pick(encodedCommands));
   },
   run(input) {
-    const found = decoded(() => decodeCommand(input));
+    const found = decoded(() => {
+      checkForwarded(input);
+      return decodeCommand(input);
+    });
     if (found === null) return false;
     assertSafeNumbers(unsigned(found));
     assertSame(decodeCommand(encodeCommand(found)), found, "command");

@@ -194,6 +194,8 @@ test("a forwarded command passes the same gate as a local one", () => {
   const bytes = encodeValid({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } });
   expect(() => decodeCommand(bytes)).not.toThrow();
   expect(() => checkForwarded(bytes)).toThrow("a name has at most 256 bytes");
+  const twice = encodeValid(txn([putOf("k"), putOf("k")]));
+  expect(() => checkForwarded(twice)).toThrow(MalformedError);
 });
 
 describe("limits", () => {
@@ -261,10 +263,9 @@ describe("limits", () => {
     ["an operation of the future", [1, 4, 0, 1, 6, 0]],
     ["an increment by minus zero", [1, 4, 0, 1, 4, ...k, 1, 0, 0, 0, 0]],
     [
-      "nine transactions in each other",
-      [1, 4, ...Array.from({ length: 9 }, () => [0, 1, 5]).flat()],
+      "transactions in each other without end",
+      [3, 4, ...Array.from({ length: 100_000 }, () => [0, 1, 5]).flat()],
     ],
-    ["a key put twice", [1, 4, 0, 2, 1, 0, 0, ...k, 0, 1, 0, 0, ...k, 0, 0]],
     ["too many leases", [1, 6, 0x91, 0x4e]],
     ["flags of the future", [1, 2, 2, 0, ...k]],
     ["a condition of the future", [1, 2, 0, 1, 6, ...k]],
