@@ -1,0 +1,38 @@
+/** The checksum is CRC-32C, whichever way it is computed. */
+import { execFileSync } from "node:child_process";
+import crc from "crc-32/crc32c.js";
+import { expect, test } from "vitest";
+import { bytesOf } from "../../src/lib/bytes.ts";
+import { crc32c } from "../../src/lib/crc32c.ts";
+import { createReducer, REDUCED_BYTES_MAX } from "../../src/lib/crc32c-reducer.ts";
+import { Prng } from "../prng.ts";
+
+const random = new Prng("crc32c");
+const noise = Uint8Array.from({ length: 3 * REDUCED_BYTES_MAX }, () => random.below(256));
+
+test("has the check value of the standard", () => {
+  expect(crc32c(bytesOf("123456789"))).toBe(0xe3069283);
+});
+
+test("long inputs are reduced, and have the checksum of the tables at any length and seed", () => {
+  expect(createReducer()).not.toBeNull();
+  const around = (length: number) => Array.from({ length: 80 }, (_, at) => length - 40 + at);
+  const lengths = [512, 4096, REDUCED_BYTES_MAX, 2 * REDUCED_BYTES_MAX + 512].flatMap(around);
+  for (const length of lengths) {
+    const start = random.below(100);
+    const bytes = noise.subarray(start, start + length);
+    const seed = random.pick([0, 0xffff_ffff, crc32c(noise.subarray(0, start))]);
+    expect(crc32c(bytes, seed), `${length} bytes`).toBe(crc.buf(bytes, seed) >>> 0);
+  }
+});
+
+test("is the same in a process without WebAssembly", () => {
+  const file = JSON.stringify(new URL("../../src/lib/crc32c.ts", import.meta.url));
+  // Node.js itself needs WebAssembly to load TypeScript, and keeps it after the first file.
+  const script = `await import(${JSON.stringify(new URL("../../src/lib/assert.ts", import.meta.url))});
+    delete globalThis.WebAssembly;
+    const { crc32c } = await import(${file});
+    process.stdout.write(String(crc32c(new Uint8Array(5000).fill(7))));`;
+  const printed = execFileSync(process.execPath, ["--input-type=module", "--eval", script]);
+  expect(Number(String(printed))).toBe(crc32c(new Uint8Array(5000).fill(7)));
+});
