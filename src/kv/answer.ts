@@ -3,7 +3,14 @@ import { unreachable } from "../lib/assert.ts";
 import { startOf } from "./compare.ts";
 import type { Bounds, Order, Query } from "./query.ts";
 import { BTree, compareKeys } from "./tree.ts";
-import { type KeyValue, keyValueOf, type LiveVersion, metadataOf, type Stored } from "./version.ts";
+import {
+  bytesOfStored,
+  type KeyValue,
+  keyValueOf,
+  type LiveVersion,
+  metadataOf,
+  type Stored,
+} from "./version.ts";
 
 export interface RangeResult {
   /** The values are empty if the query is `keysOnly`. There are no items if it is `countOnly`. */
@@ -122,7 +129,8 @@ function compareValues(a: Stored, b: Stored): number {
     return one < other ? -1 : 1;
   }
   const length = Math.min(a.length, b.length);
+  const [one, other] = [bytesOfStored(a), bytesOfStored(b)];
   let at = 0;
-  while (at < length && a[at] === b[at]) at++;
-  return (a[at] ?? -1) - (b[at] ?? -1);
+  while (at < length && one[at] === other[at]) at++;
+  return (one[at] ?? -1) - (other[at] ?? -1);
 }

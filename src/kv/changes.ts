@@ -5,7 +5,7 @@ import type { Keyspace } from "./keyspace.ts";
 import type { Leases } from "./leases.ts";
 import type { LeaseChoice, ValueChoice } from "./operation.ts";
 import type { KeyRange } from "./query.ts";
-import { type LeaseId, type LiveVersion, toStored, type Version } from "./version.ts";
+import type { LeaseId, LiveVersion, Version } from "./version.ts";
 
 export interface Write {
   readonly key: Key;
@@ -43,7 +43,8 @@ export function putKey(
   const live = keyspace.get(key);
   const before = live?.lease;
   const kept = lease.kind === "keep" || lease.kind === "mustKeep" ? before : undefined;
-  const stored = value === "keep" ? must(live, "what stays is there").stored : toStored(value);
+  const stored =
+    value === "keep" ? must(live, "what stays is there").stored : keyspace.values.keep(value);
   if (before !== undefined && kept === undefined) leases.detach(before, key);
   const attachedTo = kept ?? newLease(leases, lease, time);
   const version = keyspace.put(key, stored, { revision, lease: attachedTo });

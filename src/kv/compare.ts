@@ -14,7 +14,7 @@ import { type ByteReader, byteString, MalformedError, type Uint64 } from "../lib
 import type { CommandWriter } from "./format.ts";
 import { decodeRange, encodeRange, type KeyRange, oneOf } from "./query.ts";
 import { FIXED } from "./rules.ts";
-import type { LiveVersion, Stored } from "./version.ts";
+import { bytesOfStored, type LiveVersion, type Stored } from "./version.ts";
 
 /** Order is their number. A missing key has zeros, and no value: that holds in no relation. */
 const TARGETS = ["version", "createRevision", "modRevision", "lease", "value"] as const;
@@ -120,7 +120,9 @@ export function holds(comparison: Comparison, live: LiveVersion | null): boolean
 
 /** As much as it takes to compare it: one character a byte, so that they compare as bytes do. */
 export function startOf(stored: Stored, length: number): string {
-  return typeof stored === "string" ? stored : byteString(stored.subarray(0, length));
+  return typeof stored === "string"
+    ? stored
+    : byteString(bytesOfStored(stored).subarray(0, length));
 }
 
 function relates<Of extends string | Uint64>(a: Of, relation: Relation, b: Of): boolean {

@@ -138,6 +138,11 @@ export class KeyIndex {
     return 2 + this.rangesAfter(revision).length;
   }
 
+  /** Adds a key after all others, to an index that nothing else has changed. */
+  load(version: LiveVersion): void {
+    this.live.append(version);
+  }
+
   /** Makes this version the newest of its key. */
   set(version: Version): void {
     if (isWaypoint(version)) this.waypoints.set(version, version);

@@ -1,12 +1,13 @@
 /** The multi-version map: what every key is and was, under etcd's revision rules. */
 import { assert } from "../lib/assert.ts";
-import { type Change, type DeletedRange, type DeleteOptions, singly } from "./deleted-range.ts";
+import { type Change, DeletedRange, type DeleteOptions, singly } from "./deleted-range.ts";
 import { History } from "./history.ts";
-import type { Key } from "./key.ts";
+import { FIRST_KEY, type Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
 import type { KeyRange } from "./query.ts";
 import type { IncrementalRead } from "./range.ts";
 import type { Sums } from "./tree-node.ts";
+import { ValueStore } from "./value-store.ts";
 import {
   isLive,
   type LeaseId,
@@ -44,6 +45,8 @@ export class Keyspace {
   bumpRevision = 0;
 
   readonly index = new KeyIndex();
+  /** Makes what `put` and `load` take as a stored value. */
+  readonly values = new ValueStore();
   private readonly history = new History();
   /** What of the history's bytes is compacted. */
   private compactedBytes = 0;
@@ -203,7 +206,8 @@ export class Keyspace {
   /**
    * Frees up to `count` compacted changes, and returns how many it did. The changes at the
    * compaction revision itself stay until the next one, for watches that start there. What an
-   * open view needs stays too, and so does what is being read.
+   * open view needs stays too, and so does what is being read. Steps that make the memory of values
+   * compact count as changes.
    */
   purge(count: number): number {
     let before = this.compactRevision;
@@ -213,11 +217,13 @@ export class Keyspace {
     while (purged < count && this.history.length > 0) {
       const change = this.history.first();
       if (change.modRevision >= before) break;
+      if (change instanceof DeletedRange) this.values.releaseLater(change.from(FIRST_KEY));
+      else this.values.releaseBefore(change);
       this.index.purge(change);
       this.history.dropFirst();
       purged++;
     }
-    return purged;
+    return Math.min(count, purged + this.values.tidy(count));
   }
 
   /** The keyspace as it is now, for as long as the view is not released. */
@@ -237,7 +243,7 @@ export class Keyspace {
   /** Adds a key that was written before the history begins. Keys must come in order. */
   load(version: LiveVersion): void {
     assert(this.history.length === 0, "loading comes before all changes");
-    this.index.set(version);
+    this.index.load(version);
   }
 
   private change(version: Version): void {

@@ -4,6 +4,8 @@ export interface Retention {
   /** Younger history is kept, unless there is more than `bytesMax`. */
   readonly ageMs: number;
   readonly bytesMax: number;
+  /** Replaces `bytesMax` while the disk of a member is nearly full, or there is no quota yet. */
+  readonly scarceBytesMax?: number;
 }
 
 /** The least time between samples: history is kept for minutes. */

@@ -35,7 +35,7 @@ import {
   USERS,
 } from "./snapshot.ts";
 import { isIdempotencyKey } from "./validate.ts";
-import { type LeaseId, type Stored, toStored } from "./version.ts";
+import type { LeaseId, Stored } from "./version.ts";
 
 interface Header extends StateFields {
   readonly revision: number;
@@ -77,8 +77,8 @@ export class SnapshotReader {
   }
 
   /**
-   * Takes the next chunk, as it was cut. Throws MalformedError where it makes no sense; then the
-   * reader is of no more use.
+   * Takes the next chunk, as it was cut, which must never change afterwards. Throws MalformedError
+   * where it makes no sense; then the reader is of no more use.
    */
   feed(chunk: Uint8Array): void {
     const source = new ByteReader(chunk);
@@ -169,7 +169,7 @@ export class SnapshotReader {
     const stored = this.readValue(source);
     const known = { key, stored, version, createRevision, modRevision, prev: null };
     this.keyspace.load(lease === 0 ? known : { ...known, lease });
-    this.attach(key, { to: lease, from: 0 });
+    if (lease !== 0) this.attach(key, { to: lease, from: 0 });
     this.lastKey = key;
     this.bases++;
   }
@@ -247,18 +247,18 @@ export class SnapshotReader {
     }
   }
 
-  /** Keeps a copy: chunks may share one buffer. */
   private takePart(part: Uint8Array): void {
     if (this.parts.length * PART_BYTES_MAX >= VALUE_BYTES_MAX) {
       throw new MalformedError("too many parts");
     }
-    this.parts.push(new Uint8Array(part));
+    this.parts.push(part);
   }
 
   private readValue(source: ByteReader): Stored {
     const length = source.varint();
     if (length > VALUE_BYTES_MAX) throw new MalformedError("the value is too large");
-    if (length <= INLINE_BYTES_MAX) return toStored(source.bytes(length));
+    const { values } = this.keyspace;
+    if (length <= INLINE_BYTES_MAX) return values.keep(source.bytes(length));
     const value = new Uint8Array(length);
     let at = 0;
     for (const part of this.parts) {
@@ -268,7 +268,7 @@ export class SnapshotReader {
     }
     if (at < length) throw new MalformedError("the parts do not fill their value");
     this.parts = [];
-    return toStored(value);
+    return values.keep(value);
   }
 }
 

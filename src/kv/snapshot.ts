@@ -42,7 +42,7 @@ import type { LeaseTree } from "./leases.ts";
 import { NO_QUOTA } from "./quota.ts";
 import type { CachedResponse, ResponseTree } from "./idempotency.ts";
 import { encodeLeaseState } from "./result.ts";
-import { isLive, type LiveVersion, type Stored, type Version } from "./version.ts";
+import { bytesOfStored, isLive, type LiveVersion, type Stored, type Version } from "./version.ts";
 
 /** What a snapshot says of the state as a whole. */
 export interface StateFields extends HashState {
@@ -215,8 +215,7 @@ function chunkOf(kind: number): CommandWriter {
 
 /** The value, where it travels in parts. */
 function largeValue({ stored }: Version): Uint8Array | null {
-  if (stored === null || typeof stored === "string") return null;
-  return stored.length > INLINE_BYTES_MAX ? stored : null;
+  return stored !== null && stored.length > INLINE_BYTES_MAX ? bytesOfStored(stored) : null;
 }
 
 function* encodeParts(value: Uint8Array): Generator<Uint8Array> {
@@ -248,7 +247,7 @@ function encodeChange(out: ByteWriter, change: Version, isNext: boolean): void {
 }
 
 function encodeValue(out: ByteWriter, stored: Stored): void {
-  if (typeof stored === "string") out.sizedString(stored);
-  else if (stored.length <= INLINE_BYTES_MAX) out.sized(stored);
-  else out.varint(stored.length);
+  if (stored.length > INLINE_BYTES_MAX) out.varint(stored.length);
+  else if (typeof stored === "string") out.sizedString(stored);
+  else out.sized(bytesOfStored(stored));
 }

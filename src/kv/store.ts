@@ -11,6 +11,7 @@ import { StateHash } from "./state-hash.ts";
 import { type Command, decodeCommand, decodeType, type Quota } from "./command.ts";
 import type { Change } from "./deleted-range.ts";
 import { Digest } from "./digest.ts";
+import { keptResult } from "./kept-result.ts";
 import type { Key } from "./key.ts";
 import { Keyspace } from "./keyspace.ts";
 import { Leases } from "./leases.ts";
@@ -296,7 +297,10 @@ export class KvStore {
    * Where to compact, given the cluster time now; null: nothing is too old or too much. By age the
    * answer is rough, and after a restart nothing is old.
    */
-  compactionDue(now: number, { ageMs, bytesMax }: Retention): number | null {
+  compactionDue(now: number, retention: Retention): number | null {
+    const { ageMs, scarceBytesMax = retention.bytesMax } = retention;
+    const isScarce = this.quota.isDiskLow || this.quota === NO_QUOTA;
+    const bytesMax = isScarce ? scarceBytesMax : retention.bytesMax;
     const byAge = this.timeline.revisionBefore(now - ageMs) ?? 0;
     const isLarge = this.historyBytes > bytesMax;
     const bySize = isLarge ? (this.keyspace.revisionLeaving(bytesMax) ?? 0) : 0;
@@ -325,7 +329,7 @@ export class KvStore {
     const isBumped = this.compactRevision > revision;
     if (this.revision !== revision) this.tell(isBumped ? "restored" : "applied");
     if (users.revision !== authRevision) this.tell("users");
-    return result;
+    return keptResult(result);
   }
 
   /**
@@ -379,6 +383,13 @@ export class KvStore {
       chunks: () => encodeSnapshot(view, fields),
       release: () => this.guard.critical(() => keyspace.release(view)),
     };
+  }
+
+  /** Drops the keys and leases. Nothing may use the store until a snapshot is committed. */
+  clear(): void {
+    const keyspace = new Keyspace(1, this.keyspace.deletedSinglyMax);
+    const responses = new IdempotencyTable();
+    this.state = { ...this.state, keyspace, leases: new Leases(), responses };
   }
 
   /** Reads a snapshot beside the present state, which `commit` replaces. */

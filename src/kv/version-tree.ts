@@ -76,6 +76,20 @@ export class VersionTree<V extends Version> {
     return before;
   }
 
+  /**
+   * Adds a version whose key is after all that the tree ever had. Compares no keys, and leaves all
+   * nodes full but the last of each height.
+   */
+  append(version: V): void {
+    const root = this.owned(this.root);
+    const next = this.appendIn(root, version);
+    this.root = root;
+    if (next === null) return;
+    this.root = emptyNode(this.owner);
+    this.root.push(FIRST_KEY, root);
+    this.root.push(version.key, next);
+  }
+
   /** Returns whether it was there. */
   delete(key: Key): boolean {
     if (this.get(key) === null) return false;
@@ -161,6 +175,24 @@ export class VersionTree<V extends Version> {
     const child = this.owned(node.child(at));
     node.children[at] = child;
     return child;
+  }
+
+  /** Returns a new node with the version, to follow `node`, if there is no room below that. */
+  private appendIn(node: Node<V>, version: V): Node<V> | null {
+    let child: Node<V> | null = null;
+    if (!node.isLeaf) {
+      child = this.appendIn(this.ownedChild(node, node.children.length - 1), version);
+      if (child === null) {
+        node.change(version, 1);
+        return null;
+      }
+    }
+    const last = node.keys.length < ENTRIES_MAX ? node : emptyNode<V>(this.owner);
+    last.keys.push(version.key);
+    if (child === null) last.versions.push(version);
+    else last.children.push(child);
+    last.change(version, 1);
+    return last === node ? null : last;
   }
 
   /** Adds to `delta` what all of the tree is more than before. */

@@ -1,7 +1,8 @@
 /** One state of one key, and what callers see of it. */
-import { byteString, bytesOf, type Uint64 } from "../lib/bytes.ts";
+import { bytesOf, type Uint64 } from "../lib/bytes.ts";
 import { type Key, keyOf } from "./key.ts";
 import { FIXED } from "./rules.ts";
+import type { SlabValue } from "./slab.ts";
 
 /** Names a lease, from 1 on. Clients may choose any. */
 export type LeaseId = Uint64;
@@ -18,14 +19,20 @@ export interface Metadata {
   readonly lease?: LeaseId | undefined;
 }
 
-/** A key as it is read. The value must not be changed: it may be the stored one. */
+/**
+ * A key as it is read. The value may be a view of a slab: it must not be changed, and should be
+ * copied if it is kept for long.
+ */
 export interface KeyValue extends Metadata {
   readonly key: Key;
   readonly value: Uint8Array;
 }
 
-/** A value in memory: short ones as byte strings. */
-export type Stored = string | Uint8Array;
+/**
+ * A value in memory. A keyspace has short ones as byte strings, and the others in slabs: see
+ * value-store.ts. Plain bytes are for versions that no keyspace keeps.
+ */
+export type Stored = string | SlabValue | Uint8Array;
 
 /**
  * What a key became at `modRevision`. Nothing but `prev` ever changes, and that only from the
@@ -46,13 +53,6 @@ export interface Version extends Metadata {
 export type LiveVersion = Version & { readonly stored: Stored };
 
 /**
- * Values up to this size become byte strings. A Uint8Array costs about 250 bytes beside its
- * content, a string 16; and with a million of them the collector holds the event loop for 80 ms
- * while a snapshot is written, against 30 ms with strings.
- */
-const STRING_BYTES_MAX = 4096;
-
-/**
  * What a version costs beside key and value, roughly: objects, tree and history. Measured with a
  * million keys of 23 bytes and values of 32, which account for 183 bytes each: 207 to 215 bytes of
  * heap while in the history, 186 to 194 when that was purged.
@@ -66,16 +66,6 @@ export const VERSION_BYTES = FIXED.versionBytes;
  */
 export function storedKey(key: Key): Key {
   return keyOf(bytesOf(key));
-}
-
-/**
- * The form to keep `value` in. It shares the memory of `value` only where that is the greater part
- * of its buffer, so that no stored value pins much more memory than its own.
- */
-export function toStored(value: Uint8Array): Stored {
-  if (value.length <= STRING_BYTES_MAX) return byteString(value);
-  // Not `slice`, which some kinds of byte array answer with shared memory.
-  return value.length * 2 > value.buffer.byteLength ? value : new Uint8Array(value);
 }
 
 export function isLive(version: Version): version is LiveVersion {
@@ -107,7 +97,13 @@ export function metadataOf(version: Version): Metadata {
 }
 
 export function valueOf({ stored }: LiveVersion): Uint8Array {
-  return typeof stored === "string" ? bytesOf(stored) : stored;
+  return bytesOfStored(stored);
+}
+
+/** May be a view of a slab, which must not be changed. */
+export function bytesOfStored(stored: Stored): Uint8Array {
+  if (typeof stored === "string") return bytesOf(stored);
+  return stored instanceof Uint8Array ? stored : stored.bytes;
 }
 
 export function keyValueOf(version: LiveVersion): KeyValue {

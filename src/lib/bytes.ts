@@ -42,9 +42,9 @@ export function bytesOfHex(text: string): Uint8Array {
 
 const TWO_32 = 0x1_0000_0000;
 const GROWTH_MIN = 64;
-/** The size of a shared buffer, and of the largest parts that it is made for. */
 const POOL_BYTES = 64 * 1024;
-const PART_BYTES_MAX = 4096;
+/** A shared buffer has room for at least so many parts. Larger ones get their own. */
+const POOL_PARTS_MIN = 16;
 /** Strings up to here are copied character by character. */
 const SHORT_CHARS = 32;
 
@@ -69,14 +69,19 @@ export function compareUint64(a: Uint64, b: Uint64): number {
  * parts should be needed for about the same time.
  */
 export class BytePool {
+  private readonly bufferBytes: number;
   private buffer = new ArrayBuffer(0);
   private used = 0;
 
+  constructor(bufferBytes = POOL_BYTES) {
+    this.bufferBytes = bufferBytes;
+  }
+
   /** Zeros, which nobody else has. */
   take(length: number): Uint8Array {
-    if (length > PART_BYTES_MAX) return new Uint8Array(length);
+    if (length * POOL_PARTS_MIN > this.bufferBytes) return new Uint8Array(length);
     if (this.used + length > this.buffer.byteLength) {
-      this.buffer = new ArrayBuffer(POOL_BYTES);
+      this.buffer = new ArrayBuffer(this.bufferBytes);
       this.used = 0;
     }
     const part = new Uint8Array(this.buffer, this.used, length);
@@ -264,7 +269,9 @@ export class ByteReader {
   }
 
   sizedString(): string {
-    return byteString(this.sized());
+    const length = this.varint();
+    const at = this.take(length);
+    return prototype.latin1Slice.call(this.source, at, at + length);
   }
 
   /** Throws if any bytes are left. */

@@ -55,13 +55,28 @@ export const ENTRY_DATA_BYTES_MAX = 16 * 1024 * 1024;
 
 const KINDS: readonly EntryKind[] = ["noop", "command", "config", "recovery"];
 const TWO_32 = 0x1_0000_0000;
-/** The log drops its oldest entries together, and the store copies what is small. */
-const pool = new BytePool();
+/**
+ * Entries share large buffers, as the log drops its oldest ones together. The store leaves values
+ * in these buffers, so that they are in memory only once.
+ */
+const pool = new BytePool(1024 * 1024);
+
+/** Memory for encoded entries, which must never change once they are decoded. */
+export function entryMemory(length: number): Uint8Array {
+  return pool.take(length);
+}
+
+/** As `decodeEntry`, but the entry has a copy of `bytes`. */
+export function decodeEntryCopy(bytes: Uint8Array): Entry {
+  const copy = entryMemory(bytes.length);
+  copy.set(bytes);
+  return decodeEntry(copy);
+}
 
 /** Makes an entry with a copy of `data`, so the caller may reuse its buffer. */
 export function makeEntry(fields: EntryFields): Entry {
   const { index, term, time, kind } = fields;
-  const bytes = pool.take(ENTRY_HEADER_BYTES + fields.data.length);
+  const bytes = entryMemory(ENTRY_HEADER_BYTES + fields.data.length);
   putU32(bytes, 4, fields.data.length);
   bytes[8] = KINDS.indexOf(kind);
   putU64(bytes, 9, index);
@@ -80,8 +95,8 @@ export function entryLength(source: Uint8Array, offset: number): number | null {
 }
 
 /**
- * Reads the entry that fills `bytes` exactly. The entry keeps `bytes`, so pass a copy of a part of
- * a larger buffer. Throws MalformedError if the checksum, the length, a field or the data is wrong,
+ * Reads the entry that fills `bytes` exactly. The entry keeps `bytes`, which must never change.
+ * Throws MalformedError if the checksum, the length, a field or the data is wrong,
  * and NewerError if the kind is unknown.
  */
 export function decodeEntry(bytes: Uint8Array): Entry {

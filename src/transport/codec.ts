@@ -7,7 +7,7 @@
  */
 import { MalformedError } from "../lib/bytes.ts";
 import { checked, mapped } from "../lib/codec.ts";
-import { decodeEntry, type Entry } from "../raft/entry.ts";
+import { decodeEntryCopy, type Entry } from "../raft/entry.ts";
 import type { Message, MessageOf } from "../raft/message.ts";
 import type { NodeId } from "../raft/types.ts";
 import { MESSAGES_BODY_BYTES_MAX, MESSAGES_COUNT_MAX } from "./protocol.ts";
@@ -24,7 +24,7 @@ export interface Envelope {
 /** All messages but `snapshot`, which a node's own driver makes when a snapshot is complete. */
 type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 
-const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntry);
+const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryCopy);
 const entries = wire.list(entry, Number.POSITIVE_INFINITY);
 const append = fields({ term, prevIndex: index, prevTerm: term, commit: index, entries });
 
@@ -69,13 +69,10 @@ export function encodeMessages(all: readonly Message[]): Uint8Array {
   return messages.encode(all as readonly WireMessage[]);
 }
 
-/**
- * Throws MalformedError. The entries share one copy of the body. The log keeps and drops entries of
- * a body together, and the store copies what it keeps.
- */
+/** Throws MalformedError. The messages share no memory with the body. */
 export function decodeMessages(body: Uint8Array, envelope: Envelope): readonly Message[] {
   if (body.length > MESSAGES_BODY_BYTES_MAX) throw new MalformedError("body is too large");
-  const all = messages.decode(new Uint8Array(body));
+  const all = messages.decode(body);
   for (const each of all as readonly { from?: NodeId; to?: NodeId }[]) {
     each.from = envelope.from;
     each.to = envelope.to;

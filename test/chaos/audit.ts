@@ -3,11 +3,10 @@
  * the same state, and whether clients were told the truth about every write.
  */
 import { unreachable } from "../../src/lib/assert.ts";
-import { bytesOf } from "../../src/lib/bytes.ts";
 import { singly } from "../../src/kv/deleted-range.ts";
 import { keyOf } from "../../src/kv/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import type { Stored, Version } from "../../src/kv/version.ts";
+import { bytesOfStored, type Stored, type Version } from "../../src/kv/version.ts";
 import { openNodeDisk } from "../../src/storage/node-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";
@@ -92,7 +91,7 @@ function changeOf({ modRevision: revision, stored, version }: Version): Change {
 }
 
 function textOf(stored: Stored): string {
-  return new TextDecoder().decode(typeof stored === "string" ? bytesOf(stored) : stored);
+  return new TextDecoder().decode(bytesOfStored(stored));
 }
 
 /**

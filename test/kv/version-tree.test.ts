@@ -139,6 +139,23 @@ test("keys may come before all that are left when the first ones have gone", () 
   pair.expectEqual(nameOf(20), nameOf(600));
 });
 
+test.each([1, 32, 33, 1_025, 2_000])(
+  "%i appended keys fill their nodes, and can change",
+  (count) => {
+    const pair = new Pair();
+    for (let name = 0; name < count; name++) {
+      const version = versionOf(2 * name, (name * 7) % 100);
+      pair.tree.append(version);
+      pair.map.set(version.key, version);
+    }
+    pair.expectEqual(nameOf(20), nameOf(2_100));
+    expect(leavesOf(pair.tree["root"])).toBe(Math.ceil(count / 32));
+    pair.delete(nameOf(2 * count - 2));
+    for (let name = 1; name < 2 * count; name += 50) pair.set(versionOf(name, 100 + name));
+    pair.expectEqual(nameOf(20), nameOf(2_100));
+  },
+);
+
 /** Each is an order of 2,000 keys, all between others. */
 const orders: Readonly<Record<string, (at: number) => number>> = {
   ascending: (at) => at,

@@ -3,7 +3,13 @@ import { isUtf8 } from "node:buffer";
 import type { Key } from "../../kv/key.ts";
 import type { Item } from "../../kv/range.ts";
 import type { Expiry } from "../../service/reads.ts";
-import type { KeyValue, LeaseId, Metadata, Stored } from "../../kv/version.ts";
+import {
+  bytesOfStored,
+  type KeyValue,
+  type LeaseId,
+  type Metadata,
+  type Stored,
+} from "../../kv/version.ts";
 
 /** A key with its value and metadata. */
 export function describe(found: Omit<KeyValue, "value"> & { readonly value: Stored }) {
@@ -71,16 +77,18 @@ function describeValue(stored: Stored) {
   return { value: text, encoding };
 }
 
+function bufferOf(stored: Stored): Buffer {
+  const { buffer, byteOffset, length } = bytesOfStored(stored);
+  return Buffer.from(buffer, byteOffset, length);
+}
+
 /** Printable ASCII, as in most keys and values. */
 const PLAIN = /^[ -~]*$/;
 
 /** Bytes as text if they are UTF-8, otherwise as base64. */
 function readable(stored: Stored): { text: string; encoding: "utf8" | "base64" } {
   if (typeof stored === "string" && PLAIN.test(stored)) return { text: stored, encoding: "utf8" };
-  const bytes =
-    typeof stored === "string"
-      ? Buffer.from(stored, "latin1")
-      : Buffer.from(stored.buffer, stored.byteOffset, stored.length);
+  const bytes = typeof stored === "string" ? Buffer.from(stored, "latin1") : bufferOf(stored);
   const encoding = isUtf8(bytes) ? "utf8" : "base64";
   return { text: bytes.toString(encoding), encoding };
 }

@@ -1,0 +1,39 @@
+/**
+ * Large buffers that hold many values, outside of V8's heap.
+ *
+ * The bytes of a value are never overwritten, and no part of a slab is used twice: the garbage
+ * collector frees a slab when nothing refers to it. So a view of a value stays correct for as long
+ * as a response, a watch or a snapshot keeps it, whatever happens to the key.
+ */
+
+export class Slab {
+  readonly buffer: ArrayBufferLike;
+  /** All values that were put here, released ones included. */
+  values: SlabValue[] = [];
+  /** Of the values that are neither released nor moved. */
+  usedBytes = 0;
+
+  constructor(buffer: ArrayBufferLike) {
+    this.buffer = buffer;
+  }
+}
+
+/** Where a value is. It takes half the memory of a Uint8Array, and can move to another slab. */
+export class SlabValue {
+  readonly length: number;
+  slab: Slab;
+  offset: number;
+  /** No version that the keyspace keeps has this value. It can still be read. */
+  isReleased = false;
+
+  constructor(slab: Slab, offset: number, length: number) {
+    this.length = length;
+    this.slab = slab;
+    this.offset = offset;
+  }
+
+  /** A view without a copy, which must not be changed. It keeps the whole slab in memory. */
+  get bytes(): Uint8Array {
+    return new Uint8Array(this.slab.buffer, this.offset, this.length);
+  }
+}
