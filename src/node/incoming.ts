@@ -24,12 +24,16 @@ interface IncomingOptions {
   readonly fileName: string;
   readonly first: SnapshotChunk;
   readonly restorer: Restorer;
+  /** The state is not built as the chunks arrive, but from the file. Left out: false. */
+  readonly isLoadedLater?: boolean;
 }
 
 /** Checks, reads and stores the chunks. The snapshot is not used before all of it was checked. */
 export class IncomingSnapshot {
   readonly fileName: string;
+  /** Has only the first chunk, which names the format, if the state is loaded later. */
   readonly restorer: Restorer;
+  readonly isLoadedLater: boolean;
   /** The number of bytes received, which is the offset of the next chunk. */
   received = 0;
   /** The last chunk is still being read, over several turns. */
@@ -41,16 +45,21 @@ export class IncomingSnapshot {
   private readonly scanner: SnapshotScanner;
   private discarded = false;
 
-  constructor({ disk, fileName, first, restorer }: IncomingOptions) {
+  constructor({ disk, fileName, first, restorer, isLoadedLater = false }: IncomingOptions) {
     this.disk = disk;
     this.fileName = fileName;
     this.first = first;
     this.restorer = restorer;
+    this.isLoadedLater = isLoadedLater;
+    let isFirst = true;
     this.scanner = new SnapshotScanner({
       onMeta: (meta) => {
         this.meta = meta;
       },
-      onChunk: (chunk) => restorer.feed(chunk),
+      onChunk: (chunk) => {
+        if (isFirst || !isLoadedLater) restorer.feed(chunk);
+        isFirst = false;
+      },
     });
   }
 

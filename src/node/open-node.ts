@@ -10,13 +10,13 @@ import type { Disk } from "../storage/disk.ts";
 import { Headroom } from "../storage/headroom.ts";
 import { type OpenStorage, openStorage } from "../storage/open.ts";
 import { Scrub } from "../storage/scrub.ts";
-import { readSnapshotChunks } from "../storage/snapshot-files.ts";
+import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import type { Wal } from "../storage/wal.ts";
 import { startNumber } from "./identity.ts";
 import { type CurrentConfiguration, RaftNode } from "./node.ts";
 import type { Runtime } from "../lib/clock.ts";
-import type { StateMachine, Transport } from "./ports.ts";
+import type { Restorer, StateMachine, Transport } from "./ports.ts";
 import { type SnapshotEvent, type SnapshotLimits, Snapshots } from "./snapshots.ts";
 
 export interface OpenNodeOptions<Result> {
@@ -54,21 +54,18 @@ export interface OpenNode<Result> {
   readonly notes: readonly string[];
 }
 
-/**
- * Calls `done` with a node that is ready to start, or with the reason why it must not start. Some
- * StorageErrors are thrown instead, before this function returns.
- */
+/** Calls `done` with a node that is ready to start, or with the reason why it must not start. */
 export function openNode<Result>(
   options: OpenNodeOptions<Result>,
   done: (opened: OpenNode<Result> | StorageError) => void,
 ): void {
-  const { disk, machine } = options;
-  const storage = openStorage(disk, options);
-  // The log that was read may not be durable yet, and the node must not act on it before it is.
-  // Every start creates a new segment of the log, whose number identifies the start.
-  const finish = () =>
-    storage.wal.write(null, () => {
-      const { wal, snapshots } = storage;
+  openState(options, (storage) => {
+    if (storage instanceof StorageError) return done(storage);
+    const { disk, machine } = options;
+    const { wal, snapshots } = storage;
+    // The log that was read may not be durable yet, and the node must not act on it before it is.
+    // Every start creates a new segment of the log, whose number identifies the start.
+    wal.write(null, () => {
       const { logBytesMax } = options.raft;
       const headroom = new Headroom({ disk, wal, snapshots, state: machine, logBytesMax });
       headroom.fitReserve(() => {
@@ -77,22 +74,64 @@ export function openNode<Result>(
         wal.write(NOTHING, () => done(assemble(options, { ...storage, headroom })));
       });
     });
-  const { snapshotName } = storage;
-  if (snapshotName === null) return finish();
+  });
+}
+
+/**
+ * Opens the storage, and restores the state machine. The newest snapshot is checked while it is
+ * loaded, so it is read only once. If that fails, `openStorage` finds the one to use.
+ */
+function openState<Result>(
+  options: OpenNodeOptions<Result>,
+  done: (storage: OpenStorage | StorageError) => void,
+): void {
+  const open = (newest: Loaded | null) => {
+    const storage = orStorageError(() => {
+      return openStorage(options.disk, { ...options, checked: newest?.file ?? null });
+    });
+    if (storage instanceof StorageError || storage.snapshotName === null) return done(storage);
+    const restore = (loaded: Loaded | StorageError) => {
+      if (loaded instanceof StorageError) return done(loaded);
+      loaded.restorer.commit();
+      done(storage);
+    };
+    if (newest?.file.name === storage.snapshotName) restore(newest);
+    else load(options, storage.snapshotName, restore);
+  };
+  const names = orStorageError(() => snapshotNames(options.disk));
+  if (names instanceof StorageError) return done(names);
+  if (names[0] === undefined) return open(null);
+  load(options, names[0], (loaded) => open(loaded instanceof StorageError ? null : loaded));
+}
+
+interface Loaded {
+  readonly file: SnapshotFile;
+  readonly restorer: Restorer;
+}
+
+function load<Result>(
+  { disk, machine }: OpenNodeOptions<Result>,
+  name: string,
+  done: (loaded: Loaded | StorageError) => void,
+): void {
   const restorer = machine.restorer();
-  readSnapshotChunks(disk, snapshotName, {
+  readSnapshotChunks(disk, name, {
     onChunk: (chunk) => restorer.feed(chunk),
-    onEnd: (problem) => {
-      if (problem instanceof NewerError) {
-        return done(new StorageError(`${snapshotName}: ${problem.message}`));
-      }
-      if (problem !== null) {
-        return done(new DamageError(`${snapshotName} cannot be read: ${problem.message}`));
-      }
-      restorer.commit();
-      finish();
+    onEnd: (problem, file) => {
+      if (problem === null) done({ file, restorer });
+      else if (problem instanceof NewerError) done(new StorageError(`${name}: ${problem.message}`));
+      else done(new DamageError(`${name} cannot be read: ${problem.message}`));
     },
   });
+}
+
+function orStorageError<Found>(read: () => Found): Found | StorageError {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof StorageError) return error;
+    throw error;
+  }
 }
 
 function assemble<Result>(

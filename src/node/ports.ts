@@ -25,7 +25,7 @@ export interface OutgoingSnapshot {
 export interface StateMachine<Result> {
   /** Shared with the node: what happens after an exception in the core, or in a callback. */
   readonly guard: Guard;
-  /** Called with each committed command, in order. May keep the bytes. */
+  /** Called with each committed command, in order. May keep the bytes, which never change. */
   apply(command: Uint8Array, time: ClusterTime): Result;
   /**
    * Does some of the work that the last command has postponed, for about a millisecond. Returns
@@ -44,6 +44,8 @@ export interface StateMachine<Result> {
   freeze(): FrozenState;
   /** Begins to read a snapshot. The present state stays in use until `commit`. */
   restorer(): Restorer;
+  /** Frees the present state. Nothing may use the state machine before the next `commit`. */
+  clear(): void;
 }
 
 /** An immutable view of the state, which is encoded in small steps. */
@@ -59,7 +61,7 @@ export interface FrozenState {
 
 /** Builds a state from the chunks of a snapshot. */
 export interface Restorer {
-  /** Takes the next chunk, exactly as `chunks()` made it. Throws MalformedError. */
+  /** Takes the next chunk, exactly as `chunks()` made it, and may keep it. Throws MalformedError. */
   feed(chunk: Uint8Array): void;
   /** Replaces the state of the state machine by the one that was read. */
   commit(): void;

@@ -1,6 +1,6 @@
 /** Takes snapshots, sends them to other nodes, receives them, and repairs the disk with them. */
 import { assert, must } from "../lib/assert.ts";
-import { MalformedError } from "../lib/bytes.ts";
+import { MalformedError, malformedIn } from "../lib/bytes.ts";
 import type { Core } from "../raft/core.ts";
 import { neededAfterSnapshots } from "../raft/leader.ts";
 import type { Input, SnapshotTransfer } from "../raft/message.ts";
@@ -11,11 +11,11 @@ import type { Index, NodeId, SnapshotMeta, Term } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import type { Headroom } from "../storage/headroom.ts";
 import type { Damage } from "../storage/scrub.ts";
-import { snapshotName } from "../storage/snapshot-files.ts";
+import { snapshotName, verifySnapshot } from "../storage/snapshot-files.ts";
 import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
 import { IncomingSnapshot, type SnapshotChunk } from "./incoming.ts";
-import type { Restorer, StateMachine, Transport } from "./ports.ts";
+import type { FrozenState, Restorer, StateMachine, Transport } from "./ports.ts";
 
 export interface SnapshotLimits {
   /** A snapshot is due after this number of applied entries. */
@@ -24,6 +24,11 @@ export interface SnapshotLimits {
   readonly logBytes: number;
   /** The log keeps this number of entries before a snapshot, for followers that lag a little. */
   readonly trailingEntries: number;
+  /**
+   * A state up to this size stays in use while a received snapshot is loaded beside it. A larger
+   * one is freed first, and the node pauses until the snapshot is loaded. Left out: no limit.
+   */
+  readonly besideBytesMax?: number;
 }
 
 /** `want`: send the chunk at this offset. At the end of the file: it is complete and durable. */
@@ -44,6 +49,8 @@ export type SnapshotEvent =
   | { readonly type: "sending"; readonly index: Index; readonly to: NodeId }
   | { readonly type: "sent"; readonly to: NodeId; readonly ok: boolean }
   | { readonly type: "received"; readonly index: Index; readonly from: NodeId }
+  /** The state was freed, and the snapshot is loaded next. */
+  | { readonly type: "loading"; readonly index: Index }
   | { readonly type: "installed"; readonly index: Index }
   | { readonly type: "damaged"; readonly file: string; readonly what: string }
   | { readonly type: "healed"; readonly file: string };
@@ -55,7 +62,10 @@ export interface SnapshotDeps {
   readonly disk: Disk;
   readonly store: SnapshotStore;
   readonly headroom: Pick<Headroom, "canSave" | "shouldSave">;
-  readonly machine: Pick<StateMachine<unknown>, "freeze" | "restorer" | "settle">;
+  readonly machine: Pick<
+    StateMachine<unknown>,
+    "freeze" | "restorer" | "settle" | "clear" | "heldBytes"
+  >;
   readonly transport: Transport;
   readonly limits: SnapshotLimits;
   readonly now: () => Millis;
@@ -77,12 +87,18 @@ interface Healing {
 const READ_BYTES = 32 * 1024;
 /** The next snapshot waits so long after one that did not fit on the disk. */
 const FULL_PAUSE_MS = 10_000;
+/**
+ * The log may grow to this share of the last snapshot. It holds replaced values in memory, and
+ * takes several times as long as a snapshot to read at the start.
+ */
+const LOG_SHARE = 1 / 4;
 const EVERYTHING = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
 
-/** A received snapshot that is durable and read, and that Raft may install in the next turn. */
+/** A received snapshot that is durable and checked, and that Raft may install in the next turn. */
 interface Prepared {
   readonly meta: SnapshotMeta;
-  readonly restorer: Restorer;
+  /** Null: the state is yet to be loaded from the file. */
+  readonly restorer: Restorer | null;
 }
 
 export class Snapshots {
@@ -167,14 +183,16 @@ export class Snapshots {
 
   /**
    * Whether a follower still needs the entries after the snapshot that it was sent: without them it
-   * would need another snapshot. So the log keeps them until it is half full, and until then a new
-   * snapshot is of no use, as it could not make the log shorter.
+   * would need another snapshot. So the log keeps them until it is half full, or has many entries
+   * and half the size of the snapshot. Until then a new snapshot could not make it shorter.
    */
   private isHeld(core: Core): boolean {
     const { log, snapshot, options, role } = core;
     if (snapshot === null || role.kind !== "leader") return false;
     if (log.bytes >= options.logBytesMax / 2) return false;
-    if (log.lastIndex - log.base.index >= this.deps.limits.entries) return false;
+    const { limits, store } = this.deps;
+    const isLong = log.lastIndex - log.base.index >= limits.entries;
+    if (isLong && log.bytes >= (store.newest?.bytes ?? 0) / 2) return false;
     return neededAfterSnapshots(core, role) < snapshot.index;
   }
 
@@ -188,8 +206,8 @@ export class Snapshots {
   }
 
   /**
-   * A snapshot is not due before the log is half as large as the last one, so that a large state is
-   * not written too often. It is due at the latest when the log is half full, so that there is room
+   * A snapshot is not due before the log has a share of the size of the last one, so that a large
+   * state is not written too often. It is due at the latest when the log is half full, so that there is room
    * for writes while the snapshot is saved.
    */
   private isDue({ core }: Raft): boolean {
@@ -198,7 +216,7 @@ export class Snapshots {
     const count = log.applied - (snapshot?.index ?? 0);
     if (log.bytes < limits.logBytes && count < limits.entries) return false;
     if (this.isHeld(core)) return false;
-    return log.bytes >= Math.min(store.newest?.bytes ?? 0, options.logBytesMax) / 2;
+    return log.bytes >= Math.min((store.newest?.bytes ?? 0) * LOG_SHARE, options.logBytesMax / 2);
   }
 
   /** Streams the newest snapshot to a peer. Then the core gets the input `snapshotSent`. */
@@ -288,22 +306,39 @@ export class Snapshots {
   /** Replaces the state by a received snapshot, as Raft has accepted it. */
   install(meta: SnapshotMeta): void {
     const prepared = this.prepared.find((each) => each.meta === meta);
-    must(prepared, `snapshot ${meta.index} is not ready`).restorer.commit();
+    const { restorer } = must(prepared, `snapshot ${meta.index} is not ready`);
     this.stopSaving();
+    (restorer ?? this.load(meta)).commit();
     this.deps.onEvent({ type: "installed", index: meta.index });
+  }
+
+  /**
+   * Frees the state, and reads the snapshot in its place. This blocks the event loop, so that no
+   * request sees a part of a state. To the other nodes it is a pause of a follower that lags.
+   */
+  private load(meta: SnapshotMeta): Restorer {
+    const { disk, machine, onEvent } = this.deps;
+    machine.clear();
+    onEvent({ type: "loading", index: meta.index });
+    const restorer = machine.restorer();
+    const name = snapshotName(meta);
+    const onChunk = (chunk: Uint8Array) => restorer.feed(chunk);
+    const problem = malformedIn(() => verifySnapshot(disk, name, { onChunk }));
+    // There is no state to continue with. The next start finds the damage.
+    assert(problem === null, () => `${name} cannot be read: ${problem?.message}`);
+    return restorer;
   }
 
   /** Calls `done` when the snapshot is durable; never, if a received one is installed meanwhile. */
   private save(meta: SnapshotMeta, done: () => void): void {
     const { store, machine, limits, now, onEvent, wal } = this.deps;
     const startedAt = now();
-    const frozen = machine.freeze();
-    let isFrozen = true;
+    let frozen: FrozenState | null = machine.freeze();
     const thaw = () => {
-      if (isFrozen) frozen.release();
-      isFrozen = false;
+      frozen?.release();
+      frozen = null;
     };
-    const writer = store.save({ meta, chunks: frozen.chunks() }, (file) => {
+    const writer = store.save({ meta, chunks: frozen.chunks(), now }, (file) => {
       const isWanted = this.saving === saving;
       if (isWanted) this.saving = null;
       thaw();
@@ -357,11 +392,12 @@ export class Snapshots {
   private beginReceiving(chunk: SnapshotChunk): void {
     this.stopReceiving();
     if (chunk.offset !== 0) return;
-    const { disk, machine } = this.deps;
+    const { disk, machine, limits } = this.deps;
     this.incomingCount += 1;
     const fileName = `incoming-${this.incomingCount}`;
     const restorer = machine.restorer();
-    this.incoming = new IncomingSnapshot({ disk, fileName, first: chunk, restorer });
+    const isLoadedLater = machine.heldBytes > (limits.besideBytesMax ?? Number.POSITIVE_INFINITY);
+    this.incoming = new IncomingSnapshot({ disk, fileName, first: chunk, restorer, isLoadedLater });
   }
 
   private stopReceiving(): void {
@@ -380,7 +416,7 @@ export class Snapshots {
     if (this.incoming === incoming) this.incoming = null;
     store.adopt(incoming.fileName, { meta, bytes }, () => {
       onEvent({ type: "received", index: meta.index, from });
-      this.prepared.push({ meta, restorer: incoming.restorer });
+      this.prepared.push({ meta, restorer: incoming.isLoadedLater ? null : incoming.restorer });
       this.enqueue({
         type: "message",
         message: { type: "snapshot", from, to: id, term, meta },

@@ -35,6 +35,7 @@ import { LocalIdentity, newIncarnation } from "./members/local-identity.ts";
 import { Peers } from "../cluster/peers.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
+import { collectGarbage } from "./gc-flags.ts";
 import { failStop } from "./lifetime.ts";
 import {
   fitted,
@@ -271,6 +272,8 @@ function follow(peers: Peers, node: RaftNode<KvResult>): void {
 function tellOfSnapshot(event: SnapshotEvent, { log, monitoring }: AssembleOptions): void {
   log[event.type === "damaged" ? "error" : "info"](snapshotLine(event));
   monitoring.eventLog.onSnapshot(event);
+  // Otherwise the old state would stay in memory while a part of the new one is loaded.
+  if (event.type === "loading") collectGarbage();
 }
 
 /** Asks a node who it is. Resolves to null if it does not answer. */

@@ -8,17 +8,21 @@
  */
 import { constants, type PerformanceNodeEntry, PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, type HeapInfo, setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
 
 /**
- * How much memory may grow until the next full collection. With the default of V8, a node with a
+ * How much the heap may grow until the next full collection. With the default of V8, a node with a
  * gigabyte of state took 3.4 GB, and half of it were byte arrays that nobody needed any more.
  */
-const GROWTH_PERCENT = 20;
+const HEAP_GROWTH = 0.2;
+/** Byte arrays may grow by less, as their size adds nothing to the time of a collection. */
+const EXTERNAL_GROWTH = 0.12;
 /**
- * A small heap may grow by this part of V8's limit: 128 MB of 4 GB. With 20 percent, a node with
+ * A small heap may grow by this part of V8's limit, up to this size. With 20 percent, a node with
  * 100 MB collected twice a second under load, and that was a quarter of its processor time.
  */
 const GROWTH_SHARE = 1 / 32;
+const SMALL_GROWTH_BYTES_MAX = 96 * 1024 * 1024;
 
 interface Collection extends PerformanceNodeEntry {
   readonly detail: { readonly kind: number };
@@ -26,15 +30,26 @@ interface Collection extends PerformanceNodeEntry {
 
 type Heap = Pick<HeapInfo, "used_heap_size" | "external_memory" | "heap_size_limit">;
 
-/** The flags for a version of V8, such as `14.6.202.34-node.34`. Old versions have none. */
+/** The flags for a version of V8, such as `14.6.202.34-node.34`. */
 export function gcFlags(version: string, heap: Heap): readonly string[] {
   const [major = 0, minor = 0] = version.split(".").map(Number);
   const isFrom = (m: number, n: number) => major > m || (major === m && minor >= n);
-  if (!isFrom(13, 6)) return [];
-  const used = heap.used_heap_size + heap.external_memory;
-  const percent = Math.round((100 * heap.heap_size_limit * GROWTH_SHARE) / used);
-  const growth = `--heap-growing-percent=${Math.max(GROWTH_PERCENT, percent)}`;
-  return isFrom(14, 8) ? [growth] : [growth, "--external-memory-accounted-in-global-limit"];
+  // Older versions cannot count byte arrays as other memory, and limit them separately.
+  const external = isFrom(13, 6) ? heap.external_memory : 0;
+  const bytes = Math.max(
+    heap.used_heap_size * HEAP_GROWTH + external * EXTERNAL_GROWTH,
+    Math.min(heap.heap_size_limit * GROWTH_SHARE, SMALL_GROWTH_BYTES_MAX),
+  );
+  const percent = Math.round((100 * bytes) / (heap.used_heap_size + external));
+  const growth = `--heap-growing-percent=${percent}`;
+  const needsFlag = isFrom(13, 6) && !isFrom(14, 8);
+  return needsFlag ? [growth, "--external-memory-accounted-in-global-limit"] : [growth];
+}
+
+/** Frees all memory that is not in use, at once. */
+export function collectGarbage(): void {
+  setFlagsFromString("--expose-gc");
+  (runInNewContext("gc") as () => void)();
 }
 
 /** Sets the flags of this process, now and after each full collection. */

@@ -49,6 +49,8 @@ export function snapshotLine(event: SnapshotEvent): string {
       return `snapshot sent to ${event.to}${event.ok ? "" : ": failed, to be tried again"}`;
     case "received":
       return `snapshot ${event.index} received from ${event.from}`;
+    case "loading":
+      return `snapshot ${event.index} is being loaded: this node pauses until that is done`;
     case "installed":
       return `snapshot ${event.index} installed: it is the state now`;
     case "damaged":

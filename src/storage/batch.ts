@@ -25,9 +25,9 @@
  * before, which shows whether one was left out, repeated or exchanged. See docs/WAL.md.
  */
 import { assert, must } from "../lib/assert.ts";
-import { ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
+import { ByteReader, ByteWriter, MalformedError, malformedIn, NewerError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
-import { decodeEntry, type Entry, entryLength } from "../raft/entry.ts";
+import { decodeEntry, type Entry, entryLength, entryMemory } from "../raft/entry.ts";
 import { asIndex, asTerm, type HardState, isNodeId, type Position } from "../raft/types.ts";
 import {
   asTag,
@@ -93,6 +93,7 @@ const HEADER_BYTES = 40;
 /** `contentChecksum` covers the bytes from here to the end of the batch. */
 export const HEAD_BYTES = TAG_BYTES + HEADER_BYTES;
 const CHAIN_AT = 24;
+const STATE_LENGTH_AT = 28;
 const CONTENT_CHECKSUM_AT = 36;
 const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
@@ -154,6 +155,26 @@ export function readHead(sector: Uint8Array, location: UnchainedLocation): Batch
   return { end, checksum, contentChecksum };
 }
 
+/**
+ * Where the log stands before the entries of a segment, and where its first batch ends, by its
+ * first sector. Null: that is damaged. The position is not checked before the whole batch is read.
+ */
+export function readStart(
+  sector: Uint8Array,
+  segment: number,
+): { readonly position: Position; readonly end: number } | null {
+  const isWhole = sector.length === SECTOR_BYTES;
+  const head = isWhole ? readHead(sector, { segment, offset: 0, chain: null }) : null;
+  if (head === null) return null;
+  const stateLength = viewOf(sector).getUint32(TAG_BYTES + STATE_LENGTH_AT);
+  let position = null as Position | null;
+  malformedIn(() => {
+    const state = decodeState(sector.subarray(HEAD_BYTES, HEAD_BYTES + stateLength));
+    position = state.reset ?? state.position;
+  });
+  return position && { position, end: head.end };
+}
+
 function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array): ReadBatch {
   const { offset } = location;
   const header = decodeHeader(headerBytes, location);
@@ -170,7 +191,7 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
     const reader = new SectorReader(file, offset);
     reader.take(HEADER_BYTES);
     const state = decodeState(reader.take(stateLength));
-    const entries = decodeEntries(reader.take(entriesLength));
+    const entries = decodeEntries(reader.take(entriesLength, entryMemory(entriesLength)));
     return { kind: "whole", batch: { ...state, entries }, end, checksum };
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
@@ -284,8 +305,7 @@ function decodeEntries(source: Uint8Array): Entry[] {
     if (length === null || at + length > source.length) {
       throw new MalformedError("the last entry is cut off");
     }
-    // These are copies, as a value that is kept would else keep the whole batch in memory.
-    entries.push(decodeEntry(source.slice(at, at + length)));
+    entries.push(decodeEntry(source.subarray(at, at + length)));
     at += length;
   }
   return entries;

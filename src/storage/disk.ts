@@ -44,6 +44,8 @@ export interface ReadableDisk {
  * loop.
  */
 export interface Disk extends ReadableDisk {
+  /** The length of a file. It blocks the event loop, too. */
+  size(name: string): number;
   /** A part of a file; less than asked at the end of the file. */
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void;
   /**

@@ -27,6 +27,8 @@ export interface HeadroomDeps {
 export const HEADROOM_STEP_MS = 1_000;
 
 const MIB = 1024 * 1024;
+/** The log stays below this or the size of the state, even if memory allows for more. */
+const LOG_BYTES_USUAL = 1024 * MIB;
 const RESERVE_BYTES_MAX = 16 * MIB;
 /** The part of a small disk that is kept in reserve. */
 const RESERVE_SHARE = 1 / 32;
@@ -93,13 +95,14 @@ export class Headroom {
 
   /** Checks the disk space, and removes what the node can do without if it becomes scarce. */
   look(): void {
-    const { disk, wal, snapshots, state, logBytesMax } = this.deps;
+    const { disk, wal, snapshots, state } = this.deps;
     this.last = disk.space();
     const { free, freeOnDisk } = this.last;
     const reserve = reserveBytes(this.last);
     const replaced = (snapshots.newest?.bytes ?? 0) + wal.counters().bytesOnDisk;
     this.filesBytes = replaced;
     const snapshot = Math.min(state.heldBytes, replaced);
+    const logBytesMax = Math.min(this.deps.logBytesMax, Math.max(LOG_BYTES_USUAL, snapshot));
     const hasReserve = disk.list().includes(RESERVE);
     // What the last change has deleted is freed by the next one, which must not be refused for it.
     const next = Math.min(state.heldBytes - state.lastDeletedBytes, replaced);

@@ -10,6 +10,7 @@ import {
   readdirSync,
   rename,
   rmSync,
+  statSync,
   unlink,
 } from "node:fs";
 import { join, resolve } from "node:path";
@@ -126,6 +127,14 @@ export class NodeDisk extends NodeFolder implements Disk {
     this.#files = new OpenFiles(options.path, fstatSync(this.#directory));
     const check = () => this.#hasFailed(lock.lost(), `go on in ${options.path}`);
     this.#checking = setInterval(check, LOOK_MS).unref();
+  }
+
+  size(name: string): number {
+    try {
+      return statSync(this.#pathOf(name)).size;
+    } catch (error) {
+      throw new StorageError(`cannot read ${name}: ${reason(error)}`, { cause: error });
+    }
   }
 
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void {

@@ -5,12 +5,13 @@
  * It changes nothing unless both can be used. Then it removes unfinished appends and old files
  * before the first write to the log.
  */
-import { type HardState, NOWHERE, type Position } from "../raft/types.ts";
+import { type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
 import type { Saved } from "../raft/options.ts";
+import { coveredSegments } from "./covered-segments.ts";
 import type { Disk, Done } from "./disk.ts";
 import { type RecoveredLog, recoverLog } from "./recovery.ts";
 import { segmentName, segmentSequence } from "./segment.ts";
-import { type FoundSnapshots, newestSnapshot } from "./snapshot-files.ts";
+import { type FoundSnapshots, newestSnapshot, type SnapshotFile } from "./snapshot-files.ts";
 import { SnapshotStore } from "./snapshots.ts";
 import { DamageError, StorageError } from "./storage-error.ts";
 import { Wal } from "./wal.ts";
@@ -36,6 +37,8 @@ export interface OpenStorageOptions {
    * the node is not recovering.
    */
   readonly recoveringAs?: string | null;
+  /** A snapshot that the caller has read and checked, so that it is not read again. */
+  readonly checked?: SnapshotFile | null;
 }
 
 /**
@@ -45,9 +48,9 @@ export interface OpenStorageOptions {
 export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorage {
   const { segmentBytesMax, recoveringAs = null } = options;
   const names = disk.list();
-  const log = readLog(disk, names);
-  const found = newestSnapshot(disk);
+  const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
+  const log = readLog(disk, names, newest?.meta.index ?? NOWHERE.index);
   checkReach(log, found, recoveringAs !== null);
 
   const snapshot = newest?.meta ?? null;
@@ -78,15 +81,23 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
   };
 }
 
-function readLog(disk: Disk, names: readonly string[]): RecoveredLog {
-  const files = names.flatMap((name) => {
-    const sequence = segmentSequence(name);
-    return sequence === null ? [] : [{ sequence, read: () => disk.read(name) }];
-  });
+/** Reads the log, without the segments that the snapshot of `index` makes unnecessary. */
+function readLog(disk: Disk, names: readonly string[], index: Index): RecoveredLog {
+  const sequences = names.flatMap((name) => segmentSequence(name) ?? []);
+  const covered = coveredSegments(disk, sequences, index);
+  const first = (covered.at(-1)?.sequence ?? -1) + 1;
+  const files = sequences
+    .filter((sequence) => sequence >= first)
+    .map((sequence) => ({ sequence, read: () => disk.read(segmentName(sequence)) }));
   const log = recoverLog(files);
-  if (log.kind === "log") return log;
-  if (log.isNewer) throw new StorageError(log.line);
-  throw new DamageError(`the log is damaged: ${log.line}`);
+  if (log.kind === "problem") {
+    if (log.isNewer) throw new StorageError(log.line);
+    throw new DamageError(`the log is damaged: ${log.line}`);
+  }
+  // If the log begins later, a reset has replaced all before it.
+  const kept = log.segments[0]?.sequence === first ? covered : [];
+  const older = sequences.filter((sequence) => sequence < (kept[0]?.sequence ?? first));
+  return { ...log, segments: [...kept, ...log.segments], leftovers: [...older, ...log.leftovers] };
 }
 
 /** There must be a log, without a gap between the snapshot and its first entry. */

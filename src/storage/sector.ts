@@ -60,9 +60,8 @@ export class SectorReader {
     this.at = offset;
   }
 
-  /** The next `count` bytes, which must exist, as a copy. */
-  take(count: number): Uint8Array {
-    const bytes = new Uint8Array(count);
+  /** The next `count` bytes, which must exist, as a copy in `bytes`. */
+  take(count: number, bytes: Uint8Array = new Uint8Array(count)): Uint8Array {
     let filled = 0;
     while (filled < count) {
       if (this.at % SECTOR_BYTES === 0) this.at += TAG_BYTES;
@@ -81,8 +80,9 @@ export type SectorState = "written" | "blank" | "foreign";
 
 /** The sector at `offset` must be complete. */
 export function sectorState(source: Uint8Array, offset: number, tag: number): SectorState {
-  const found = new DataView(source.buffer, source.byteOffset + offset, TAG_BYTES).getUint32(0);
-  if (found === tag) return "written";
+  let found = 0;
+  for (let at = offset; at < offset + TAG_BYTES; at++) found = (found << 8) | (source[at] ?? 0);
+  if (found >>> 0 === tag) return "written";
   for (let at = offset; at < offset + SECTOR_BYTES; at++) if (source[at] !== 0) return "foreign";
   return "blank";
 }

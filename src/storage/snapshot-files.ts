@@ -27,8 +27,13 @@ export interface FoundSnapshots {
   readonly damaged: readonly DamagedSnapshot[];
 }
 
-/** How much is read at once. This limits memory, and the time that the event loop is blocked. */
+/** How much is handled in one turn. This limits the time that the event loop is blocked. */
 export const SLICE_BYTES = 1024 * 1024;
+/**
+ * How much is loaded at once. Values stay in these buffers, except those of a chunk that is in two of
+ * them: they are copied, and their first place is unused. In 4 MiB that is less than 1 percent.
+ */
+const READ_BYTES = 4 * 1024 * 1024;
 
 /** The file name of the snapshot of a position. */
 export function snapshotName({ index, term }: Position): string {
@@ -42,16 +47,23 @@ export function snapshotPosition(name: string): Position | null {
   return { index: asIndex(Number(index)), term: asTerm(Number(term)) };
 }
 
-/**
- * Finds and reads the newest complete snapshot. Throws StorageError if it is of a newer version.
- */
-export function newestSnapshot(disk: Disk): FoundSnapshots {
+/** The names of all snapshots, newest first. */
+export function snapshotNames(disk: ReadableDisk): readonly string[] {
   const names = disk.list().filter((name) => snapshotPosition(name) !== null);
-  names.sort(byAge).reverse();
+  return names.sort(byAge).reverse();
+}
+
+/**
+ * Finds the newest complete snapshot, and reads it unless it is `checked`. Throws StorageError if
+ * it is of a newer version.
+ */
+export function newestSnapshot(disk: Disk, checked: SnapshotFile | null = null): FoundSnapshots {
+  const names = snapshotNames(disk);
   const damaged: DamagedSnapshot[] = [];
   for (const [at, name] of names.entries()) {
     try {
-      return { newest: verifySnapshot(disk, name), older: names.slice(at + 1), damaged };
+      const newest = name === checked?.name ? checked : verifySnapshot(disk, name);
+      return { newest, older: names.slice(at + 1), damaged };
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
       if (error instanceof NewerError) throw new StorageError(`${name}: ${error.message}`);
@@ -61,31 +73,34 @@ export function newestSnapshot(disk: Disk): FoundSnapshots {
   return { newest: null, older: [], damaged };
 }
 
-/**
- * Reads a snapshot file. `onEnd` is called once, with null, or with the problem of the file, which
- * can also be a MalformedError that `onChunk` has thrown.
- */
-export function readSnapshotChunks(
-  disk: Disk,
-  name: string,
-  events: SnapshotEvents & { readonly onEnd: (problem: MalformedError | null) => void },
-): void {
+export interface SnapshotReading extends SnapshotEvents {
+  /** Called once: with the problem of the file, which `onChunk` may have thrown, or with null. */
+  readonly onEnd: (...end: [problem: MalformedError, file: null] | [null, SnapshotFile]) => void;
+}
+
+/** Reads and checks a snapshot file. The disk reads each part while the one before is decoded. */
+export function readSnapshotChunks(disk: Disk, name: string, events: SnapshotReading): void {
   const scanner = new SnapshotScanner(events);
+  let hasFailed = false;
   const readFrom = (offset: number): void => {
-    disk.readAt(name, { offset, length: SLICE_BYTES }, (bytes) => {
-      const isLast = bytes.length < SLICE_BYTES;
+    disk.readAt(name, { offset, length: READ_BYTES }, (part) => {
+      if (hasFailed) return;
+      const bytes = offset + part.length;
+      const isLast = part.length < READ_BYTES;
+      if (!isLast) readFrom(bytes);
       const problem = malformedIn(() => {
-        scanner.push(bytes);
-        if (isLast) scanner.finish();
+        scanner.push(part);
+        if (isLast) finish(scanner, name);
       });
-      if (problem === null && !isLast) readFrom(offset + bytes.length);
-      else events.onEnd(problem);
+      hasFailed = problem !== null;
+      if (problem !== null) events.onEnd(problem, null);
+      else if (isLast) events.onEnd(null, { name, meta: scanner.finish(), bytes });
     });
   };
   readFrom(0);
 }
 
-/** Throws MalformedError unless the file is complete and belongs to its name. */
+/** Blocks while it reads. Throws MalformedError unless the file is complete and has its name. */
 export function verifySnapshot(
   disk: ReadableDisk,
   name: string,
@@ -94,14 +109,18 @@ export function verifySnapshot(
   const scanner = new SnapshotScanner(events);
   let bytes = 0;
   for (;;) {
-    const slice = disk.read(name, { offset: bytes, length: SLICE_BYTES });
-    scanner.push(slice);
-    bytes += slice.length;
-    if (slice.length < SLICE_BYTES) break;
+    const part = disk.read(name, { offset: bytes, length: READ_BYTES });
+    scanner.push(part);
+    bytes += part.length;
+    if (part.length < READ_BYTES) break;
   }
+  return { name, meta: finish(scanner, name), bytes };
+}
+
+function finish(scanner: SnapshotScanner, name: string): SnapshotMeta {
   const meta = scanner.finish();
   if (snapshotName(meta) !== name) throw new MalformedError("this is another snapshot");
-  return { name, meta, bytes };
+  return meta;
 }
 
 /** Names cannot be compared, as terms have no fixed width. */

@@ -119,7 +119,7 @@ export class SnapshotScanner {
   /** Throws MalformedError. Nothing may be pushed after that. */
   push(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    this.pieces.push(bytes);
+    this.add(bytes);
     this.available += bytes.length;
     while (this.available >= this.wanted && this.next !== "nothing") this.step(this.take());
     if (this.next !== "nothing" || this.available === 0) return;
@@ -134,6 +134,17 @@ export class SnapshotScanner {
       throw new MalformedError("the snapshot is not complete");
     }
     return this.found;
+  }
+
+  /** Parts of one buffer become one piece again, so that a chunk in both needs no copy. */
+  private add(bytes: Uint8Array): void {
+    const last = this.pieces.at(-1);
+    if (last?.buffer !== bytes.buffer || last.byteOffset + last.length !== bytes.byteOffset) {
+      this.pieces.push(bytes);
+      return;
+    }
+    const joined = new Uint8Array(last.buffer, last.byteOffset, last.length + bytes.length);
+    this.pieces[this.pieces.length - 1] = joined;
   }
 
   private step(bytes: Uint8Array): void {

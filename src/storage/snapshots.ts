@@ -1,24 +1,27 @@
 /** Writes snapshots durably, and keeps the newest two, or one if the disk fills. */
 import { asIndex, type Index, type SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
-import {
-  SLICE_BYTES,
-  snapshotName,
-  snapshotPosition,
-  type SnapshotFile,
-} from "./snapshot-files.ts";
+import { SLICE_BYTES, snapshotName, snapshotPosition, type SnapshotFile } from "./snapshot-files.ts";
 import { SnapshotEncoder } from "./snapshot-format.ts";
 
 /** A state to write. An empty chunk is a pause. */
 export interface SnapshotSource {
   readonly meta: SnapshotMeta;
   readonly chunks: Iterator<Uint8Array>;
+  /** The time in milliseconds. With it, slices are larger where chunks take little time. */
+  readonly now?: () => number;
 }
 
 /** Limits the chunks of a slice, as even a small one takes time to encode. */
 const SLICE_CHUNKS_MAX = 8;
 /** In the first bytes of a snapshot, slices have half as many chunks: cold code is much slower. */
 const WARM_UP_BYTES = 2 * 1024 * 1024;
+/**
+ * After the warm-up, a slice goes on for this time, up to this size. Each slice waits for the disk
+ * and for the event loop, so with small ones a busy node would write its log faster than this.
+ */
+const SLICE_MS = 4;
+const LARGE_SLICE_BYTES = 4 * 1024 * 1024;
 
 /**
  * Writes a snapshot file in slices. Each slice is encoded when the one before is on disk, which
@@ -27,16 +30,18 @@ const WARM_UP_BYTES = 2 * 1024 * 1024;
 export class SnapshotWriter {
   private readonly disk: Disk;
   private readonly name: string;
-  private readonly chunks: Iterator<Uint8Array>;
+  private readonly now: (() => number) | undefined;
+  private chunks: Iterator<Uint8Array>;
   private readonly encoder: SnapshotEncoder;
   private bytes = 0;
   private aborted = false;
 
   /** The file `name` must not exist. */
-  constructor(disk: Disk, name: string, { meta, chunks }: SnapshotSource) {
+  constructor(disk: Disk, name: string, { meta, chunks, now }: SnapshotSource) {
     this.disk = disk;
     this.name = name;
     this.chunks = chunks;
+    this.now = now;
     this.encoder = new SnapshotEncoder(meta);
   }
 
@@ -48,6 +53,8 @@ export class SnapshotWriter {
   /** Removes the file, and does not call `done`. Has no effect after `done`. */
   abort(): void {
     this.aborted = true;
+    // They keep the state in memory.
+    this.chunks = [].values();
   }
 
   private writeSlice(parts: Uint8Array[], done: (bytes: number | null) => void): void {
@@ -64,9 +71,13 @@ export class SnapshotWriter {
 
   /** Adds chunks until the slice is full. Returns whether the snapshot is complete. */
   private fill(parts: Uint8Array[]): boolean {
-    const chunksMax = this.bytes < WARM_UP_BYTES ? SLICE_CHUNKS_MAX / 2 : SLICE_CHUNKS_MAX;
+    const isWarm = this.bytes >= WARM_UP_BYTES;
+    const chunksMax = isWarm ? SLICE_CHUNKS_MAX : SLICE_CHUNKS_MAX / 2;
+    const now = isWarm ? this.now : undefined;
+    const until = (now?.() ?? 0) + SLICE_MS;
     let bytes = 0;
-    for (let count = 0; count < chunksMax && bytes < SLICE_BYTES; count++) {
+    const hasTime = () => now !== undefined && bytes < LARGE_SLICE_BYTES && now() < until;
+    for (let count = 0; (count < chunksMax && bytes < SLICE_BYTES) || hasTime(); count++) {
       const chunk = this.chunks.next();
       if (chunk.done === true) {
         parts.push(this.encoder.end());

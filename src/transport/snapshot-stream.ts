@@ -80,15 +80,20 @@ export class SnapshotStream {
     const { snapshot, progressTimeoutMs } = this.#options;
     let offset = 0;
     let repeats = 0;
+    let next = this.#read(offset);
     while (offset < snapshot.bytes) {
-      const data = await this.#read(offset);
+      const data = await next;
       if (data.length === 0) return false; // The file is shorter than expected.
+      // The disk reads the next chunk while this one is sent.
+      const end = offset + data.length;
+      if (end < snapshot.bytes && !this.#finished) next = this.#read(end);
       const giveUpAt = performance.now() + progressTimeoutMs;
       const reply = await this.#sendUntil(giveUpAt, { offset, data });
       if (reply?.type !== "want") return false;
       if (reply.offset <= offset) repeats += 1;
       if (repeats > REPEATS_MAX) return false;
       offset = reply.offset;
+      if (offset !== end && offset < snapshot.bytes) next = this.#read(offset);
     }
     return true;
   }

@@ -24,7 +24,7 @@ import { nothingSaved } from "../raft/defaults.ts";
 
 const n1 = "n1" as NodeId;
 const n2 = "n2" as NodeId;
-const LIMITS = { entries: 100, logBytes: 1e6, trailingEntries: 0 };
+const LIMITS = { entries: 100, logBytes: 1e6, trailingEntries: 0, besideBytesMax: 1000 };
 /** What is sent at once: a few parts make up the whole. */
 const PART_BYTES = 64;
 
@@ -54,6 +54,9 @@ let deferred: (() => void)[];
 let headroom: { canSave: boolean; shouldSave: boolean };
 /** The state as chunks, once a snapshot was installed. */
 let state: string[];
+let heldBytes: number;
+/** What the state machine was asked to do. */
+let calls: string[];
 
 beforeEach(() => {
   rig = openRig();
@@ -62,6 +65,8 @@ beforeEach(() => {
   inputs = [];
   state = [];
   deferred = [];
+  heldBytes = 0;
+  calls = [];
   headroom = { canSave: true, shouldSave: false };
   snapshots = new Snapshots({
     id: n1,
@@ -69,12 +74,19 @@ beforeEach(() => {
     store: rig.storage.snapshots,
     headroom,
     machine: {
+      get heldBytes() {
+        return heldBytes;
+      },
+      clear: () => calls.push("clear"),
       settle: () => true,
       freeze: () => ({ chunks: () => [text("own")].values(), release: () => {} }),
       restorer: () => {
         const chunks: string[] = [];
         return {
-          feed: (chunk) => chunks.push(new TextDecoder().decode(chunk)),
+          feed: (chunk) => {
+            calls.push("feed");
+            chunks.push(new TextDecoder().decode(chunk));
+          },
           commit: () => {
             state = chunks;
           },
@@ -142,6 +154,18 @@ test("is offered to Raft when its last part and its name are durable, and not ea
   const [input] = inputs;
   const message = input?.type === "message" ? input.message : null;
   snapshots.install(must(message?.type === "snapshot" ? message.meta : null, "a snapshot"));
+  expect(state).toEqual(["the state", "and more of it"]);
+});
+
+test("replaces a large state only after that was freed, and stays on disk until then", () => {
+  heldBytes = LIMITS.besideBytesMax + 1;
+  const file = fileOfAnother();
+  send(file, sendAllButLast(file));
+  rig.pump.settle();
+  // The first chunk says whether this version can read the state.
+  expect(calls.splice(0)).toEqual(["feed"]);
+  snapshots.install(inputs[0].message.meta);
+  expect(calls).toEqual(["clear", "feed", "feed"]);
   expect(state).toEqual(["the state", "and more of it"]);
 });
 

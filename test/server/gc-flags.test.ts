@@ -27,15 +27,16 @@ describe("the flags of the collector", () => {
     expect(gcFlags("15.0.1-node.1", HEAP)).not.toContain(ACCOUNTED);
   });
 
-  test("versions that cannot do so get no flags", () => {
-    expect(gcFlags("12.4.254.21-node.33", HEAP)).toEqual([]);
-    expect(gcFlags("13.5.1-node.1", HEAP)).toEqual([]);
+  test("versions that cannot do so limit the growth of the heap alone", () => {
+    expect(gcFlags("12.4.254.21-node.33", heapOf(4096))).toEqual(["--heap-growing-percent=20"]);
+    expect(gcFlags("13.5.1-node.1", heapOf(96))).toEqual(["--heap-growing-percent=200"]);
   });
 
   test("a small heap may grow by more than a large one, and less where memory is scarce", () => {
     const growth = (used: number, limit?: number) => gcFlags("14.8.100.1", heapOf(used, limit));
-    expect(growth(64)).toEqual(["--heap-growing-percent=200"]);
-    expect(growth(1024)).toEqual(["--heap-growing-percent=20"]);
+    expect(growth(64)).toEqual(["--heap-growing-percent=150"]);
+    expect(growth(64, 24_000)).toEqual(["--heap-growing-percent=150"]);
+    expect(growth(1024)).toEqual(["--heap-growing-percent=16"]);
     expect(growth(64, 512)).toEqual(["--heap-growing-percent=25"]);
   });
 });

@@ -94,6 +94,10 @@ export class SimDisk implements Disk {
     return bytes.slice(range.offset, range.offset + range.length);
   }
 
+  size(name: string): number {
+    return this.read(name).length;
+  }
+
   readAt(name: string, range: Range, done: (bytes: Uint8Array) => void): void {
     this.run({ kind: "read", name, bytes: range.length }, () => {
       // Before a removal that waits for it.

@@ -152,6 +152,23 @@ describe("writing", () => {
     expect(pump.began.length).toBe(slices);
   });
 
+  test.each([
+    ["up to 4 MiB where chunks take no time", 0, 16 + 2],
+    ["but not beyond its time", 1, 16 + 25],
+  ])("takes more chunks a slice with a clock, %s", (_how, msPerChunk, slices) => {
+    const pump = new Pump();
+    const chunk = new Uint8Array(32 * 1024);
+    let time = 0;
+    function* chunks() {
+      for (let count = 0; count < 260; count++, time += msPerChunk) yield chunk;
+    }
+    const source = { meta: meta(1, 1), chunks: chunks(), now: () => time };
+    const disk = { tryAppend: (name, _parts, done) => pump.schedule({ name }, () => done(true)) };
+    new SnapshotWriter(disk, "x.tmp", source).start(() => {});
+    pump.settle();
+    expect(pump.began.length).toBe(slices);
+  });
+
   test("can be given up, and leaves nothing", () => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);

@@ -1,0 +1,41 @@
+/**
+ * Finds the segments of the log that a start need not read, as the snapshot has all their entries.
+ * They stay on disk in case that snapshot is damaged, and the scrub checks them.
+ */
+import type { Index } from "../raft/types.ts";
+import { readStart } from "./batch.ts";
+import type { Disk } from "./disk.ts";
+import { SECTOR_BYTES } from "./sector.ts";
+import { type Segment, segmentName } from "./segment.ts";
+
+/** Less is read anyway: that takes little time, and followers that lag may need the entries. */
+export const COVERED_BYTES_MIN = 8 * 1024 * 1024;
+
+/**
+ * The segments directly before the newest one that begins at or before `index`, oldest first.
+ * `sequences` are those of all segments, in order.
+ */
+export function coveredSegments(
+  disk: Disk,
+  sequences: readonly number[],
+  index: Index,
+): readonly Segment[] {
+  for (let at = sequences.length - 1; at > 0; at--) {
+    const first = sequences[at] ?? 0;
+    if (sequences[at - 1] !== first - 1) break;
+    const name = segmentName(first);
+    const start = readStart(disk.read(name, { offset: 0, length: SECTOR_BYTES }), first);
+    if (start === null || start.position.index > index) continue;
+    // The last append may be unfinished, and the log cannot begin with that.
+    if (at === sequences.length - 1 && start.end >= disk.size(name)) continue;
+    const covered = sequences
+      .filter((sequence, place) => place < at && first - sequence === at - place)
+      .map((sequence) => {
+        const bytes = disk.size(segmentName(sequence));
+        return { sequence, bytes, lastIndex: start.position.index };
+      });
+    const total = covered.reduce((sum, { bytes }) => sum + bytes, 0);
+    return total >= COVERED_BYTES_MIN ? covered : [];
+  }
+  return [];
+}
