@@ -7,4 +7,6 @@ try {
   process.stderr.write(`${(error as Error).message}\n`);
   process.exit(1);
 }
+// Before the program is loaded, as the process may start again.
+(await import("./server/heap-limit.ts")).ensureHeapLimit();
 await import("./main.ts");

@@ -27,10 +27,14 @@ import { normalizeVariables, variableWarnings } from "./cli/variables.ts";
 import { addWatchCommand } from "./cli/watch-command.ts";
 import { InputError } from "./lib/node-text.ts";
 import { addEtcdCommand, etcdArguments, runAsEtcd } from "./server/as-etcd/etcd-command.ts";
+import { ensureHeapLimit } from "./server/heap-limit.ts";
 import { addInspectCommand } from "./server/offline/inspect-command.ts";
 import { addRecoverCommand } from "./server/offline/recover-command.ts";
 import { addRestoreCommand } from "./server/offline/restore-command.ts";
 import { addServeCommand } from "./server/serve-command.ts";
+
+// The single executable and the source begin here, not in bin.ts.
+ensureHeapLimit();
 
 const program = new AdvisingCommand("quorate")
   .description("A linearizable, replicated key-value server, and its client.")

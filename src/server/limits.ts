@@ -1,19 +1,22 @@
 /** Limits that no operator needs to set, each with its reason. */
-import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import type { Config } from "./config.ts";
+import { machineBytes } from "./heap-limit.ts";
 import type { SnapshotLimits } from "../node/snapshots.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { DiskSpace } from "../storage/disk.ts";
 
 const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
 
 /** The log continues in a new file after this size, so that old files can be removed. */
 export const SEGMENT_BYTES_MAX = 64 * MIB;
-/** The share of the disk for the log before a snapshot, and the same again for history. */
+/** The share of the disk for the log before a snapshot, and for history if space is scarce. */
 const DISK_SHARE = 1 / 32;
-const HISTORY_BYTES_MAX = 64 * MIB;
+const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
+/** The share of the disk for history. The default quota leaves no more room for it. */
+const HISTORY_DISK_SHARE = 1 / 8;
 /** How long a stopping node waits for running requests. */
 export const DRAIN_MS = 5_000;
 
@@ -21,10 +24,11 @@ export const DRAIN_MS = 5_000;
 const IDLE_BYTES = 40 * MIB;
 /**
  * The share of the remaining memory for data. History and stored responses take up to 0.4 times as
- * much, all data exists twice while a snapshot is received, and the log and the garbage collector
- * need memory too.
+ * much, and the log, clients, the garbage collector and the page cache need memory too.
  */
 const QUOTA_SHARE = 0.25;
+/** An operator may give data up to this share of the machine without a warning. */
+const QUOTA_SHARE_MAX = 0.5;
 /**
  * The share of the disk for data, which is there in two snapshots and the log. Free space is
  * checked only once a second, and clients can fill a small disk faster than that.
@@ -34,11 +38,17 @@ const QUOTA_BYTES_MIN = 4 * MIB;
 /** The share of the memory for requests and responses, but enough for some of the largest. */
 const CLIENTS_SHARE = 1 / 16;
 const CLIENTS_BYTES_MIN = 32 * MIB;
+const CLIENTS_BYTES_MAX = 256 * MIB;
+/** The share of the memory for an old state while a received snapshot is loaded beside it. */
+const BESIDE_SHARE = 1 / 16;
+const BESIDE_BYTES_MAX = 64 * MIB;
 /** The share of the memory for the log before a snapshot. */
 const LOG_SHARE = 1 / 16;
 /** The shares of the memory and of the disk for the log while a snapshot is written. */
 const LOG_SHARE_MAX = 1 / 4;
 const LOG_DISK_SHARE_MAX = 1 / 8;
+/** Beyond a gigabyte, the log may grow to this share of the quota. */
+const LOG_QUOTA_SHARE_MAX = 1 / 2;
 const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** About twenty times what the smallest log entry takes in V8's heap. */
 const ENTRY_SHARE_BYTES = 5_000;
@@ -46,16 +56,18 @@ const ENTRY_SHARE_BYTES = 5_000;
 /** The part of V8's heap that only new objects can use: three times 32 MiB. */
 const YOUNG_BYTES = 96 * MIB;
 
-/** The memory for this process. Small values are in V8's heap, which may exceed the machine. */
+/**
+ * The memory for this process. Keys and small values are in V8's heap, whose limit is that of the
+ * machine unless the operator has set one: see heap-limit.ts.
+ */
 function availableBytes(): number {
-  const container = process.constrainedMemory();
-  const machine = container > 0 ? Math.min(container, totalmem()) : totalmem();
-  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machine);
+  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineBytes());
 }
 
 /** How much memory the requests and responses of all clients may take. */
 export function clientMemoryBytes(): number {
-  return Math.max(Math.floor(availableBytes() * CLIENTS_SHARE), CLIENTS_BYTES_MIN);
+  const bytes = Math.min(Math.floor(availableBytes() * CLIENTS_SHARE), CLIENTS_BYTES_MAX);
+  return Math.max(bytes, CLIENTS_BYTES_MIN);
 }
 
 /** How much data this node can hold, as `src/kv/quota.ts` counts it. */
@@ -71,14 +83,17 @@ function memoryQuotaBytes(): number {
 /** A warning if the quota may need more memory than this node has. */
 export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | null {
   const bytes = config.quotaBytes;
-  const usual = memoryQuotaBytes();
-  if (bytes === null || bytes <= usual) return null;
-  const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE) / MIB);
-  const available = Math.floor(availableBytes() / MIB);
+  const available = availableBytes();
+  const most = Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX);
+  if (bytes === null || bytes <= Math.max(most, QUOTA_BYTES_MIN)) return null;
+  const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE_MAX) / MIB);
+  const isHeapShort = needed * MIB <= machineBytes();
+  const remedy = isHeapShort
+    ? `raise the limit of the heap: NODE_OPTIONS=--max-old-space-size=${needed}`
+    : "give the machine or container more memory";
   return (
-    `--quota-bytes ${bytes} may be too much for this node's memory: with values of up to 4 KiB ` +
-    `it needs ${needed} MiB, and has ${available}. Use ${usual} or less, or allow more memory: ` +
-    `NODE_OPTIONS=--max-old-space-size=${needed}`
+    `--quota-bytes ${bytes} may be too much for this node's memory: it needs ${needed} MiB, and ` +
+    `has ${Math.floor(available / MIB)}. Use ${Math.max(most, QUOTA_BYTES_MIN)} or less, or ${remedy}`
   );
 }
 
@@ -92,10 +107,12 @@ export function fitted(config: Config, { total }: DiskSpace): Config {
 /** The settings of the service. The disk must have room for history, besides the data. */
 export function serviceSettings(config: Config) {
   const { diskQuotaBytes, historySeconds, valueBytes, clientRequests } = config;
-  const bytesMax = Math.min(HISTORY_BYTES_MAX, (diskQuotaBytes ?? UNLIMITED) * DISK_SHARE);
+  const diskBytes = diskQuotaBytes ?? UNLIMITED;
+  const bytesMax = Math.floor(diskBytes * HISTORY_DISK_SHARE);
+  const scarceBytesMax = Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes * DISK_SHARE));
   const ageMs = historySeconds * 1_000;
   return {
-    retention: ageMs === 0 ? null : { ageMs, bytesMax: Math.floor(bytesMax) },
+    retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax },
     isQuotaSet: config.quotaBytes !== null,
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
@@ -106,9 +123,10 @@ export function serviceSettings(config: Config) {
 }
 
 /** How much the log may grow while a snapshot is written. */
-function logBytesMax({ diskQuotaBytes }: Config): number {
-  const ofDisk = (diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
-  return Math.floor(Math.min(availableBytes() * LOG_SHARE_MAX, ofDisk));
+function logBytesMax(config: Config): number {
+  const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
+  const ofQuota = Math.max(GIB, quotaBytes(config) * LOG_QUOTA_SHARE_MAX);
+  return Math.floor(Math.min(availableBytes() * LOG_SHARE_MAX, ofDisk, ofQuota));
 }
 
 export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
@@ -152,5 +170,6 @@ export function snapshotLimits(config: Config): SnapshotLimits {
     logBytes: config.snapshotBytes,
     // A node that was away for a moment needs no snapshot, as the log has what it lacks.
     trailingEntries: Math.floor(entries / 2),
+    besideBytesMax: Math.min(availableBytes() * BESIDE_SHARE, BESIDE_BYTES_MAX),
   };
 }

@@ -1,6 +1,8 @@
 /** What a node can hold, as its memory and its disk allow. */
 import { expect, test } from "vitest";
-import { largeQuotaLine, quotaBytes } from "../../src/server/limits.ts";
+import { KvStore } from "../../src/kv/store.ts";
+import { largeQuotaLine, quotaBytes, serviceSettings } from "../../src/server/limits.ts";
+import { apply, put } from "../kv/fixtures.ts";
 
 test("a quota that needs more memory than the node has is warned of, with one that fits", () => {
   const usual = quotaBytes({ quotaBytes: null, diskQuotaBytes: null });
@@ -8,11 +10,26 @@ test("a quota that needs more memory than the node has is warned of, with one th
   expect(largeQuotaLine({ quotaBytes: usual })).toBe(null);
   const line = largeQuotaLine({ quotaBytes: 4 * usual });
   expect(line).toContain(`--quota-bytes ${4 * usual} may be too much`);
-  expect(line).toContain(`Use ${usual} or less`);
+  const most = Number(/Use (\d+) or less/.exec(line ?? "")?.[1]);
+  expect(Math.round(most / usual)).toBe(2);
+  expect(largeQuotaLine({ quotaBytes: most })).toBe(null);
 });
 
 test("data takes a quarter of a small disk, unless the operator sets a quota", () => {
   const diskQuotaBytes = 60_000_000;
   expect(quotaBytes({ quotaBytes: null, diskQuotaBytes })).toBe(15_000_000);
   expect(quotaBytes({ quotaBytes: 20_000_000, diskQuotaBytes })).toBe(20_000_000);
+});
+
+test("young history stays while the quota has room, unless a disk is nearly full", () => {
+  const { retention } = serviceSettings({ diskQuotaBytes: 100e9, historySeconds: 300 });
+  expect(retention.bytesMax).toBeGreaterThanOrEqual(100e9 / 8);
+  const store = new KvStore();
+  apply(store, put("a", "1"), put("a", "2"), put("a", "3"));
+  const due = () => store.compactionDue(store.clusterTime, { ...retention, scarceBytesMax: 1 });
+  expect(due()).toBe(4);
+  apply(store, { type: "quota", bytes: 1e9, isDiskLow: false });
+  expect(due()).toBe(null);
+  apply(store, { type: "quota", bytes: 1e9, isDiskLow: true });
+  expect(due()).toBe(4);
 });

@@ -1,0 +1,44 @@
+/** When a process replaces itself to get a larger heap. */
+import { expect, test } from "vitest";
+import { environmentFor, type Launch } from "../../src/server/heap-limit.ts";
+
+const GIB = 1024 ** 3;
+const usual: Launch = {
+  names: ["node", "/usr/bin/quorate"],
+  args: ["serve"],
+  execArgv: [],
+  env: { HOME: "/root" },
+  heapLimitBytes: 4 * GIB,
+  machineBytes: 24 * GIB,
+};
+
+test("a node gets the memory of its machine, once", () => {
+  const env = environmentFor(usual);
+  expect(env).toMatchObject({ HOME: "/root", NODE_OPTIONS: "--max-old-space-size=24576" });
+  expect(environmentFor({ ...usual, env })).toBeNull();
+});
+
+test("so does a program named etcd, and a restore", () => {
+  expect(environmentFor({ ...usual, names: ["node", "/bin/etcd"], args: [] })).not.toBeNull();
+  expect(environmentFor({ ...usual, args: ["restore", "file"] })).not.toBeNull();
+});
+
+test("other options of Node.js and of the allocator stay", () => {
+  const env = { NODE_OPTIONS: "--use-openssl-ca", MALLOC_TRIM_THRESHOLD_: "1" };
+  expect(environmentFor({ ...usual, env })).toMatchObject({
+    NODE_OPTIONS: "--use-openssl-ca --max-old-space-size=24576",
+    MALLOC_TRIM_THRESHOLD_: "1",
+  });
+});
+
+test.each<[string, Partial<Launch>]>([
+  ["it is a client", { args: ["get", "serve"] }],
+  ["its heap is large enough", { machineBytes: 2 * GIB }],
+  ["an option limits its heap", { execArgv: ["--max-old-space-size=128"] }],
+  ["a variable limits its heap", { env: { NODE_OPTIONS: "--max_old_space_size=128" } }],
+  ["a percentage limits its heap", { execArgv: ["--max-old-space-size-percentage=50"] }],
+  ["it is debugged", { execArgv: ["--inspect-brk"] }],
+  ["it reads an inherited file", { args: ["serve", "--config", "/dev/fd/3"] }],
+])("a process stays if %s", (_why, launch) => {
+  expect(environmentFor({ ...usual, ...launch })).toBeNull();
+});
