@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity screenshots proto site site-preview npm docker
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -118,6 +118,9 @@ bench-scaling: $(stamp) ## Measure how CPU and memory grow from N to 10 N keys, 
 
 bench-protected: $(stamp) ## Measure what TLS and users cost, here and in etcd
 	@node_modules/.bin/node bench/etcd/protected.ts
+
+bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
+	@node_modules/.bin/node bench/capacity/main.ts
 
 screenshots: $(stamp) ## Make the pictures in docs/images anew, with Chromium
 	@node_modules/.bin/node dev/screenshots.ts

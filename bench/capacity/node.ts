@@ -1,0 +1,92 @@
+/** A node as an operator starts it: the built program, without options for Node.js. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { end } from "../cluster.ts";
+
+const POLL_MS = 50;
+const PATIENCE_MS = 600_000;
+
+interface NodeOptions {
+  readonly program: string;
+  readonly folder: string;
+  readonly name: string;
+  /** For clients. The port for peers is 5 higher. */
+  readonly port: number;
+  readonly flags: readonly string[];
+}
+
+export class Node {
+  readonly name: string;
+  readonly url: string;
+  readonly #options: NodeOptions;
+  #child: ChildProcess | null = null;
+
+  constructor(options: NodeOptions) {
+    this.#options = options;
+    this.name = options.name;
+    this.url = `http://127.0.0.1:${options.port}`;
+  }
+
+  /** Runs a command of the program on the data directory of this node. */
+  spawn(...command: readonly string[]): ChildProcess {
+    const { program, folder, name, port } = this.#options;
+    const args = [program, ...command, "--name", name, "--data-dir", join(folder, name)];
+    args.push("--peer-url", `http://127.0.0.1:${port + 5}`);
+    const output = command[0] === "serve" ? "inherit" : "ignore";
+    this.#child = spawn(process.execPath, args, { stdio: ["pipe", output, "inherit"] });
+    return this.#child;
+  }
+
+  /** Resolves when the node is ready. */
+  async start(): Promise<void> {
+    const { port, flags } = this.#options;
+    const args = ["--log-level", process.env["LOG_LEVEL"] || "error", ...flags];
+    args.push("--client-listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + 5}`);
+    const child = this.spawn("serve", ...args);
+    await until(async () => {
+      if (child.exitCode !== null || child.signalCode !== null)
+        throw new Error(`${this.name} exited`);
+      const response = await fetch(`${this.url}/readyz`).catch(() => null);
+      await response?.text();
+      return response?.ok === true;
+    });
+  }
+
+  async kill(): Promise<void> {
+    if (this.#child !== null) await end(this.#child, "SIGKILL");
+  }
+
+  wipe(): void {
+    rmSync(join(this.#options.folder, this.name), { recursive: true, force: true });
+  }
+
+  status() {
+    return this.#ask("GET", "/v1/status");
+  }
+
+  saveSnapshot() {
+    return this.#ask("POST", "/v1/admin/snapshot");
+  }
+
+  /** The most resident memory since the start of the process. */
+  peakBytes(): number {
+    const status = readFileSync(`/proc/${this.#child?.pid}/status`, "utf8");
+    return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
+  }
+
+  async #ask(method: string, path: string) {
+    const response = await fetch(this.url + path, { method });
+    if (!response.ok) throw new Error(`${path} of ${this.name}: ${await response.text()}`);
+    return response.json();
+  }
+}
+
+export async function until(holds: () => Promise<boolean>): Promise<void> {
+  const deadline = performance.now() + PATIENCE_MS;
+  while (!(await holds())) {
+    if (performance.now() > deadline) throw new Error("a node has not caught up in time");
+    await sleep(POLL_MS);
+  }
+}
