@@ -205,8 +205,9 @@ function urlOf(
   // The image sets this. Unlike QUORATE_CLIENT_URL, it follows the port and overrides no setting.
   const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
   if (byDefault && first) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
+  const place = first?.host ?? "a socket";
   throw new ConfigError(
-    `${flag} is needed where a node listens on ${first?.host ?? "a socket"}: say how others reach it`,
+    `${flag} is needed where a node listens on ${place}: say how others reach it`,
   );
 }
 

@@ -286,7 +286,7 @@ export const settings = {
   },
   backupTo: {
     value: "place",
-    help: "Where to store scheduled backups: a directory shared by all nodes, or s3://bucket/prefix.",
+    help: "Where to store scheduled backups: a shared directory, or s3://bucket/prefix.",
     byDefault: "none",
     parse: backupPlace(),
     unset: null,
@@ -324,7 +324,7 @@ export const settings = {
   },
   authToken: {
     value: "kind",
-    help: "The type of token for etcd clients: simple, or jwt,sign-method=RS256,priv-key=file,ttl=5m.",
+    help: "The tokens for etcd clients: simple, or jwt,sign-method=RS256,priv-key=file,ttl=5m.",
     byDefault: "simple",
     parse: z.string().regex(/^(simple|jwt)\s*(,|$)/, "use simple, or jwt,sign-method=RS256,…"),
   },

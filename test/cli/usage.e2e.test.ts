@@ -141,7 +141,7 @@ test.each([["serve", "--help"], ["--version"]])(
 test("the help of serve names every setting, its variable and its default", async () => {
   const { stdout } = await quorate(["serve", "--help"]);
   const words = stdout.replace(/\s+/g, " ");
-  expect(words).toContain("--client-listen <host:port>");
+  expect(words).toContain("--client-listen <host:port,…>");
   expect(words).toContain("(default: 127.0.0.1:4001, env: QUORATE_CLIENT_LISTEN)");
 });
 

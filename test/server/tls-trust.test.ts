@@ -126,7 +126,7 @@ test("a list may be in DER, expired, and from only one of the authorities", asyn
   expect(warnings.join()).toMatch(/revocation list .* has expired/);
 });
 
-test("a revoked intermediate is refused, whether the client sends it or the bundle has it", async () => {
+test("a revoked intermediate is refused, whether it is sent or in the bundle", async () => {
   const list = await listOf(root, theirs);
   const sent = await clientPortWith({ "trusted-ca-file": root.pem, "client-crl-file": list });
   expect(await sent.ask(bob)).toContain("was revoked");

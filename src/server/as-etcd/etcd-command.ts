@@ -10,7 +10,7 @@ const NOTES = `
 It takes the flags, ETCD_* variables and YAML file of etcd 3.4 to 3.7. The program does the same if
 it is invoked under the name etcd. quorate etcd --help lists every flag.
 
-Example:
+Examples:
   quorate etcd --listen-client-urls http://127.0.0.1:2379 \\
     --advertise-client-urls http://127.0.0.1:2379`;
 

@@ -168,7 +168,7 @@ const table = {
   "auth-token-ttl": mapped("number", "authTokenTtl"),
   "bcrypt-cost": refused(
     "number",
-    `A cost above ${BCRYPT_COST} is not supported: passwords are hashed by scrypt, at a fixed cost.`,
+    `A cost above ${BCRYPT_COST} is not supported: Quorate uses scrypt, at a fixed cost.`,
     (cost) => Number(cost) > BCRYPT_COST,
   ),
   "enable-grpc-gateway": refused(
@@ -233,7 +233,6 @@ const WERE_EXPERIMENTAL: readonly FlagName[] = [
   "distributed-tracing-service-name",
   "downgrade-check-time",
   "enable-distributed-tracing",
-  "max-learners",
   "memory-mlock",
   "peer-skip-client-san-verification",
   "snapshot-catchup-entries",

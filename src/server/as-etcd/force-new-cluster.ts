@@ -7,8 +7,8 @@ import { recover } from "../offline/recover.ts";
 export async function forceNewCluster(config: Config, log: Log): Promise<void> {
   const { lastIndex } = await recover(config);
   log.warn(
-    `--force-new-cluster: this node is the only member of a new cluster, with its log up to entry ` +
-      `${lastIndex}. Remove the flag before the next start, and add the other members again with ` +
-      "empty data directories",
+    "--force-new-cluster: this node is the only member of a new cluster, with its log up to " +
+      `entry ${lastIndex}. Remove the flag before the next start, and add the other members ` +
+      "again with empty data directories",
   );
 }

@@ -58,6 +58,7 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
     values.set(flag, valueOf(flag, value, `${key} in ${path}`));
   };
   const entries = entriesOf(parseYaml(text, path), path);
+  if (entries.length === 0) warnings.push(`${path} has no settings: the defaults apply`);
   for (const [key, value] of entries) {
     if (TLS_BLOCKS.has(key) || ACCEPTED_KEYS.has(key)) continue;
     if (key === "discovery-config") {
@@ -67,7 +68,8 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
       set(key, [key, value]);
       if (TLS_FLAGS.has(key)) warnings.push(misplacedLine(key, path));
     } else {
-      const advice = `did you mean ${nearestName(key, [...etcdFlags.keys(), ...TLS_BLOCKS.keys()])}?`;
+      const known = [...etcdFlags.keys(), ...TLS_BLOCKS.keys()];
+      const advice = `did you mean ${nearestName(key, known)}?`;
       warnings.push(
         `${path} has the unknown key ${JSON.stringify(key)}, which is ignored: ${advice}`,
       );

@@ -7,8 +7,8 @@ export const TLS_1_3_SUITES: readonly string[] = [
   "TLS_AES_128_GCM_SHA256",
 ];
 
-const AES =
-  /^TLS_(?:(ECDHE_(?:RSA|ECDSA))|RSA)_WITH_AES_(128_CBC_SHA(?:256)?|256_CBC_SHA|128_GCM_SHA256|256_GCM_SHA384)$/;
+const AES_MODES = "128_CBC_SHA|256_CBC_SHA|128_CBC_SHA256|128_GCM_SHA256|256_GCM_SHA384";
+const AES = new RegExp(`^TLS_(?:(ECDHE_RSA|ECDHE_ECDSA)|RSA)_WITH_AES_(${AES_MODES})$`);
 const CHACHA = /^TLS_ECDHE_(RSA|ECDSA)_WITH_CHACHA20_POLY1305(?:_SHA256)?$/;
 /** etcd accepts these names, but the ciphers are broken and Node.js does not offer them. */
 const BROKEN = /^TLS_(?:ECDHE_(?:RSA|ECDSA)|RSA)_WITH_(?:RC4_128|3DES_EDE_CBC)_SHA$/;

@@ -140,7 +140,7 @@ export function tlsWarnings(config: TlsSettings): readonly string[] {
   const rules: readonly Rule[] = [
     [
       (clients || peers) && config.allowPlain,
-      "--allow-plain: anyone can still use this node without TLS. Leave it out when all use https://",
+      "--allow-plain: anyone can still use this node without TLS. Remove it when all use https://",
     ],
     [
       config.trustedCaFile !== null && !config.clientCertAuth,

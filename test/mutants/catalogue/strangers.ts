@@ -66,13 +66,15 @@ export const strangers: readonly Mutation[] = [
   {
     id: "E15-bad-certificate-is-good-enough",
     breaks: "Any certificate will do, also one that has expired or was revoked.",
-    edits: [{ file: tlsListener, from: "if (socket.authorized) return", to: "return" }],
+    edits: [{ file: tlsListener, from: "= socket.authorized", to: "= socket" }],
     tests: ["test/integration/tls.test.ts"],
   },
   {
     id: "E15-revoked-client-stays",
     breaks: "A client whose certificate was revoked goes on, as it is connected already.",
-    edits: [{ file: revocations, from: "if (this.#isRevoked(certificate)) ", to: "if (!socket) " }],
+    edits: [
+      { file: revocations, from: "if (this.#hasRevoked(chain)) socket", to: "if (!chain) socket" },
+    ],
     tests: ["test/integration/tls.test.ts"],
   },
   {

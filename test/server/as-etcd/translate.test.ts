@@ -268,7 +268,7 @@ peer-transport-security:
   });
 
   test("replaces flags and variables", () => {
-    const { config, warnings } = fromFile("", "--name=a", { ETCD_NAME: "b" });
+    const { config, warnings } = fromFile("max-wals: 5", "--name=a", { ETCD_NAME: "b" });
     expect(config.name).toBe("default");
     expect(warnings).toEqual([expect.stringMatching(/^ignored, .*: --name, ETCD_NAME$/)]);
   });
