@@ -1,5 +1,6 @@
 /** Builds the program once for all tests that start it: the bundle starts twice as fast. */
 import { rmSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join, relative } from "node:path";
 import type { TestProject } from "vitest/node";
 import { reachOf } from "./reach.ts";
@@ -13,7 +14,8 @@ function startsProgram(testFile: string): boolean {
 /** Vitest calls this before the tests. Their processes inherit the environment. */
 export default async function setup({ vitest }: TestProject): Promise<(() => void) | undefined> {
   if (!vitest.state.getPaths().some(startsProgram)) return;
-  const { bundle } = await import("../dev/bundle.ts");
+  // Loaded by Node.js itself, as Vitest has no `import.meta.resolve` here.
+  const { bundle } = createRequire(import.meta.url)("../dev/bundle.ts");
   // Its packages are looked up from there, too.
   const folder = join(ROOT, ".quorate", `program-${process.pid}`);
   process.env["TEST_PROGRAM"] = await bundle(folder);
