@@ -17,7 +17,7 @@ const allowed = {
   service: ["lib", "kv", "raft", "node", "transport", "watch", "request", "cluster"],
   http: ["lib", "kv", "watch", "request", "net", "cluster", "service"],
   grpc: ["lib", "http2", "request", "service", "etcd"],
-  etcd: ["lib", "kv", "watch", "request", "cluster", "service", "grpc"],
+  etcd: ["lib", "kv", "raft", "watch", "request", "cluster", "service", "grpc"],
   certs: ["lib"],
   // A backup is a snapshot file, which the command checks.
   cli: ["lib", "client", "storage", "certs"],

@@ -1,7 +1,6 @@
 /** The members of the cluster and their progress, as one node knows them. */
 import type { CurrentConfiguration } from "../node/node.ts";
 import type { FollowerStatus, RaftStatus } from "../raft/status.ts";
-import { isJoint } from "../raft/membership.ts";
 import type { Configuration, Member, NodeId } from "../raft/types.ts";
 
 export interface MemberView {
@@ -52,6 +51,7 @@ export interface ClusterView {
 
 export interface ViewSources extends Addresses {
   readonly current: CurrentConfiguration;
+  readonly changing: boolean;
   readonly status: RaftStatus;
 }
 
@@ -63,8 +63,8 @@ export interface Addresses {
 }
 
 export function clusterView(sources: ViewSources): ClusterView {
-  const { current, status, clientUrlOf, peerUrlOf } = sources;
-  const { configuration, index, isCommitted } = current;
+  const { current, changing, status, clientUrlOf, peerUrlOf } = sources;
+  const { configuration, index } = current;
   const { leader, term, committed, followers, lastIndex } = status;
   const progress = new Map(followers?.map((one) => [one.id, progressOf(one, lastIndex)]));
   return {
@@ -72,7 +72,7 @@ export function clusterView(sources: ViewSources): ClusterView {
     term,
     configurationIndex: index,
     committed,
-    changing: isJoint(configuration) || !isCommitted,
+    changing,
     members: configuration.members.map((member) => ({
       name: member.id,
       role: roleOf(configuration, member),

@@ -1,7 +1,9 @@
 /** Shows and changes the members of the cluster, on any node. */
+import { FORMAT_WITH_PROFILES } from "../kv/format.ts";
+import type { KvStore } from "../kv/store.ts";
 import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
 import { isDone, withoutOutgoing, type MemberChange } from "../raft/change.ts";
-import { isJoint, memberOf } from "../raft/membership.ts";
+import { hasSameMembers, isJoint, memberOf } from "../raft/membership.ts";
 import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
@@ -10,7 +12,7 @@ import type { PeerCalls } from "../transport/peer-calls.ts";
 import type { MemberQuestion, MemberReply } from "../transport/call-schemas.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { acceptMembers } from "./leader-rpc.ts";
-import type { Permissions } from "../service/auth/permissions.ts";
+import { asCallError } from "./leader-calls.ts";
 import type { Call } from "../request/call.ts";
 import { type Addresses, type ClusterView, clusterView } from "./cluster-view.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -26,14 +28,19 @@ export interface MembersDeps extends Addresses {
     | "transfer"
     | "awaitCommit"
     | "currentMembers"
+    | "committedMembers"
     | "status"
     | "entryStatus"
     | "whenReached"
   >;
-  readonly permissions: Permissions;
+  readonly store: Pick<KvStore, "format">;
+  readonly permissions: {
+    /** Does the work if the caller is an operator, and records `what` in the audit log. */
+    operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T>;
+  };
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly leaders: LeaderWatch;
-  readonly calls: Pick<PeerCalls, "members">;
+  readonly calls: Pick<PeerCalls, "members" | "catchUp">;
   readonly clock: Clock;
   /** The timeout of calls to the leader, which begins or refuses a change at once. */
   readonly callTimeoutMs: number;
@@ -41,6 +48,8 @@ export interface MembersDeps extends Addresses {
 
 /** The timeout of a call is so many election timeouts. A new leader hears every member in one. */
 const NEW_LEADER_PARTS = 4;
+/** A member that takes longer to confirm a read counts as unreachable. */
+const REACH_MS = 1_000;
 
 /** All of these are made, or none. */
 export type MemberChanges = readonly MemberChange[];
@@ -58,14 +67,20 @@ export class Members {
   readonly #waiting = new Set<() => void>();
   #leader: NodeId | null;
   #leaderSince: Millis;
+  /** The end of the last long time without a leader. Null: no leader was known yet. */
+  #ledSince: Millis | null;
 
   constructor(deps: MembersDeps) {
     const { leaders, clock } = deps;
     this.#deps = deps;
     this.#leader = leaders.leader;
     this.#leaderSince = clock.now();
+    this.#ledSince = leaders.leader === null ? null : clock.now();
     leaders.listen(() => {
-      if (leaders.leader !== this.#leader) this.#leaderSince = clock.now();
+      if (leaders.leader === this.#leader) return;
+      const wasLed = this.#ledSince !== null && (this.#leader !== null || this.#hasNewLeader());
+      if (!wasLed) this.#ledSince = clock.now();
+      this.#leaderSince = clock.now();
       this.#leader = leaders.leader;
     });
   }
@@ -78,20 +93,42 @@ export class Members {
   /** The cluster, as far as this node knows. */
   view(): ClusterView {
     const { node, clientUrlOf, peerUrlOf } = this.#deps;
-    const current = this.#current();
-    return clusterView({ current, status: node.status(), clientUrlOf, peerUrlOf });
+    const current = this.current();
+    const { configuration, isCommitted } = current;
+    const isSettled =
+      isCommitted || hasSameMembers(configuration, node.committedMembers().configuration);
+    const changing = isJoint(configuration) || !isSettled;
+    return clusterView({ current, changing, status: node.status(), clientUrlOf, peerUrlOf });
+  }
+
+  /** The id of this node. */
+  get self(): NodeId {
+    return this.#deps.leaders.self;
   }
 
   /**
-   * How long the present leader has led without a break, as far as this node knows. Throughout that
-   * time it had a quorum. The value is 0 while this node knows no leader.
+   * For how long the cluster has had a leader, and so a quorum, as far as this node knows. A change
+   * of leader within an election timeout is no break. 0: this node knows no leader.
    */
   get leaderMs(): number {
-    return this.#leader === null ? 0 : this.#deps.clock.now() - this.#leaderSince;
+    if (this.#leader === null || this.#ledSince === null) return 0;
+    return this.#deps.clock.now() - this.#ledSince;
+  }
+
+  /** Resolves when `current` has every change that was acknowledged before the call. */
+  async catchUp({ deadline }: MemberCall): Promise<void> {
+    await this.#deps.freshness.caughtUp(deadline);
+  }
+
+  /** Whether the member responds now, and is in contact with the leader. */
+  async isReachable(id: NodeId): Promise<boolean> {
+    if (id === this.self) return true;
+    const reply = await this.#deps.calls.catchUp(id, null, REACH_MS).catch(asCallError);
+    return reply instanceof PeerCallError ? reply.isUnknownPath : reply;
   }
 
   #areDone(changes: MemberChanges): boolean {
-    const { configuration, isCommitted } = this.#current();
+    const { configuration, isCommitted } = this.current();
     return isCommitted && changes.every((change) => isDone(configuration, change));
   }
 
@@ -105,7 +142,9 @@ export class Members {
     return this.#operate(call, what, () => this.#change(changes, call));
   }
 
-  async #change(changes: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
+  async #change(wanted: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
+    const hasProfiles = this.#deps.store.format >= FORMAT_WITH_PROFILES;
+    const changes = hasProfiles ? wanted : wanted.map(({ profile: _profile, ...rest }) => rest);
     const wasDone = this.#areDone(changes);
     let outcome: ChangeOutcome = "lost";
     while (outcome === "lost") {
@@ -122,9 +161,8 @@ export class Members {
 
   /** The leader takes what any member asks, so this node must know who may do what by now. */
   async #operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T> {
-    const { freshness, permissions } = this.#deps;
-    await freshness.caughtUp(call.deadline);
-    return permissions.operate(call, what, work);
+    await this.catchUp(call);
+    return this.#deps.permissions.operate(call, what, work);
   }
 
   /** Resolves to the position of the entry that begins the change. */
@@ -245,19 +283,19 @@ export class Members {
 
   /** No change is in progress. */
   #isSettled(): boolean {
-    const { configuration, isCommitted } = this.#current();
+    const { configuration, isCommitted } = this.current();
     return isCommitted && !isJoint(configuration);
   }
 
-  /** A removed node gets the joint configuration, and never the final one: so that is derived. */
-  #current(): CurrentConfiguration {
+  /** The newest configuration. A removed node never gets the final one, so that is derived. */
+  current(): CurrentConfiguration {
     const { configuration, index, isCommitted } = this.#deps.node.currentMembers();
     if (!this.#deps.leaders.isRemoved) return { configuration, index, isCommitted };
     return { configuration: withoutOutgoing(configuration), index, isCommitted: true };
   }
 
   #mustKnow(id: NodeId): void {
-    if (memberOf(this.#current().configuration, id) !== undefined) return;
+    if (memberOf(this.current().configuration, id) !== undefined) return;
     throw new ServiceError("MEMBER_NOT_FOUND", `${id} is no member`);
   }
 

@@ -1,16 +1,48 @@
 /** What all handlers share: the service, and who this node is in the words of etcd. */
-import { createHash } from "node:crypto";
 import type { MessageInitShape } from "@bufbuild/protobuf";
-import type { MemberView } from "../cluster/cluster-view.ts";
+import { etcdClusterId, memberIdOf } from "../cluster/node-member-ids.ts";
+import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
+import type { Configuration, Member, NodeId, Profile } from "../raft/types.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
-import type { MemberSchema, ResponseHeaderSchema } from "./proto/etcd_pb.ts";
+import type { ResponseHeaderSchema } from "./proto/etcd_pb.ts";
 
 export interface BackendOptions {
   readonly gate: Gate;
-  readonly name: string;
   /** The id of the cluster; null: not known yet. */
   readonly cluster: () => string | null;
+  /** Left out: the defaults of `quorate serve`. */
+  readonly settings?: MemberSettings;
+}
+
+export interface MemberSettings {
+  /** Whether the node was started as `quorate etcd`. */
+  readonly isEtcd: boolean;
+  readonly maxLearners: number;
+  /** Of this node, which may not have published it yet. */
+  readonly profile?: Profile;
+}
+
+/** The ids that follow from one configuration. */
+interface Ids {
+  readonly configuration: Configuration;
+  readonly cluster: string;
+  readonly clusterId: bigint;
+  readonly own: bigint;
+}
+
+/** A member as etcd describes it. */
+export interface EtcdMember {
+  readonly ID: bigint;
+  readonly name: string;
+  readonly peerURLs: string[];
+  readonly clientURLs: string[];
+  readonly isLearner: boolean;
+}
+
+/** A member that becomes a voter by itself is one already, for clients of etcd. */
+export function isLearnerIn({ learners }: Configuration, { id, isJoining }: Member): boolean {
+  return learners.includes(id) && !isJoining;
 }
 
 export type Header = MessageInitShape<typeof ResponseHeaderSchema>;
@@ -20,7 +52,7 @@ export const ETCD_VERSION = "3.7.4";
 
 export class Backend {
   readonly #options: BackendOptions;
-  readonly #ids = new Map<string, bigint>();
+  #ids: Ids | null = null;
 
   constructor(options: BackendOptions) {
     this.#options = options;
@@ -42,8 +74,13 @@ export class Backend {
     return service;
   }
 
-  get name(): string {
-    return this.#options.name;
+  /** The id of this node. */
+  get name(): NodeId {
+    return this.#answering.members.self;
+  }
+
+  get settings(): MemberSettings {
+    return this.#options.settings ?? { isEtcd: false, maxLearners: 1 };
   }
 
   /** `revision`: that of the store, unless the answer is about another one. */
@@ -52,46 +89,68 @@ export class Backend {
   }
 
   headerWithoutRevision(): Header {
-    return {
-      clusterId: this.#idOf(""),
-      memberId: this.#idOf(this.#options.name),
-      raftTerm: BigInt(this.#answering.leadership.term),
-    };
+    const { clusterId, own: memberId } = this.#currentIds();
+    return { clusterId, memberId, raftTerm: BigInt(this.#answering.leadership.term) };
   }
 
-  /** A member as etcd names it. All nodes give it the same id. */
-  member({ name, peerUrl, clientUrl, role }: MemberView): MessageInitShape<typeof MemberSchema> {
-    return {
-      ID: this.#idOf(name),
-      // Until a member has joined, etcd knows no name and no client URLs of it.
-      name: clientUrl === null ? "" : name,
-      peerURLs: [peerUrl],
-      clientURLs: clientUrl === null ? [] : [clientUrl],
-      isLearner: role === "learner",
-    };
+  /** All members, ordered by id as in etcd. */
+  members(): EtcdMember[] {
+    const { configuration, cluster } = this.#currentIds();
+    const views = this.#answering.members.view().members;
+    const all = configuration.members.map((member, at) => ({
+      ID: memberIdOf(cluster, member),
+      ...(isAnnounced(configuration, member)
+        ? { name: "", clientURLs: [] }
+        : this.#attributesOf(member, views[at]?.clientUrl ?? null)),
+      peerURLs: [...peerUrlsOf(member)],
+      isLearner: isLearnerIn(configuration, member),
+    }));
+    return all.toSorted((a, b) => (a.ID < b.ID ? -1 : 1));
   }
 
-  members(): MessageInitShape<typeof MemberSchema>[] {
-    return this.#answering.members.view().members.map((member) => this.member(member));
+  memberWith(id: bigint): Member | undefined {
+    const { configuration, cluster } = this.#currentIds();
+    return configuration.members.find((member) => memberIdOf(cluster, member) === id);
   }
 
-  /** The name of the member with this id; null: no member has it. */
-  nameOf(id: bigint): string | null {
-    const { members } = this.service.members.view();
-    return members.find(({ name }) => this.#idOf(name) === id)?.name ?? null;
+  /** The id of the member that is this node. Null, which stands for no leader, is 0. */
+  idOf(node: NodeId | null): bigint {
+    if (node === null) return 0n;
+    const { configuration, cluster, own } = this.#currentIds();
+    if (node === this.name) return own;
+    return memberIdOf(cluster, configuration.members.find(({ id }) => id === node) ?? { id: node });
   }
 
-  idOf(name: string | null): bigint {
-    return name === null ? 0n : this.#idOf(name);
+  /** Whether this node is a learner for clients of etcd. */
+  get isLearner(): boolean {
+    const { configuration } = this.#currentIds();
+    return configuration.members.some((member) => {
+      return member.id === this.name && isLearnerIn(configuration, member);
+    });
   }
 
-  /** Of a member; of the cluster without a name. */
-  #idOf(name: string): bigint {
+  /** `heardUrl`: the client URL that the member has sent, as older versions publish none. */
+  #attributesOf({ id, profile }: Member, heardUrl: string | null) {
+    const known = (id === this.name && this.settings.profile) || profile;
+    if (known?.clientUrls.length) return { name: known.name, clientURLs: [...known.clientUrls] };
+    // In etcd a member has no name until it has started.
+    if (heardUrl === null) return { name: "", clientURLs: [] };
+    return { name: known?.name || id, clientURLs: [heardUrl] };
+  }
+
+  #currentIds(): Ids {
+    const { members } = this.#answering;
+    const { configuration } = members.current();
     const cluster = this.#options.cluster() ?? "";
-    const known = this.#ids.get(`${cluster} ${name}`);
-    if (known !== undefined) return known;
-    const id = createHash("sha256").update(`${cluster} ${name}`).digest().readBigUInt64BE();
-    this.#ids.set(`${cluster} ${name}`, id);
-    return id;
+    const known = this.#ids;
+    if (known?.configuration === configuration && known.cluster === cluster) return known;
+    const member = configuration.members.find(({ id }) => id === members.self);
+    // A node that was removed keeps its id for its last responses.
+    const own =
+      member === undefined && known !== null
+        ? known.own
+        : memberIdOf(cluster, member ?? { id: members.self });
+    this.#ids = { configuration, cluster, clusterId: etcdClusterId(cluster), own };
+    return this.#ids;
   }
 }

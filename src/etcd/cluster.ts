@@ -1,103 +1,156 @@
-/** The service Cluster. Members have names here, which etcd finds out when they join. */
-import type { Call } from "../request/call.ts";
-import type { MemberView } from "../cluster/cluster-view.ts";
-import { ServiceError } from "../request/errors.ts";
-import { addChange, moveChange, namedChange, type NewMember } from "../cluster/member-changes.ts";
-import type { MemberChanges } from "../cluster/members.ts";
-import type { Backend } from "./backend.ts";
+/** The service Cluster. A member that is added here gets its name when it starts. */
+import { addChange, moveChange, namedChange } from "../cluster/member-changes.ts";
+import { distinctNodeId, nodeIdAt } from "../cluster/member-names.ts";
+import { newMemberId } from "../cluster/node-member-ids.ts";
 import type { Handlers } from "../grpc/exchange.ts";
+import { failure, type RpcError } from "../grpc/status.ts";
+import { originIn, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
+import { isAnnounced, type MemberChange, peerUrlsOf } from "../raft/change.ts";
+import { memberOf } from "../raft/membership.ts";
+import { fittedProfile } from "../raft/profile.ts";
+import { majority } from "../raft/quorum.ts";
+import type { Configuration, Member } from "../raft/types.ts";
+import type { Call } from "../request/call.ts";
+import { ServiceError } from "../request/errors.ts";
+import { type Backend, isLearnerIn } from "./backend.ts";
 import { readCallOf } from "./kv.ts";
 import type { Cluster } from "./proto/etcd_pb.ts";
-import { failure } from "../grpc/status.ts";
 
+/** `healthyMs`: voters change only after a leader was known for so long. 0: there is no check. */
 export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<typeof Cluster> {
-  const nameOf = (id: bigint) => {
-    const name = backend.nameOf(id);
-    if (name === null) throw failure("memberNotFound");
-    return name;
-  };
-  const change = async (wanted: MemberChanges[number], call: Call) => {
-    await backend.service.members.change([wanted], call);
-    return { header: backend.headerWithoutRevision(), members: backend.members() };
+  const list = () => ({ header: backend.headerWithoutRevision(), members: backend.members() });
+  /** `ifUnsafe` is etcd's error for a change after which there might be no quorum. */
+  const change = async (wanted: MemberChange, call: Call, ifUnsafe: RpcError) => {
+    try {
+      await backend.service.members.change([wanted], call);
+    } catch (error) {
+      throw error instanceof ServiceError && error.code === "UNSAFE_CHANGE" ? ifUnsafe : error;
+    }
+    return list();
   };
   return {
     async memberList({ linearizable }, { call }) {
-      const { reads } = backend.service;
-      if (linearizable) await reads.reached(readCallOf(call, false));
-      return { header: backend.headerWithoutRevision(), members: backend.members() };
+      if (linearizable) await backend.service.reads.reached(readCallOf(call, false));
+      return list();
     },
 
-    /** The new member has to be started with this name, and with `--join`. */
     async memberAdd({ peerURLs, isLearner }, { call }) {
-      backend.service.permissions.mustBeOperator(call);
-      const peerUrl = onlyOf(peerURLs);
-      const name = nameFor(peerUrl);
-      const role = isLearner ? "learner" : "voter";
-      const { members } = backend.service.members.view();
-      if (members.some((member) => member.peerUrl === peerUrl)) throw failure("memberExists");
-      const hasLearner = members.some((member) => member.role === "learner" && !member.joining);
-      if (isLearner && hasLearner) throw failure("tooManyLearners");
-      mustBeHealthy(backend, healthyMs);
-      const changed = await change(newMember({ name, peerUrl, role, incarnation: null }), call);
-      const member = changed.members.find(({ ID }) => ID === backend.idOf(name));
+      const peerUrls = peerUrlsIn(peerURLs);
+      const configuration = await configurationFor(backend, call);
+      if (healthyMs > 0) await checkAdd(backend, { healthyMs, isLearner });
+      mustBeFree(configuration.members, peerUrls);
+      const learners = configuration.members.filter((each) => isLearnerIn(configuration, each));
+      if (isLearner && learners.length >= backend.settings.maxLearners) {
+        throw failure("tooManyLearners");
+      }
+      const added = announcement(configuration, peerUrls, isLearner ? "learner" : "voter");
+      const changed = await change(added, call, failure("unhealthy"));
+      // The node may have joined under its own name already.
+      const member = changed.members.find((each) => each.peerURLs.includes(peerUrls[0]));
       return { ...changed, ...(member !== undefined && { member }) };
     },
 
     async memberRemove({ ID }, { call }) {
-      backend.service.permissions.mustBeOperator(call);
-      const name = nameOf(ID);
-      if (roleOf(backend, name) !== "learner") mustBeHealthy(backend, healthyMs);
-      return change(namedChange("remove", name), call);
+      const { voters } = await configurationFor(backend, call);
+      const member = memberWith(backend, ID);
+      const { members } = backend.service;
+      const isEarly = voters.length > 1 && voters.includes(member.id) && !isStable(backend, healthyMs);
+      // The removal of a member that is down takes nothing away from the quorum.
+      if (isEarly && (await members.isReachable(member.id))) throw failure("unhealthy");
+      const ifUnsafe = failure(voters.length === 1 ? "notEnoughStarted" : "unhealthy");
+      return change(of(member, namedChange("remove", member.id)), call, ifUnsafe);
     },
 
     async memberUpdate({ ID, peerURLs }, { call }) {
-      backend.service.permissions.mustBeOperator(call);
-      const peerUrl = onlyOf(peerURLs);
-      return change(moveChange(nameOf(ID), peerUrl), call);
+      const peerUrls = peerUrlsIn(peerURLs);
+      const { members } = await configurationFor(backend, call);
+      const member = memberWith(backend, ID);
+      mustBeFree(
+        members.filter(({ id }) => id !== member.id),
+        peerUrls,
+      );
+      const moved = of(member, moveChange(member.id, peerUrls[0]), peerUrls);
+      return change(moved, call, failure("unhealthy"));
     },
 
     async memberPromote({ ID }, { call }) {
-      backend.service.permissions.mustBeOperator(call);
-      const name = nameOf(ID);
-      if (roleOf(backend, name) !== "learner") throw failure("notLearner");
-      try {
-        return await change(namedChange("promote", name), call);
-      } catch (error) {
-        const isBehind = error instanceof ServiceError && error.code === "UNSAFE_CHANGE";
-        throw isBehind ? failure("learnerNotReady") : error;
-      }
+      const configuration = await configurationFor(backend, call);
+      const member = memberWith(backend, ID);
+      if (!isLearnerIn(configuration, member)) throw failure("notLearner");
+      const notReady = failure("learnerNotReady");
+      if (isAnnounced(configuration, member)) throw notReady;
+      return change(of(member, namedChange("promote", member.id)), call, notReady);
     },
   };
 }
 
+/** The configuration with all changes that were acknowledged before. Only for operators. */
+async function configurationFor({ service }: Backend, call: Call): Promise<Configuration> {
+  service.permissions.mustBeOperator(call);
+  await service.members.catchUp(call);
+  return service.members.current().configuration;
+}
+
+function memberWith(backend: Backend, id: bigint): Member {
+  const member = backend.memberWith(id);
+  if (member === undefined) throw failure("memberNotFound");
+  return member;
+}
+
+/** The change for this very member, and not for a later one with the same name. */
+function of({ profile }: Member, change: MemberChange, peerUrls: readonly string[] = []) {
+  return { ...change, profile: fittedProfile({ memberId: profile?.memberId ?? "", peerUrls }) };
+}
+
+/** Adds a member without a name. Until it starts, its node id follows from its peer URL. */
+function announcement(
+  configuration: Configuration,
+  peerUrls: readonly [string, ...string[]],
+  role: "voter" | "learner",
+): MemberChange {
+  const [peerUrl] = peerUrls;
+  const memberId = newMemberId();
+  const wanted = nodeIdAt(peerUrl);
+  const name = memberOf(configuration, wanted) ? distinctNodeId(wanted, memberId) : wanted;
+  const added = addChange({ name, peerUrl, role, incarnation: null });
+  return { ...added, profile: fittedProfile({ memberId, peerUrls }) };
+}
+
+/** The checks of etcd's `--strict-reconfig-check` before a member is added. */
+async function checkAdd(
+  backend: Backend,
+  { healthyMs, isLearner }: { readonly healthyMs: number; readonly isLearner: boolean },
+): Promise<void> {
+  const { members } = backend.service;
+  const { voters, members: all } = members.current().configuration;
+  if (voters.length > 1 && !isStable(backend, healthyMs)) throw failure("unhealthy");
+  // A new voter is a learner until it has caught up, so Quorate itself needs no more than that.
+  if (!backend.settings.isEtcd) return;
+  const joining = all.filter(({ isJoining }) => isJoining);
+  const started = voters.length + joining.filter(({ incarnation }) => incarnation !== "").length;
+  const planned = voters.length + joining.length + 1;
+  if (!isLearner && planned > 2 && started < majority(planned)) throw failure("notEnoughStarted");
+  if (voters.length === 1) return;
+  const reached = await Promise.all(voters.map((id) => members.isReachable(id)));
+  if (reached.filter(Boolean).length < majority(voters.length + 1)) throw failure("unhealthy");
+}
+
 /** A member that starts again and again may be here just now, and gone after the change. */
-function mustBeHealthy({ service: { members } }: Backend, healthyMs: number): void {
-  const isAlone = members.view().members.filter(({ role }) => role === "voter").length === 1;
-  if (!isAlone && members.leaderMs < healthyMs) throw failure("unhealthy");
+function isStable({ service }: Backend, healthyMs: number): boolean {
+  return service.members.leaderMs >= healthyMs;
 }
 
-function roleOf({ service }: Backend, name: string): MemberView["role"] | undefined {
-  return service.members.view().members.find((member) => member.name === name)?.role;
+function mustBeFree(members: readonly Member[], peerUrls: readonly string[]): void {
+  const isTaken = members.flatMap(peerUrlsOf).some((url) => peerUrls.includes(url));
+  if (isTaken) throw failure("memberExists");
 }
 
-/** Members have one peer URL here. */
-function onlyOf([peerUrl, ...others]: readonly string[]): string {
-  if (peerUrl === undefined || others.length > 0) throw failure("badMemberUrls");
-  return peerUrl;
-}
-
-function newMember(member: NewMember): MemberChanges[number] {
-  try {
-    return addChange(member);
-  } catch (error) {
-    throw error instanceof ServiceError ? failure("badMemberUrls") : error;
-  }
-}
-
-/** Names a member of which only the peer URL is known: `http://10.0.0.4:5001` is 10.0.0.4-5001. */
-function nameFor(peerUrl: string): string {
-  return peerUrl
-    .replace(/^https?:\/\//, "")
-    .replaceAll(/[^\w.-]+/g, "-")
-    .replace(/-$/, "");
+/** The URLs in their normal form, and sorted as in etcd. Nodes connect to the first one. */
+function peerUrlsIn(given: readonly string[]): readonly [string, ...string[]] {
+  const urls = given.map((url) => (url.length <= PEER_URL_CHARS_MAX && originIn(url.trim())) || "");
+  const peerUrls = [...new Set(urls)].toSorted();
+  const [first] = peerUrls;
+  const fits = fittedProfile({ peerUrls }).peerUrls.length === peerUrls.length;
+  if (first === undefined || !fits) throw failure("badMemberUrls");
+  return [first, ...peerUrls.slice(1)];
 }

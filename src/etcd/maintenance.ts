@@ -1,7 +1,6 @@
 /** The service Maintenance. */
 import { createHash } from "node:crypto";
 import type { Backup } from "../service/backups.ts";
-import { memberName } from "../cluster/member-changes.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
 import type { Exchange, Handlers } from "../grpc/exchange.ts";
 import { readCallOf } from "./kv.ts";
@@ -70,9 +69,11 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
       const { service } = backend;
       service.permissions.mustBeOperator(call);
       if (service.leadership.leader !== backend.name) throw failure("notLeader");
-      const target = backend.nameOf(targetID);
-      if (target === null) throw failure("badTransferee");
-      if (target !== backend.name) await service.members.transfer(memberName(target), call);
+      const target = backend.memberWith(targetID)?.id;
+      if (target === undefined || !service.raftStatus().configuration.voters.includes(target)) {
+        throw failure("badTransferee");
+      }
+      if (target !== backend.name) await service.members.transfer(target, call);
       return { header: backend.headerWithoutRevision() };
     },
 
@@ -95,7 +96,6 @@ function statusOf(backend: Backend) {
   const { service } = backend;
   const { term, committed, applied, leader } = service.raftStatus();
   const { usedBytes, keyBytes, quota } = service.storeStatus();
-  const own = service.members.view().members.find(({ name }) => name === backend.name);
   return {
     header: backend.header(),
     version: ETCD_VERSION,
@@ -109,7 +109,7 @@ function statusOf(backend: Backend) {
     raftAppliedIndex: BigInt(applied),
     raftTerm: BigInt(term),
     errors: alarmsOf(backend).map(() => "NOSPACE"),
-    isLearner: own?.role === "learner",
+    isLearner: backend.isLearner,
     downgradeInfo: {},
   };
 }

@@ -36,6 +36,9 @@ export function formatOf(command: Uint8Array): number {
 /** The first format in which a cluster can have `ClusterIds`. */
 export const FORMAT_WITH_IDS = 3;
 
+/** The first format in which a configuration can have profiles of members: src/raft/profile.ts. */
+export const FORMAT_WITH_PROFILES = 3;
+
 /** The first command of a new cluster sets these: src/server/members/cluster-id.ts. */
 export interface ClusterIds {
   /** The id that nodes use among themselves. */

@@ -13,25 +13,34 @@ import {
   MEMBERS_MAX,
   memberOf,
 } from "./membership.ts";
-import type { Configuration, Index, Member, NodeId } from "./types.ts";
+import { NO_PROFILE } from "./profile.ts";
+import type { Configuration, Index, Member, NodeId, Profile } from "./types.ts";
 
-/** A change of one member. Several in one request take effect together or not at all. */
+/**
+ * A change of one member. Several in one request take effect together or not at all. A change may
+ * have a profile only when all members can read it.
+ */
 export type MemberChange =
   /** Adds a learner, or tells the incarnation of a member that was announced without one. */
-  | {
-      readonly type: "add";
-      readonly id: NodeId;
-      readonly peerUrl: string;
-      /** See Member. */
-      readonly incarnation: string;
-      readonly isJoining: boolean;
-    }
-  | { readonly type: "promote"; readonly id: NodeId }
+  | (Arrival & { readonly type: "add"; readonly isJoining: boolean })
+  /** The member that was announced at `peerUrl` gets this id and this incarnation. */
+  | (Arrival & { readonly type: "claim" })
+  | (OfMember & { readonly type: "promote" })
   /** Makes a voter a learner. */
-  | { readonly type: "demote"; readonly id: NodeId }
-  | { readonly type: "remove"; readonly id: NodeId }
-  /** Changes the peer URL. */
-  | { readonly type: "move"; readonly id: NodeId; readonly peerUrl: string };
+  | (OfMember & { readonly type: "demote" })
+  | (OfMember & { readonly type: "remove" })
+  /** Changes the peer URL. The profile has all of the new ones. */
+  | (OfMember & { readonly type: "move"; readonly peerUrl: string })
+  /** Publishes the name and the URLs in the profile. */
+  | { readonly type: "describe"; readonly id: NodeId; readonly profile?: Profile };
+
+type Arrival = Pick<Member, "id" | "peerUrl" | "incarnation" | "profile">;
+
+interface OfMember {
+  readonly id: NodeId;
+  /** The change is refused unless the member has the `memberId` of this profile. */
+  readonly profile?: Profile;
+}
 
 /** Why a change makes no sense for this configuration. `id`: the first member with a problem. */
 export interface ChangeProblem {
@@ -102,15 +111,54 @@ export function isDone(config: Configuration, change: MemberChange): boolean {
   switch (change.type) {
     case "add":
       return member !== undefined && isAddedBy(config, member, change);
+    case "claim":
+      return member?.incarnation === change.incarnation;
     case "promote":
-      return config.voters.includes(change.id);
+      return isMeant(member, change) && config.voters.includes(change.id);
     case "demote":
-      return config.learners.includes(change.id);
+      return isMeant(member, change) && config.learners.includes(change.id);
     case "remove":
       return false;
     case "move":
-      return member?.peerUrl === change.peerUrl;
+      return isMeant(member, change) && areEqual(member, moved(member, change));
+    case "describe":
+      return member !== undefined && areEqual(member, described(member, change.profile));
   }
+}
+
+/** Whether the member was added without a data directory, and none has joined as it yet. */
+export function isAnnounced(config: Configuration, { id, incarnation, epoch }: Member): boolean {
+  return incarnation === "" && epoch > 0 && config.learners.includes(id);
+}
+
+export function peerUrlsOf({ peerUrl, profile }: Pick<Member, "peerUrl" | "profile">) {
+  return profile?.peerUrls.includes(peerUrl) ? profile.peerUrls : [peerUrl];
+}
+
+function isMeant(member: Member | undefined, { profile }: OfMember): member is Member {
+  if (member === undefined) return false;
+  return profile === undefined || profile.memberId === (member.profile?.memberId ?? "");
+}
+
+function areEqual(one: Member, other: Member): boolean {
+  const textOf = ({ peerUrl, profile = NO_PROFILE }: Member) => {
+    return JSON.stringify([peerUrl, profile.name, profile.peerUrls, profile.clientUrls]);
+  };
+  return textOf(one) === textOf(other);
+}
+
+function moved(member: Member, change: Pick<Member, "peerUrl" | "profile">): Member {
+  const { peerUrl, profile: { peerUrls } = NO_PROFILE } = change;
+  const needsProfile = member.profile !== undefined || peerUrls.length > 1;
+  const profile = { ...NO_PROFILE, ...member.profile, peerUrls };
+  return { ...member, peerUrl, ...(needsProfile && { profile }) };
+}
+
+/** The member keeps its id, and the peer URLs that an operator has given it. */
+function described(member: Member, given = NO_PROFILE): Member {
+  const { memberId, peerUrls: known } = member.profile ?? NO_PROFILE;
+  const isFirst = known.length === 0 && given.peerUrls.includes(member.peerUrl);
+  return { ...member, profile: { ...given, memberId, peerUrls: isFirst ? given.peerUrls : known } };
 }
 
 function isAddedBy(
@@ -120,8 +168,7 @@ function isAddedBy(
 ): boolean {
   if (member.peerUrl !== peerUrl || member.incarnation !== incarnation) return false;
   // Without an incarnation, the change must be the same announcement again.
-  const isAnnounced = member.epoch > 0 && config.learners.includes(member.id);
-  return incarnation !== "" || (isAnnounced && member.isJoining === isJoining);
+  return incarnation !== "" || (isAnnounced(config, member) && member.isJoining === isJoining);
 }
 
 function applyChange(
@@ -131,8 +178,11 @@ function applyChange(
 ): Configuration | ChangeProblem {
   const { id } = change;
   const member = memberOf(config, id);
-  if (change.type === "add") return addMember(config, change, at);
-  if (member === undefined) return { problem: "unknown", id };
+  if (change.type === "add" || change.type === "claim") return addMember(config, change, at);
+  if (member !== undefined && change.type === "describe") {
+    return withMember(config, described(member, change.profile));
+  }
+  if (change.type === "describe" || !isMeant(member, change)) return { problem: "unknown", id };
   const isLearner = config.learners.includes(id);
   switch (change.type) {
     case "promote":
@@ -157,35 +207,41 @@ function applyChange(
         members: config.members.filter((other) => other.id !== id),
       };
     case "move":
-      return withMember(config, { ...member, peerUrl: change.peerUrl });
+      return withMember(config, moved(member, change));
   }
 }
 
-/** A member that was announced without an incarnation can be added once more with one. */
+/**
+ * A member that was announced without an incarnation can be added once more with one. It has never
+ * run, so it can get another id: by a claim, or if it was announced without a name.
+ */
 function addMember(
   config: Configuration,
-  change: Extract<MemberChange, { type: "add" }>,
+  change: Extract<MemberChange, { type: "add" | "claim" }>,
   at: Index,
 ): Configuration | ChangeProblem {
-  const { id, peerUrl, incarnation, isJoining } = change;
-  const member = memberOf(config, id);
-  const isAnnounced =
-    member?.incarnation === "" &&
-    member.epoch > 0 &&
-    incarnation !== "" &&
-    config.learners.includes(id) &&
-    member.peerUrl === peerUrl;
-  if (member !== undefined && !isAnnounced) return { problem: "exists", id };
-  if (isTaken(config, change)) return { problem: "url_taken", id };
+  const { type, id, peerUrl, incarnation, profile } = change;
+  const announced = config.members.find((each) => {
+    const isNamed = each.id === id || type === "claim" || each.profile?.name === "";
+    return isNamed && incarnation !== "" && each.peerUrl === peerUrl && isAnnounced(config, each);
+  });
+  if (type === "claim" && announced === undefined) return { problem: "unknown", id };
+  const members = config.members.filter((each) => each !== announced);
+  const rest = { ...config, members, learners: without(config.learners, announced?.id ?? id) };
+  if (memberOf(rest, id) !== undefined) return { problem: "exists", id };
+  if (isTaken(rest, change)) return { problem: "url_taken", id };
   // The announcement has said whether it becomes a voter.
-  const joins = member?.isJoining ?? isJoining;
-  const next = withMember(config, { id, peerUrl, incarnation, epoch: at, isJoining: joins });
-  return { ...next, learners: [...without(config.learners, id), id].sort() };
+  const isJoining = announced?.isJoining ?? (change.type === "add" && change.isJoining);
+  const known = announced ?? (profile && { profile });
+  const member = { ...known, id, peerUrl, incarnation, epoch: at, isJoining };
+  const next = withMember(rest, announced && profile ? described(member, profile) : member);
+  return { ...next, learners: [...rest.learners, id].sort() };
 }
 
-function isTaken(config: Configuration, { id, peerUrl }: { id: NodeId; peerUrl: string }): boolean {
-  if (peerUrl === "") return false;
-  return config.members.some((other) => other.id !== id && other.peerUrl === peerUrl);
+function isTaken(config: Configuration, change: Pick<Member, "id" | "peerUrl" | "profile">): boolean {
+  if (change.peerUrl === "") return false;
+  const taken = config.members.filter(({ id }) => id !== change.id).flatMap(peerUrlsOf);
+  return peerUrlsOf(change).some((url) => taken.includes(url));
 }
 
 function withMember(config: Configuration, member: Member): Configuration {

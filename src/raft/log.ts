@@ -1,6 +1,7 @@
 /** The log in memory: entries since about the last snapshot. */
 import { assert, must } from "../lib/assert.ts";
 import type { Entry } from "./entry.ts";
+import { hasProfiles } from "./membership.ts";
 import type { Saved } from "./options.ts";
 import {
   asIndex,
@@ -149,9 +150,13 @@ export class RaftLog {
     let bytes = 0;
     let end = first;
     while (end < this.entries.length) {
-      bytes += must(this.entries[end], "inside the log").bytes.length;
+      const entry = must(this.entries[end], "inside the log");
+      bytes += entry.bytes.length;
       const full = bytes > limits.bytes || end - first >= limits.entries;
-      if (full && end > first) break;
+      // An older version refuses a batch with profiles. It must get the entries before them, one of
+      // which makes it exit with the advice to upgrade.
+      const isNewer = entry.kind === "config" && hasProfiles(entry.data);
+      if ((full || isNewer) && end > first) break;
       end += 1;
     }
     return this.entries.slice(first, end);

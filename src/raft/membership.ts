@@ -4,6 +4,7 @@
  * there) and configuration-history.ts (which configuration each node uses).
  */
 import { ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
+import { profileCodec } from "./profile.ts";
 import {
   asIndex,
   type Configuration,
@@ -14,7 +15,9 @@ import {
   type NodeId,
 } from "./types.ts";
 
-const FORMAT = 2;
+/** A configuration has format 3 only if a member has a profile, so older versions read the others. */
+const FORMAT = 3;
+const FORMAT_WITHOUT_PROFILES = 2;
 /** More members would only make every decision slower. */
 export const MEMBERS_MAX = 255;
 
@@ -22,6 +25,7 @@ const VOTER = 1;
 const OUTGOING = 2;
 const LEARNER = 4;
 const JOINING = 8;
+const HAS_PROFILE = 16;
 
 /** The first configuration of a cluster, with these voters and their peer URLs. */
 export function foundingConfiguration(urls: ReadonlyMap<NodeId, string>): Configuration {
@@ -75,9 +79,23 @@ export function memberOf(config: Configuration, id: NodeId): Member | undefined 
   return config.members.find((member) => member.id === id);
 }
 
+/** Whether the configurations differ at most in the profiles of their members. */
+export function hasSameMembers(one: Configuration, other: Configuration): boolean {
+  const textOf = (config: Configuration) =>
+    config.members.map((each) => {
+      return [each.id, each.epoch, each.peerUrl, flagsOf(config, each) & ~HAS_PROFILE];
+    });
+  return textOf(one).join() === textOf(other).join();
+}
+
+/** Whether the encoded configuration needs a version that knows profiles. */
+export function hasProfiles(bytes: Uint8Array): boolean {
+  return bytes[0] === FORMAT;
+}
+
 export function encodeConfiguration(config: Configuration): Uint8Array {
   const out = new ByteWriter();
-  out.u8(FORMAT);
+  out.u8(config.members.some(({ profile }) => profile) ? FORMAT : FORMAT_WITHOUT_PROFILES);
   out.varint(config.members.length);
   for (const member of config.members) {
     out.sizedString(member.id);
@@ -85,16 +103,18 @@ export function encodeConfiguration(config: Configuration): Uint8Array {
     out.sizedString(member.peerUrl);
     out.sizedString(member.incarnation);
     out.varint(member.epoch);
+    if (member.profile) profileCodec.encode(out, member.profile);
   }
   return out.finish();
 }
 
-function flagsOf(config: Configuration, { id, isJoining }: Member): number {
+function flagsOf(config: Configuration, { id, isJoining, profile }: Member): number {
   return (
     (config.voters.includes(id) ? VOTER : 0) |
     (config.outgoing.includes(id) ? OUTGOING : 0) |
     (config.learners.includes(id) ? LEARNER : 0) |
-    (isJoining ? JOINING : 0)
+    (isJoining ? JOINING : 0) |
+    (profile ? HAS_PROFILE : 0)
   );
 }
 
@@ -106,11 +126,13 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const source = new ByteReader(bytes);
   const format = source.u8();
   if (format > FORMAT) throw new NewerError(`a configuration of format ${format}`);
-  if (format !== FORMAT) throw new MalformedError(`unknown configuration format ${format}`);
+  if (format < FORMAT_WITHOUT_PROFILES) throw new MalformedError(`unknown configuration format ${format}`);
   const count = source.varint();
   if (count > MEMBERS_MAX) throw new MalformedError(`${count} members are too many`);
   const found: { readonly member: Member; readonly flags: number }[] = [];
-  for (let i = 0; i < count; i++) found.push(readMember(source, found.at(-1)?.member.id ?? ""));
+  for (let i = 0; i < count; i++) {
+    found.push(readMember(source, found.at(-1)?.member.id ?? "", format));
+  }
   source.end();
   const withFlag = (flag: number) =>
     found.filter(({ flags }) => (flags & flag) !== 0).map(({ member }) => member.id);
@@ -125,13 +147,14 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 }
 
 /** `before` is the last member's name. Names are in order, so that none is there twice. */
-function readMember(source: ByteReader, before: string): { member: Member; flags: number } {
+function readMember(source: ByteReader, before: string, format: number): { member: Member; flags: number } {
   const id = source.sizedString();
   if (!isNodeId(id)) throw new MalformedError("not the name of a node");
   if (id <= before) throw new MalformedError(`${id} is not in its place`);
   const flags = source.u8();
   const isLearner = (flags & LEARNER) !== 0;
-  const isPart = (flags & (VOTER | OUTGOING | LEARNER)) !== 0 && flags < 2 * JOINING;
+  const lastFlag = format === FORMAT ? HAS_PROFILE : JOINING;
+  const isPart = (flags & (VOTER | OUTGOING | LEARNER)) !== 0 && flags < 2 * lastFlag;
   const isOne = !isLearner || (flags & VOTER) === 0;
   if (!isPart || !isOne) throw new MalformedError(`${id} cannot be a member as ${flags}`);
   const isJoining = (flags & JOINING) !== 0;
@@ -139,5 +162,6 @@ function readMember(source: ByteReader, before: string): { member: Member; flags
   const peerUrl = source.sizedString();
   const incarnation = source.sizedString();
   const epoch: Index = asIndex(source.varint());
-  return { member: { id, peerUrl, incarnation, epoch, isJoining }, flags };
+  const more = (flags & HAS_PROFILE) !== 0 && { profile: profileCodec.decode(source) };
+  return { member: { id, peerUrl, incarnation, epoch, isJoining, ...more }, flags };
 }

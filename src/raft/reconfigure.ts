@@ -10,6 +10,7 @@ import {
 import type { Core } from "./core.ts";
 import {
   encodeConfiguration,
+  hasSameMembers,
   isJoint,
   isMemberAfterChange,
   isVoter,
@@ -31,7 +32,8 @@ import {
 
 /**
  * Why a change was refused.
- * - `not_ready`: this leader has not committed an entry of its term yet. Try again soon.
+ * - `not_ready`: this leader has not committed an entry of its term yet, or a new profile. Try
+ *   again soon.
  * - `in_progress`: another change is under way.
  * - `behind`: the nodes `ids` are down or have not caught up, so they cannot become voters.
  * - `unsafe`: the voters `ids` are down, and the others would be no majority after the change.
@@ -57,6 +59,7 @@ export function changeMembers(
   const { role, configuration, log, term } = core;
   if (role.kind !== "leader" || role.transfer !== null) return { refused: "not_leader" };
   if (!hasCommittedInTerm(core)) return { refused: "not_ready" };
+  if (isPublishing(core)) return { refused: "not_ready" };
   if (!isSettled(core)) return { refused: "in_progress" };
   if (changes.every((change) => isDone(configuration, change))) {
     return { index: log.committed, term };
@@ -132,6 +135,11 @@ function appendConfiguration(core: Core, leader: Leader, configuration: Configur
     const next = asIndex(core.log.lastIndex + 1);
     leader.progress.set(id, known ?? new Progress(next, core.now));
   }
+}
+
+/** Nodes publish their profiles by themselves, which must not make an operator's change fail. */
+function isPublishing({ configurations: { current, previous, index }, log }: Core): boolean {
+  return index > log.committed && previous !== null && hasSameMembers(previous, current);
 }
 
 function isSettled({ configuration, configurations, log }: Core): boolean {

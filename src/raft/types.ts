@@ -58,6 +58,19 @@ export interface Member {
   readonly epoch: Index;
   /** The leader makes this learner a voter as soon as it has caught up. */
   readonly isJoining: boolean;
+  /** Left out: the member has not published one, and has the id that follows from its name. */
+  readonly profile?: Profile;
+}
+
+/** What clients know of a member. Raft only replicates it. */
+export interface Profile {
+  /** Its id for clients of etcd, as 16 hexadecimal digits. Empty: it follows from the node's id. */
+  readonly memberId: string;
+  /** Any text. Empty: the member was added without a name, and has not started. */
+  readonly name: string;
+  /** All of its peer URLs. Empty: it has only that of the member. */
+  readonly peerUrls: readonly string[];
+  readonly clientUrls: readonly string[];
 }
 
 /**

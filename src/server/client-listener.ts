@@ -18,6 +18,7 @@ import { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
 import { addressText, asAddress, isLoopback } from "./config-values.ts";
+import { profileOf } from "./members/own-profile.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { failStop } from "./lifetime.ts";
 import { clientMemoryBytes } from "./limits.ts";
@@ -46,7 +47,7 @@ export class ClientListener {
 
   constructor(gate: Gate, options: ClientListenerOptions) {
     const { config, log, turns, cluster } = options;
-    const backend = new Backend({ gate, name: config.name, cluster });
+    const backend = new Backend({ gate, cluster, settings: { ...config, profile: profileOf(config) } });
     const limits = { bytesMax: clientMemoryBytes(), patienceMs: clientServerLimits.patienceMs };
     const memory = new ClientMemory(limits, nodeClock);
     const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;

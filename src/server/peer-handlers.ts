@@ -2,6 +2,7 @@
 import type { RaftNode } from "../node/node.ts";
 import type { PeerBook } from "../node/identity.ts";
 import type { ConsistencyCheck } from "../cluster/consistency-check.ts";
+import type { Joins } from "../cluster/joins.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
 import type { SelfReport } from "../cluster/self-report.ts";
 import type { CallRefused, Claim } from "../transport/call-schemas.ts";
@@ -31,6 +32,7 @@ export interface PeerTarget {
   >;
   readonly consistencyCheck: Pick<ConsistencyCheck, "answer">;
   readonly report: SelfReport;
+  readonly joins: Pick<Joins, "admit">;
   isMember(id: NodeId): boolean;
   /** Whether this node, or another member, can confirm who the sender is. */
   prove(sender: Sender): Promise<boolean>;
@@ -99,6 +101,11 @@ export function peerHandlers(target: PeerTarget): PeerHandlers {
       return isHeard
         ? consistencyCheck.answer(question)
         : { chain: null, page: null, capacity: null };
+    },
+
+    async join(sender, profile) {
+      if (target.isRunning()) return target.joins.admit(sender, profile);
+      return { type: "later", why: "it is starting" };
     },
 
     report: () => target.report.make(),

@@ -1,12 +1,18 @@
 /** The requests and replies of peer calls. Other versions read them, so they never change. */
-import { MalformedError } from "../lib/bytes.ts";
+import { ByteReader, ByteWriter, MalformedError } from "../lib/bytes.ts";
 import { checked, mapped, merged, type ValueOf } from "../lib/codec.ts";
 import { isClientUrl, isPeerUrl } from "../lib/node-url.ts";
 import { isPlainName } from "../lib/text.ts";
 import type { MemberChange } from "../raft/change.ts";
-import { MEMBERS_MAX } from "../raft/membership.ts";
+import {
+  decodeConfiguration,
+  encodeConfiguration,
+  memberOf,
+  MEMBERS_MAX,
+} from "../raft/membership.ts";
+import { profileCodec } from "../raft/profile.ts";
 import type { ChangeRefusal } from "../raft/reconfigure.ts";
-import type { Position } from "../raft/types.ts";
+import type { Position, Profile } from "../raft/types.ts";
 import { FORWARD_COUNT_MAX, SNAPSHOT_CHUNK_BYTES_MAX } from "./protocol.ts";
 import * as wire from "./wire.ts";
 
@@ -107,22 +113,46 @@ export const digestReply = tuple(
   fields({ ...digests, capacity: nullable(tuple(fields({ bytes: uint, isDiskLow: bool }))) }),
 );
 
-/** All types of changes have the same fields. Those that a type does not use are empty. */
+export const profile = mapped(
+  wire.sharedBytes,
+  (value: Profile) => {
+    const out = new ByteWriter();
+    profileCodec.encode(out, value);
+    return out.finish();
+  },
+  (bytes) => {
+    const source = new ByteReader(bytes);
+    const value = profileCodec.decode(source);
+    source.end();
+    return value;
+  },
+);
+
+/**
+ * All types of changes have the same fields. Those that a type does not use are empty. `claim`,
+ * `describe` and profiles are sent only when all members know them.
+ */
 const memberChange = mapped(
   tuple(
     fields({
-      type: oneOf(["add", "promote", "demote", "remove", "move"]),
+      type: oneOf(["add", "promote", "demote", "remove", "move", "claim", "describe"]),
       id: nodeId,
       peerUrl: text,
       incarnation: checked(text, (name) => name === "" || isPlainName(name), "not a name"),
       isJoining: bool,
+      given: wire.trailing(profile),
     }),
   ),
-  (change: MemberChange) => ({ peerUrl: "", incarnation: "", isJoining: false, ...change }),
-  ({ type, id, peerUrl, incarnation, isJoining }): MemberChange => {
-    if (type !== "add" && type !== "move") return { type, id };
+  (change: MemberChange) => {
+    return { peerUrl: "", incarnation: "", isJoining: false, ...change, given: change.profile };
+  },
+  ({ type, id, peerUrl, incarnation, isJoining, given }): MemberChange => {
+    const named = { id, ...(given && { profile: given }) };
+    if (type !== "add" && type !== "claim" && type !== "move") return { type, ...named };
     if (!isPeerUrl(peerUrl)) throw new MalformedError("not a URL");
-    return type === "add" ? { type, id, peerUrl, incarnation, isJoining } : { type, id, peerUrl };
+    if (type === "move") return { type, ...named, peerUrl };
+    const arrival = { ...named, peerUrl, incarnation };
+    return type === "add" ? { type, ...arrival, isJoining } : { type, ...arrival };
   },
 );
 
@@ -169,6 +199,23 @@ export const memberReply = tuple(
   }),
 );
 
+const configuration = mapped(wire.sharedBytes, encodeConfiguration, decodeConfiguration);
+
+export const joinReply = tuple(
+  variants({
+    /** The sender is the member `id` of this committed configuration. */
+    joined: checked(
+      fields({ cluster: plainName, id: nodeId, configuration }),
+      (reply) => memberOf(reply.configuration, reply.id) !== undefined,
+      "the sender is no member",
+    ),
+    /** Another member, or a later attempt, may succeed. */
+    later: fields({ why: text }),
+    refused: fields({ why: text }),
+  }),
+);
+
+export type JoinReply = ValueOf<typeof joinReply>;
 export type ForwardReply = ValueOf<typeof forwardReply>;
 export type CallRefused = Extract<ForwardReply, { readonly type: "refused" }>;
 export type ReadIndexReply = ValueOf<typeof readIndexReply>;

@@ -130,16 +130,29 @@ function withKnownStart(sender: Sender, { incarnation }: Identity, headers: Head
 
 /** The sender, or why `self` refuses its requests, whether or not it is a member. */
 export function checkAddress(self: Identity, headers: Headers): Sender | Refusal {
+  const sender = checkProtocol(headers) ?? checkReceiver(self, headers) ?? readSender(headers);
+  if ("code" in sender) return sender;
+  if (sender.from === self.id) return { code: "DUPLICATE_NAME", text: `is named ${self.id} too` };
+  return withKnownStart(sender, self, headers);
+}
+
+/** As `checkAddress`, for a sender that knows neither the cluster nor the receiver. */
+export function checkSender(headers: Headers): Sender | Refusal {
+  return checkProtocol(headers) ?? readSender(headers);
+}
+
+function checkProtocol(headers: Headers): Refusal | null {
   // Browsers send Origin with every POST, also after DNS rebinding. Nodes never send it.
   if (headers["origin"] !== undefined) {
     return { code: "WEB_PAGE", text: "talks to nodes on this port, and to no web page" };
   }
   const protocol = header(headers, "quorate-protocol");
-  if (protocol !== PROTOCOL_VERSION) {
-    const versions = `${PROTOCOL_VERSION}, not ${protocol}`;
-    const text = `speaks peer protocol ${versions}: upgrade the older node`;
-    return { code: "PROTOCOL_MISMATCH", text };
-  }
+  if (protocol === PROTOCOL_VERSION) return null;
+  const text = `speaks peer protocol ${PROTOCOL_VERSION}, not ${protocol}: upgrade the older node`;
+  return { code: "PROTOCOL_MISMATCH", text };
+}
+
+function checkReceiver(self: Identity, headers: Headers): Refusal | null {
   const cluster = header(headers, "quorate-cluster");
   if (cluster !== self.cluster) {
     const text = `belongs to another cluster than ${cluster}`;
@@ -151,6 +164,10 @@ export function checkAddress(self: Identity, headers: Headers): Sender | Refusal
   if (toEpoch !== undefined && toEpoch !== String(self.epoch)) {
     return { code: "NOT_ME", text: `is another ${self.id} than the one that was spoken to` };
   }
+  return null;
+}
+
+function readSender(headers: Headers): Sender | Refusal {
   const from = header(headers, "quorate-from");
   const incarnation = header(headers, "quorate-incarnation");
   const since = readSince(header(headers, "quorate-since"));
@@ -163,8 +180,7 @@ export function checkAddress(self: Identity, headers: Headers): Sender | Refusal
   if (!isNamed || !hasNumbers || !isPeerUrl(peerUrl)) {
     return { code: "BAD_HEADERS", text: "was not told who is speaking" };
   }
-  if (from === self.id) return { code: "DUPLICATE_NAME", text: `is named ${from} too` };
-  return withKnownStart({ from, incarnation, since, start, epoch, peerUrl }, self, headers);
+  return { from, incarnation, since, start, epoch, peerUrl };
 }
 
 /** The sender's cluster, if it is another one that has `self` as a member, and else null. */

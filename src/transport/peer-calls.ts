@@ -21,9 +21,9 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly frame?: number;
   /**
    * Who may call besides members. `newcomers`: nodes that may yet become members. `strangers`: any
-   * node that names this cluster and this node.
+   * node that names this cluster and this node. `anybody`: also nodes that know neither.
    */
-  readonly openTo?: "newcomers" | "strangers";
+  readonly openTo?: "newcomers" | "strangers" | "anybody";
   readonly request: {
     encode(request: Request): Uint8Array;
     decode(body: Uint8Array, envelope: Envelope): Request;
@@ -118,6 +118,14 @@ export const PEER_CALLS = {
    * not know this call.
    */
   catchUp: call({ path: "/raft/v1/catch-up", bytesMax: KIB, request: nothing, reply: flag }),
+  /** Asks to become the member that has the sender's peer URL: see cluster/joins.ts. */
+  join: call({
+    path: "/raft/v1/join",
+    bytesMax: 4 * KIB,
+    openTo: "anybody",
+    request: sealed(schemas.profile),
+    reply: sealed(schemas.joinReply),
+  }),
 } as const;
 
 export type CallName = keyof typeof PEER_CALLS;

@@ -11,21 +11,24 @@ import { isPlainName } from "../lib/text.ts";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
 import type { NodeId } from "../raft/types.ts";
+import { claim } from "./call-schemas.ts";
 import {
   type Admission,
   checkAddress,
   clusterOfMistaken,
   checkMember,
+  checkSender,
   notYet,
   type Identity,
   type Refusal,
   REFUSALS,
   type Sender,
 } from "./identity.ts";
-import { ALL_CALLS } from "./peer-calls.ts";
+import { ALL_CALLS, PEER_CALLS } from "./peer-calls.ts";
 import { type PeerRequestDeps, serveRequest } from "./peer-requests.ts";
 import { FORMAT_HEADER, KIB, MEDIA_TYPE } from "./protocol.ts";
 import { addStreams } from "./stream-server.ts";
+import { sealed } from "./wire.ts";
 
 export interface PeerServerOptions extends PeerRequestDeps {
   readonly self: Identity;
@@ -76,6 +79,44 @@ export interface PeerServer {
 export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "not the name of a cluster");
+  const { app, listener, trust } = createServer(limits);
+  app.decorateRequest(SENDER, null);
+  app.addHook("onRequest", (request, reply, done) => {
+    if (request.is404) return done();
+    const sender = admit(options, request, trust);
+    if ("code" in sender) {
+      void refuse(reply, sender);
+    } else {
+      request.setDecorator(SENDER, sender);
+      void reply.header(FORMAT_HEADER, options.format);
+      done();
+    }
+  });
+  app.setNotFoundHandler((_request, reply) => {
+    const error = "this port is for the other nodes: clients use that of --client-listen";
+    return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
+  });
+  addCalls(app, options);
+  addStreams(app, { ...options, idleTimeoutMs: limits.keepAliveTimeoutMs, senderOf });
+  return { app, listener };
+}
+
+/** The server of a node that is joining a cluster. It only confirms the node's incarnation. */
+export function createJoiningServer(incarnation: string): PeerServer {
+  const { app, listener } = createServer(peerServerLimits);
+  const { vouch } = PEER_CALLS;
+  app.post(vouch.path, (request, reply) => {
+    const asked = sealed(claim).decode(bytesOf(request));
+    return reply.type(MEDIA_TYPE).send(vouch.reply.encode(asked.incarnation === incarnation));
+  });
+  app.setNotFoundHandler((_request, reply) => {
+    return reply.code(503).send({ code: "NOT_READY", error: "this node is joining a cluster" });
+  });
+  return { app, listener };
+}
+
+/** A server without routes. `trust` marks a connection that a member uses. */
+function createServer(limits: PeerServerLimits) {
   const app = Fastify({
     logger: false,
     bodyLimit: KIB,
@@ -93,26 +134,8 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
   app.addContentTypeParser(MEDIA_TYPE, { parseAs: "buffer" }, (_request, body, done) => {
     done(null, body);
   });
-  app.decorateRequest(SENDER, null);
-  app.addHook("onRequest", (request, reply, done) => {
-    if (request.is404) return done();
-    const sender = admit(options, request, limit.trust);
-    if ("code" in sender) {
-      void refuse(reply, sender);
-    } else {
-      request.setDecorator(SENDER, sender);
-      void reply.header(FORMAT_HEADER, options.format);
-      done();
-    }
-  });
-  app.setNotFoundHandler((_request, reply) => {
-    const error = "this port is for the other nodes: clients use that of --client-listen";
-    return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
-  });
   app.setErrorHandler(answerError);
-  addCalls(app, options);
-  addStreams(app, { ...options, idleTimeoutMs: limits.keepAliveTimeoutMs, senderOf });
-  return { app, listener };
+  return { app, listener, trust: limit.trust };
 }
 
 /** Whether the connection may say anything here. Null: it may. */
@@ -149,6 +172,13 @@ function admit(
 ): Sender | Refusal {
   const closed = checkConnection(request.raw.socket);
   if (closed !== null) return closed;
+  const openTo = OPEN_TO.get(request.routeOptions.url ?? "");
+  if (openTo === "anybody") {
+    const sender = checkSender(request.headers);
+    if ("code" in sender) return sender;
+    // A member with the same name is another node.
+    return checkCertificate(request.raw.socket, sender, { urlsOf: () => [] }) ?? sender;
+  }
   const sender = checkAddress(options.self, request.headers);
   if ("code" in sender) {
     const cluster = clusterOfMistaken(options.self, request.headers);
@@ -157,7 +187,6 @@ function admit(
   }
   const forged = checkCertificate(request.raw.socket, sender, options);
   if (forged !== null) return forged;
-  const openTo = OPEN_TO.get(request.routeOptions.url ?? "");
   if (openTo === "strangers") return sender;
   const refusal = checkMember(sender, options.admission);
   if (refusal === null) {

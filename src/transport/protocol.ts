@@ -40,5 +40,5 @@ export const FORWARD_COUNT_MAX = 4096;
 export const SNAPSHOT_CHUNK_BYTES_MAX = MIB;
 /** A larger call has its own connection, so that no message waits behind it. */
 export const STREAMED_CALL_BYTES_MAX = 64 * KIB;
-/** The largest reply is the report of a leader of MEMBERS_MAX members with long names and URLs. */
-export const REPLY_BODY_BYTES_MAX = 512 * KIB;
+/** The largest reply is a configuration of MEMBERS_MAX members with long names and URLs. */
+export const REPLY_BODY_BYTES_MAX = MIB;

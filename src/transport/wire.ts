@@ -65,6 +65,14 @@ export function nullable<Value>(item: Wire<Value>): Wire<Value | null> {
   };
 }
 
+/** The last element of a tuple, if it is there. */
+export function trailing<Value>(item: Wire<Value>): Wire<Value | undefined> {
+  return {
+    encode: (out, value) => (value === undefined ? undefined : item.encode(out, value)),
+    decode: (source) => (source.left > 0 ? item.decode(source) : undefined),
+  };
+}
+
 /** A whole body: one element, sealed with a checksum. */
 export interface Sealed<Value> {
   readonly encode: (value: Value) => Uint8Array;

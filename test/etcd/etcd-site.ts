@@ -22,7 +22,7 @@ export type EtcdSite = Awaited<ReturnType<typeof startEtcdSite>>;
 export async function startEtcdSite(options: LabOptions = {}) {
   const { site, lab, node } = await Site.alone({ lab: options });
   const { app, gate, fatal } = site;
-  const backend = new Backend({ gate, name: node.id, cluster: () => "test" });
+  const backend = new Backend({ gate, cluster: () => "test" });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
   const memory = new ClientMemory({ bytesMax: 2 ** 28, patienceMs: 10_000 }, nodeClock);
   const shared = { methods, memory, access: new CallAccess(gate) };

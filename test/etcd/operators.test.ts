@@ -29,7 +29,7 @@ const added = create(MemberAddRequestSchema, { peerURLs: ["http://n9.test:5001"]
 function backendOf({ id, service }: LabNode): Backend {
   const gate = new Gate();
   gate.serve(service);
-  return new Backend({ gate, name: id, cluster: () => "c1" });
+  return new Backend({ gate, cluster: () => "c1" });
 }
 
 test("voters change only after some time with one leader, but learners may go", async () => {

@@ -24,7 +24,7 @@ import {
   type User,
 } from "./permission-rows.ts";
 
-const methods = etcdApi(new Backend({ gate: new Gate(), name: "", cluster: () => null }), {
+const methods = etcdApi(new Backend({ gate: new Gate(), cluster: () => null }), {
   progressMs: 1,
   healthyMs: 0,
 });

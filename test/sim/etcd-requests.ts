@@ -82,7 +82,7 @@ class EtcdClient {
   constructor(service: KvService, call: Call) {
     const gate = new Gate();
     gate.serve(service);
-    this.#handlers = kvHandlers(new Backend({ gate, name: "n", cluster: () => "c" }));
+    this.#handlers = kvHandlers(new Backend({ gate, cluster: () => "c" }));
     const nothing = () => undefined;
     this.#context = { call, needsLeader: false, onClose: nothing, checkRoom: nothing };
   }

@@ -1,6 +1,8 @@
 /** Checks that the data directory belongs to this node, and whether a new one may be used. */
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { keepsEtcdId } from "../../cluster/node-member-ids.ts";
+import { peerUrlsOf } from "../../raft/change.ts";
 import type { Config } from "../config.ts";
 import {
   type Hello,
@@ -12,13 +14,13 @@ import {
 import type { ClusterIds } from "../../kv/format.ts";
 import { printable } from "../../lib/text.ts";
 import { canRecover, recoverIdentity } from "../../node/repair.ts";
-import { foundingConfiguration, MEMBERS_MAX } from "../../raft/membership.ts";
+import { foundingConfiguration, memberOf, MEMBERS_MAX } from "../../raft/membership.ts";
 import type { Member, NodeId } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import { StartError } from "../lifetime.ts";
 import { foreignDataIn } from "./foreign-data.ts";
-import { type Asker, JOIN_FILE, joinCluster, tellUnusedJoin } from "./join.ts";
+import { type Asker, incarnationOf, isToJoin, JOIN_FILE, joinCluster, tellUnusedJoin } from "./join.ts";
 import type { Log } from "../log.ts";
 import { newIncarnation } from "./local-identity.ts";
 
@@ -26,6 +28,8 @@ import { newIncarnation } from "./local-identity.ts";
 const PAUSE_MS = 200;
 
 const CLUSTER_ID_LENGTH = 16;
+/** It is the same as no token, so that members may differ in whether they give it. */
+const ETCD_DEFAULT_TOKEN = "etcd-cluster";
 /** Limits the name of a foreign file in a message. */
 const PATH_CHARS_MAX = 200;
 
@@ -41,6 +45,14 @@ export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, beginning = "
   return hash.digest("hex").slice(0, CLUSTER_ID_LENGTH);
 }
 
+/** The `beginning` of a cluster that is founded with these settings. */
+export function withToken(
+  { initialClusterToken: token }: Pick<Config, "initialClusterToken">,
+  beginning = "",
+): string {
+  return token === null || token === ETCD_DEFAULT_TOKEN ? beginning : `${beginning} token ${token}`;
+}
+
 export function newClusterId(): string {
   return randomBytes(CLUSTER_ID_LENGTH / 2).toString("hex");
 }
@@ -48,7 +60,8 @@ export function newClusterId(): string {
 /** The ids for a new cluster that this node may come to lead: see cluster-id.ts. */
 export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds {
   // The founding id of a single founder is random already.
-  return { founding: cluster, drawn: bootstrap.members.length === 1 ? cluster : newClusterId() };
+  const isKept = bootstrap.members.length === 1 || keepsEtcdId(cluster);
+  return { founding: cluster, drawn: isKept ? cluster : newClusterId() };
 }
 
 /**
@@ -59,12 +72,18 @@ export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds 
 export async function identityFor(
   disk: Disk,
   config: Config,
-  asker: Asker & { readonly log: Log },
+  asker: Asker & {
+    readonly log: Log;
+    /** As `joinByPeers`. */
+    readonly joinByPeers: (incarnation: string) => Promise<NodeIdentity>;
+  },
 ): Promise<NodeIdentity> {
   const { log } = asker;
   const { name, peerUrl, dataDir, initialCluster, join } = config;
-  const fresh = founder(name, initialCluster ?? new Map([[name, peerUrl]]));
-  const { identity: found, damage } = await readOrRecover(disk, fresh, initialCluster?.size ?? 1);
+  const fresh = founder(name, initialCluster ?? new Map([[name, peerUrl]]), withToken(config));
+  // Only a founder can derive its identity again.
+  const founders = isToJoin(config) ? 1 : (initialCluster?.size ?? 1);
+  const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged, with the log of the node that it was`);
   if (found !== null) {
@@ -73,8 +92,10 @@ export async function identityFor(
     return found;
   }
   checkIsEmpty(disk, dataDir);
-  if (join.length === 0 && disk.list().includes(JOIN_FILE)) throw wasToJoin(dataDir);
-  const identity = join.length === 0 ? fresh : await joinCluster(disk, config, asker);
+  if (!isToJoin(config) && disk.list().includes(JOIN_FILE)) throw wasToJoin(dataDir);
+  let identity = fresh;
+  if (join.length > 0) identity = await joinCluster(disk, config, asker);
+  else if (isToJoin(config)) identity = await asker.joinByPeers(await incarnationOf(disk));
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
   return identity;
 }
@@ -103,14 +124,29 @@ export function founder(
  */
 function checkOwner(found: NodeIdentity, config: Config): void {
   const { name, dataDir, initialCluster } = config;
-  if (found.id !== name) {
+  if (!isOwner(found, config)) {
     throw new StorageError(
       `${dataDir} belongs to node ${found.id}, not to ${name}: ` +
         "give each node a --data-dir of its own",
     );
   }
-  const isNew = !found.joined && initialCluster !== null;
-  if (isNew && !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
+  if (found.joined || initialCluster === null || isToJoin(config)) return;
+  // The node has not started yet, so its token can still be wrong.
+  const hasToken = initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
+  if (!hasToken || !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
+}
+
+/**
+ * A node's id differs from its name if another member had that name. A member of etcd can also get
+ * another name, as long as it stays at its address: a copy that runs elsewhere must not pass for it.
+ */
+function isOwner({ id, bootstrap }: NodeIdentity, config: Config): boolean {
+  const { name, etcdName, isEtcd, peerUrl } = config;
+  if (id === name) return true;
+  const member = memberOf(bootstrap, id);
+  if (member === undefined) return false;
+  const isAtUrl = peerUrlsOf(member).includes(peerUrl);
+  return member.profile?.name === (etcdName ?? name) || (isEtcd && isAtUrl);
 }
 
 export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): StorageError {
@@ -124,10 +160,11 @@ export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): St
 export function isFoundedBy(
   { cluster, bootstrap }: NodeIdentity,
   founders: ReadonlyMap<NodeId, string>,
+  beginning = "",
 ): boolean {
   const isFounder = bootstrap.members.every(({ epoch }) => epoch === 0);
   // A node that has joined later knows only the id that the founders have computed.
-  if (!isFounder) return founders.size === 1 || cluster === clusterIdOf(founders);
+  if (!isFounder) return founders.size === 1 || cluster === clusterIdOf(founders, beginning);
   const isSame = ({ id, peerUrl }: Member) => founders.get(id) === peerUrl;
   const areMany = founders.size > 1;
   return (
@@ -137,8 +174,8 @@ export function isFoundedBy(
 
 function wasToJoin(dataDir: string): StorageError {
   return new StorageError(
-    `${dataDir} is of a node that was about to join a cluster: start it with --join again, or ` +
-      `remove ${JOIN_FILE} from it to found another cluster`,
+    `${dataDir} is of a node that was about to join a cluster: start it again with --join ` +
+      `or --initial-cluster-state existing, or remove ${JOIN_FILE} from it to found another cluster`,
   );
 }
 

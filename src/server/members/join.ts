@@ -75,9 +75,14 @@ type Attempt =
   | { readonly type: "removed"; readonly why: string };
 
 /** Whether the node is new, and has to join a cluster. */
-export function hasToJoin(disk: Disk, { join }: Config): boolean {
+export function hasToJoin(disk: Disk, config: Config): boolean {
   const isNew = disk.list().every((name) => name.endsWith(".tmp") || name === JOIN_FILE);
-  return isNew && join.length > 0;
+  return isNew && isToJoin(config);
+}
+
+/** Whether the settings say to join a cluster, and not to found one. */
+export function isToJoin({ join, initialClusterState }: Config): boolean {
+  return join.length > 0 || initialClusterState === "existing";
 }
 
 /**
@@ -142,7 +147,8 @@ function allRemoved(urls: readonly string[]): StartError {
   return new StartError(`${whom} removed from the cluster: name a member of it by --join`);
 }
 
-async function incarnationOf(disk: Disk): Promise<string> {
+/** The incarnation of a node that joins. It is on disk before any member hears it. */
+export async function incarnationOf(disk: Disk): Promise<string> {
   if (disk.list().includes(JOIN_FILE)) {
     const known = byteString(disk.read(JOIN_FILE)).trim();
     if (isPlainName(known)) return known;

@@ -18,7 +18,7 @@ interface Change {
 /** The current identity, always up to date for all that hold this object. */
 export class LocalIdentity implements NodeIdentity {
   /** Where other nodes reach this one. */
-  readonly peerUrl: string;
+  peerUrl: string;
   /** The number of this start. 0: the log is not open yet. */
   start = 0;
   #identity: NodeIdentity;

@@ -8,8 +8,8 @@ import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../assemble.ts";
 import type { Log } from "../log.ts";
-import { isFoundedBy, ofAnotherCluster } from "./first-start.ts";
-import { clusterAt, foundingIdOf } from "./join.ts";
+import { isFoundedBy, ofAnotherCluster, withToken } from "./first-start.ts";
+import { clusterAt, foundingIdOf, isToJoin } from "./join.ts";
 
 /** How often a node asks for the addresses of the others, while it does not find them. */
 const ASK_MS = 1_000;
@@ -22,15 +22,18 @@ const ANSWER_MS = 1_000;
  */
 export function heedInitialCluster(
   { self, peers }: Parts,
-  { initialCluster, dataDir }: Config,
+  config: Config,
   log: Log,
 ): void {
+  const { initialCluster, dataDir } = config;
   if (initialCluster === null) return;
   const others = [...initialCluster].filter(([id]) => id !== self.id);
   const members = new Set(peers.members.map(({ id }) => id));
   const isMember = ([id]: (typeof others)[number]) => members.has(id);
   const isOfMembers = others.some(isMember);
-  if (!isOfMembers && !isFoundedBy(self, initialCluster)) throw ofAnotherCluster(self, dataDir);
+  const isKnown = isOfMembers || isFoundedBy(self, initialCluster, withToken(config));
+  // In etcd the list means nothing once the member has data, and it need not have the right names.
+  if (!isKnown && !config.isEtcd && !isToJoin(config)) throw ofAnotherCluster(self, dataDir);
   for (const [id, peerUrl] of others) peers.suggest(id, peerUrl);
   const unknown = others.filter((one) => !isMember(one)).map(([id]) => id);
   if (unknown.length === 0) return;
@@ -46,7 +49,7 @@ export function heedInitialCluster(
  */
 export function findMembers(
   parts: Parts,
-  { join, joinToken: token }: Config,
+  { join, joinToken: token, isEtcd }: Config,
   dispatcher: Dispatcher,
 ): () => void {
   const { self, leaders, peers, opened } = parts;
@@ -54,7 +57,7 @@ export function findMembers(
   const { signal } = new AbortController();
   const isFound = () => {
     const member = memberOf(opened.node.currentMembers().configuration, self.id);
-    return leaders.leader !== null && member?.peerUrl === self.peerUrl;
+    return leaders.leader !== null && (member?.peerUrl === self.peerUrl || (isEtcd && !!member));
   };
   let isAsking = false;
   const look = async (): Promise<void> => {

@@ -1,10 +1,13 @@
 /** What a node does about its own membership: when its address changes, it stops, or is removed. */
 import { nodeClock } from "../../lib/node-clock.ts";
+import type { NodeIdentity } from "../../node/identity.ts";
 import { memberOf } from "../../raft/membership.ts";
+import type { Configuration } from "../../raft/types.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { Parts } from "../assemble.ts";
+import type { Config } from "../config.ts";
 import type { Log } from "../log.ts";
 import { throttled } from "../report.ts";
 
@@ -16,6 +19,8 @@ const CHANGE_MS = 5_000;
 const TRANSFER_MS = 2_000;
 /** On a busy machine, the first transfer may take too long. */
 const TRANSFERS = 2;
+/** The default of --initial-advertise-peer-urls. */
+const ETCD_PEER_URL = "http://localhost:2380";
 
 /**
  * Changes the address of this node in the configuration, if its operator has changed --peer-url.
@@ -47,6 +52,22 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
     isAsking = false;
   };
   return nodeClock.every(LOOK_MS, () => void look());
+}
+
+/**
+ * The peer URL that this node tells the others. In etcd only an operator changes that of a member,
+ * and the flag may be left as it was at the first start, or be left out. Another value means that
+ * the node has moved, which its own log may not know yet.
+ */
+export function ownPeerUrl(
+  self: Pick<NodeIdentity, "id" | "bootstrap">,
+  configuration: Configuration,
+  { isEtcd, peerUrl }: Config,
+): string {
+  const isInitial = [memberOf(self.bootstrap, self.id)?.peerUrl, ETCD_PEER_URL].includes(peerUrl);
+  const [first, now] = [self.bootstrap, configuration].map((each) => memberOf(each, self.id));
+  // The log of a node that has just joined may name an earlier member of the same name.
+  return isEtcd && isInitial && now && now.epoch === first?.epoch ? now.peerUrl : peerUrl;
 }
 
 /** Transfers leadership before this node stops, so that nobody has to wait for an election. */
@@ -81,4 +102,11 @@ export function depart(
   parts?.service.watches.close();
   parts?.opened.node.retire();
   parts?.service.depart();
+}
+
+/** Makes a removed member of etcd exit. Scripts wait for these lines of its log. */
+export function exitAsEtcd(log: Log, exit: (why: string) => void): void {
+  log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");
+  log.warn("data-dir used by this member must be removed");
+  exit("removed from the cluster");
 }

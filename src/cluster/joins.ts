@@ -1,0 +1,92 @@
+/**
+ * Lets a node join through the peer port, as etcd does. The node has no credentials: an operator
+ * has added its peer URL, and it proves that it listens there by confirming its incarnation when
+ * this node calls that URL. Before that it learns nothing, and nothing is recorded.
+ */
+import { FORMAT_WITH_PROFILES } from "../kv/format.ts";
+import type { KvStore } from "../kv/store.ts";
+import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
+import { memberOf } from "../raft/membership.ts";
+import type { Member, NodeId, Profile } from "../raft/types.ts";
+import { ownCall } from "../request/call.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { Claim, JoinReply } from "../transport/call-schemas.ts";
+import type { Identity, Sender } from "../transport/identity.ts";
+import { distinctNodeId } from "./member-names.ts";
+import type { Members } from "./members.ts";
+
+export interface JoinsDeps {
+  readonly self: Pick<Identity, "id" | "cluster">;
+  readonly members: Pick<Members, "current" | "change">;
+  readonly store: Pick<KvStore, "format">;
+  /** Resolves to whether this node has applied, in time, everything that is committed now. */
+  catchUp(): Promise<boolean>;
+  /** Asks a peer whether the claim is true. False: it is not, or there is no reply. */
+  vouch(peer: NodeId, claim: Claim): Promise<boolean>;
+}
+
+const CHANGE_MS = 5_000;
+
+export class Joins {
+  readonly #deps: JoinsDeps;
+  /** The peer URLs that are being checked. Strangers must not cause more calls than that. */
+  readonly #checking = new Set<string>();
+
+  constructor(deps: JoinsDeps) {
+    this.#deps = deps;
+  }
+
+  async admit(sender: Sender, profile: Profile): Promise<JoinReply> {
+    if (!(await this.#deps.catchUp())) return later("it has no leader");
+    const { peerUrl } = sender;
+    const member = this.#memberAt(peerUrl);
+    if (member === undefined) {
+      const why = `no member has the peer URL ${peerUrl}: add it with "etcdctl member add" first`;
+      return { type: "refused", why };
+    }
+    if (member.id === this.#deps.self.id) return later(`it has the peer URL ${peerUrl} itself`);
+    if (this.#checking.has(peerUrl)) return later(`another node is joining as ${peerUrl}`);
+    this.#checking.add(peerUrl);
+    try {
+      return await this.#admit(member, sender, profile);
+    } catch (error) {
+      if (!(error instanceof ServiceError)) throw error;
+      return later(error.message);
+    } finally {
+      this.#checking.delete(peerUrl);
+    }
+  }
+
+  /** A member that has had a data directory keeps its entry, and the node must recover. */
+  async #admit(member: Member, sender: Sender, profile: Profile): Promise<JoinReply> {
+    const { self, members, store } = this.#deps;
+    const { from, incarnation, peerUrl } = sender;
+    if (!(await this.#deps.vouch(member.id, { id: member.id, incarnation }))) {
+      return later(`it does not reach this node at ${member.peerUrl}`);
+    }
+    const before = members.current().configuration;
+    if (isAnnounced(before, member)) {
+      if (store.format < FORMAT_WITH_PROFILES) return later("not all members are upgraded yet");
+      const isTaken = from !== member.id && memberOf(before, from) !== undefined;
+      const id = isTaken ? distinctNodeId(from, member.profile?.memberId ?? "") : from;
+      const claim = { type: "claim", id, peerUrl: member.peerUrl, incarnation, profile } as const;
+      await members.change([claim], ownCall(CHANGE_MS));
+    }
+    const { configuration, isCommitted } = members.current();
+    const joined = this.#memberAt(peerUrl);
+    const isProven = joined?.epoch === member.epoch || joined?.incarnation === incarnation;
+    if (joined === undefined || !isProven || !isCommitted || configuration.outgoing.length > 0) {
+      return later("another change of the members is in progress");
+    }
+    return { type: "joined", cluster: self.cluster, id: joined.id, configuration };
+  }
+
+  #memberAt(peerUrl: string): Member | undefined {
+    const { members } = this.#deps.members.current().configuration;
+    return members.find((member) => peerUrlsOf(member).includes(peerUrl));
+  }
+}
+
+function later(why: string): JoinReply {
+  return { type: "later", why };
+}

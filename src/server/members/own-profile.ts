@@ -1,0 +1,47 @@
+/** Publishes the name and the URLs of this node in the configuration of the cluster. */
+import { FORMAT_WITH_PROFILES } from "../../kv/format.ts";
+import { nodeClock } from "../../lib/node-clock.ts";
+import { isDone } from "../../raft/change.ts";
+import { isJoint, memberOf } from "../../raft/membership.ts";
+import { fittedProfile } from "../../raft/profile.ts";
+import type { Profile } from "../../raft/types.ts";
+import { ownCall } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
+import type { Parts } from "../assemble.ts";
+import type { Config } from "../config.ts";
+
+/** How often a node checks whether the configuration has its profile. */
+const LOOK_MS = 1_000;
+const CHANGE_MS = 5_000;
+
+/** What the settings say. The id of the member comes from the cluster. */
+export function profileOf({ etcdName, name, peerUrls, clientUrls }: Config): Profile {
+  return fittedProfile({ name: etcdName ?? name, peerUrls, clientUrls });
+}
+
+/** Returns how to stop. */
+export function publishProfile({ self, service, store }: Parts, config: Config): () => void {
+  const change = { type: "describe", id: self.id, profile: profileOf(config) } as const;
+  const isDue = () => {
+    const { configuration } = service.members.current();
+    // A node that is alone has nobody to tell. It also must not add configurations, as it detects
+    // an older copy of its data by members that joined after its last one: cluster/put-back.ts.
+    if (store.format < FORMAT_WITH_PROFILES || configuration.members.length === 1) return false;
+    const isMember = memberOf(configuration, self.id)?.epoch === self.epoch;
+    return isMember && !isJoint(configuration) && !isDone(configuration, change);
+  };
+  let isAsking = false;
+  const look = async (): Promise<void> => {
+    if (isAsking || !isDue()) return;
+    isAsking = true;
+    try {
+      await service.members.change([change], ownCall(CHANGE_MS));
+    } catch (error) {
+      // The next look tries again.
+      if (!(error instanceof ServiceError)) throw error;
+    }
+    isAsking = false;
+  };
+  service.whenCaughtUp(() => void look());
+  return nodeClock.every(LOOK_MS, () => void look());
+}
