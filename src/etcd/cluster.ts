@@ -54,7 +54,8 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
       const { voters } = await configurationFor(backend, call);
       const member = memberWith(backend, ID);
       const { members } = backend.service;
-      const isEarly = voters.length > 1 && voters.includes(member.id) && !isStable(backend, healthyMs);
+      const isEarly =
+        voters.length > 1 && voters.includes(member.id) && !isStable(backend, healthyMs);
       // The removal of a member that is down takes nothing away from the quorum.
       if (isEarly && (await members.isReachable(member.id))) throw failure("unhealthy");
       const ifUnsafe = failure(voters.length === 1 ? "notEnoughStarted" : "unhealthy");

@@ -238,7 +238,10 @@ function addMember(
   return { ...next, learners: [...rest.learners, id].sort() };
 }
 
-function isTaken(config: Configuration, change: Pick<Member, "id" | "peerUrl" | "profile">): boolean {
+function isTaken(
+  config: Configuration,
+  change: Pick<Member, "id" | "peerUrl" | "profile">,
+): boolean {
   if (change.peerUrl === "") return false;
   const taken = config.members.filter(({ id }) => id !== change.id).flatMap(peerUrlsOf);
   return peerUrlsOf(change).some((url) => taken.includes(url));

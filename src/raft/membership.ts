@@ -126,7 +126,8 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const source = new ByteReader(bytes);
   const format = source.u8();
   if (format > FORMAT) throw new NewerError(`a configuration of format ${format}`);
-  if (format < FORMAT_WITHOUT_PROFILES) throw new MalformedError(`unknown configuration format ${format}`);
+  if (format < FORMAT_WITHOUT_PROFILES)
+    throw new MalformedError(`unknown configuration format ${format}`);
   const count = source.varint();
   if (count > MEMBERS_MAX) throw new MalformedError(`${count} members are too many`);
   const found: { readonly member: Member; readonly flags: number }[] = [];
@@ -147,7 +148,11 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 }
 
 /** `before` is the last member's name. Names are in order, so that none is there twice. */
-function readMember(source: ByteReader, before: string, format: number): { member: Member; flags: number } {
+function readMember(
+  source: ByteReader,
+  before: string,
+  format: number,
+): { member: Member; flags: number } {
   const id = source.sizedString();
   if (!isNodeId(id)) throw new MalformedError("not the name of a node");
   if (id <= before) throw new MalformedError(`${id} is not in its place`);

@@ -19,7 +19,7 @@ const part = checked(text, isPart, "not a part of a profile");
 const urls = mapped(
   part,
   (all: readonly string[]) => all.join(" "),
-  (joined) => (joined === "" ? [] : joined.split(" ")),
+  (joined): readonly string[] => (joined === "" ? [] : joined.split(" ")),
 );
 
 export const profileCodec = fields({

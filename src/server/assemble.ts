@@ -8,14 +8,15 @@ import type { Turns } from "../lib/turns.ts";
 import type { Quota } from "../kv/command.ts";
 import { FORMAT } from "../kv/format.ts";
 import { type KvResult, KvStore } from "../kv/store.ts";
-import type { PeerBook } from "../node/identity.ts";
+import type { NodeIdentity, PeerBook } from "../node/identity.ts";
 import type { Clock } from "../lib/clock.ts";
 import { nodeClock } from "../lib/node-clock.ts";
+import { isClientUrl } from "../lib/node-url.ts";
 import type { OpenNode } from "../node/open-node.ts";
 import { openOrRepair, type Repaired, type RepairOptions } from "../node/repair.ts";
 import type { CurrentConfiguration, RaftNode } from "../node/node.ts";
 import type { SnapshotEvent } from "../node/snapshots.ts";
-import { isJoint } from "../raft/membership.ts";
+import { isJoint, memberOf } from "../raft/membership.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { KvService, type KvServiceDeps } from "../service/kv-service.ts";
@@ -31,7 +32,8 @@ import { PeerCallError } from "../transport/peer-link.ts";
 import { beginRecovery, endRecovery, isNewsOfLoss, openPeerBook, logFound } from "./damage.ts";
 import { identityFor, newClusterIds } from "./members/first-start.ts";
 import { hasToJoin } from "./members/join.ts";
-import { LocalIdentity, newIncarnation } from "./members/local-identity.ts";
+import { LocalIdentity, newIncarnation, ownPeerUrl } from "./members/local-identity.ts";
+import { joinByPeers, type PeerJoinOptions } from "./members/peer-join.ts";
 import { Peers } from "../cluster/peers.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
@@ -73,10 +75,10 @@ const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
 /** The timeout of a request to another node for who it is, or for a confirmation. */
 const HELLO_TIMEOUT_MS = 1_000;
 
-export interface AssembleOptions {
+export interface AssembleOptions extends Pick<PeerJoinOptions, "releasePeerPort"> {
   readonly config: Config;
   readonly log: Log;
-  readonly security: Pick<Security, "connectorTo" | "dispatcher">;
+  readonly security: Pick<Security, "connectorTo" | "dispatcher" | "peerPort">;
   /** Null: tokens are random. */
   readonly signedTokens: SignedTokens | null;
   /** Fires when the start should be given up. */
@@ -97,12 +99,12 @@ export interface AssembleOptions {
  * signal fires.
  */
 export async function assemble(options: AssembleOptions): Promise<Parts> {
-  const { log, signal, turns } = options;
+  const { log, turns } = options;
   const { eventLog } = options.monitoring;
-  const { disk, config } = await openDisk(options);
-  if (hasToJoin(disk, config)) options.onJoining();
-  const asker = { log, signal, dispatcher: options.security.dispatcher, token: config.joinToken };
-  const self = new LocalIdentity(await identityFor(disk, config, asker), config.peerUrl);
+  const { disk, config: given } = await openDisk(options);
+  const self = new LocalIdentity(await identityOf(disk, options), given.peerUrl);
+  // From here on the name is the id of the node, which can differ from the name in the settings.
+  const config = { ...given, name: self.id };
   const book = await openPeerBook(disk, log);
   const random = new Prng(randomBytes(16).toString("hex"));
   let node: RaftNode<KvResult> | null = null;
@@ -142,6 +144,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   self.start = opened.start;
   logFound({ damage, self, opened }, log);
   node = opened.node;
+  self.peerUrl = ownPeerUrl(self, node.currentMembers().configuration, config);
   service = new KvService({
     node,
     store,
@@ -149,12 +152,24 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     calls: transport.calls,
     clock: clockNaming(turns),
     scrubStatus: () => opened.scrub.counters(),
-    ...serviceOptions(config, { log, peers, transport, headroom: opened.headroom }),
+    ...serviceOptions(config, { log, self, peers, transport, opened }),
     signedTokens: options.signedTokens,
     clusterIds: newClusterIds(self),
   });
   follow(peers, node);
   return { disk, self, book, transport, peers, opened, store, leaders, service };
+}
+
+function identityOf(disk: NodeDisk, options: AssembleOptions): Promise<NodeIdentity> {
+  const { config, log, signal, security } = options;
+  if (hasToJoin(disk, config)) options.onJoining();
+  return identityFor(disk, config, {
+    log,
+    signal,
+    dispatcher: security.dispatcher,
+    token: config.joinToken,
+    joinByPeers: (incarnation) => joinByPeers(incarnation, options),
+  });
 }
 
 function guardOf({ log }: AssembleOptions): Guard {
@@ -164,22 +179,25 @@ function guardOf({ log }: AssembleOptions): Guard {
   });
 }
 
-interface ServiceParts extends Pick<Parts, "peers" | "transport"> {
+interface ServiceParts extends Pick<Parts, "self" | "peers" | "transport" | "opened"> {
   readonly log: Log;
-  readonly headroom: Headroom;
 }
 
 /** What the service takes from the settings, and from what this node knows of the others. */
 function serviceOptions(
   config: Config,
-  { log, peers, transport, headroom }: ServiceParts,
+  { log, self, peers, transport, opened: { node, headroom } }: ServiceParts,
 ): Pick<KvServiceDeps, "limits" | "clientUrlOf" | "peerUrlOf" | "formatOf" | "capacity" | "audit"> {
   const { name, auditLog: path, auditFailure } = config;
   const isStrict = auditFailure === "refuse";
+  const clientUrlOf = (id: NodeId) =>
+    peers.get(id)?.clientUrl ??
+    memberOf(node.currentMembers().configuration, id)?.profile?.clientUrls.find(isClientUrl) ??
+    null;
   return {
     limits: serviceLimits(config.electionMs, serviceSettings(config)),
-    clientUrlOf: (id) => (id === name ? config.clientUrl : (peers.get(id)?.clientUrl ?? null)),
-    peerUrlOf: (id) => (id === name ? config.peerUrl : (peers.get(id)?.url ?? null)),
+    clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
+    peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),
     capacity: capacityOf(config, headroom),
     audit: path === null ? null : openAuditLog({ node: name, path, isStrict, log }),
@@ -228,7 +246,7 @@ function connect(
 ): Pick<Parts, "transport" | "peers"> {
   const { self, book, disk, random, nodeOf } = parts;
   const peers = new Peers(
-    config.name,
+    self.id,
     (urls) => transport.setPeers(urls),
     (peer) => hello(transport, peer),
   );

@@ -47,7 +47,11 @@ export class ClientListener {
 
   constructor(gate: Gate, options: ClientListenerOptions) {
     const { config, log, turns, cluster } = options;
-    const backend = new Backend({ gate, cluster, settings: { ...config, profile: profileOf(config) } });
+    const backend = new Backend({
+      gate,
+      cluster,
+      settings: { ...config, profile: profileOf(config) },
+    });
     const limits = { bytesMax: clientMemoryBytes(), patienceMs: clientServerLimits.patienceMs };
     const memory = new ClientMemory(limits, nodeClock);
     const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;

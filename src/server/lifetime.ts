@@ -11,6 +11,8 @@ export class StartError extends Error {
 }
 
 export interface Running {
+  /** Resolves if the server is to stop without a signal. */
+  readonly finished?: Promise<void>;
   /** Waits for running requests, within a bounded time. */
   stop(): Promise<void>;
 }
@@ -47,7 +49,7 @@ export async function runUntilSignal(
   });
   try {
     const running = await begin(abort.signal);
-    await stopping;
+    await Promise.race([stopping, running.finished ?? stopping]);
     await running.stop();
   } catch (error) {
     if (!isAbort(error)) failStop(log, error);

@@ -66,6 +66,12 @@ export async function reserve(address: Address, flag: string): Promise<() => Pro
   };
 }
 
+/** As `reserve`, for all addresses. The result may be called more than once. */
+export async function reserveAll(addresses: readonly Address[], flag: string) {
+  const reserved = await Promise.all(addresses.map((address) => reserve(address, flag)));
+  return () => Promise.all(reserved.splice(0).map((release) => release()));
+}
+
 /** `localhost` may resolve to `::1` first, where clients that use 127.0.0.1 would find nothing. */
 function bindingOf({ host, port }: Address): Address {
   return { host: host === "localhost" ? "127.0.0.1" : host, port };

@@ -26,17 +26,20 @@ import { RECOVERING_LINE } from "./damage.ts";
 import { affordable, fewFilesLine, filesMax } from "./descriptors.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import { permissionToStart } from "./members/first-start.ts";
+import { isToJoin } from "./members/join.ts";
+import { Joins } from "../cluster/joins.ts";
 import { otherClusterLine } from "../cluster/other-cluster.ts";
 import { Proofs } from "../cluster/proofs.ts";
 import { PUT_BACK, showsPutBack } from "../cluster/put-back.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import type { Running } from "./lifetime.ts";
 import { DRAIN_MS, largeQuotaLine } from "./limits.ts";
-import { listen, reserve, withTls } from "./listen.ts";
+import { listen, reserveAll, withTls } from "./listen.ts";
 import { processorMs } from "./long-turns.ts";
 import type { Log } from "./log.ts";
 import { findMembers, heedInitialCluster } from "./members/moved-members.ts";
-import { depart, keepPeerUrl, resignLeadership } from "./members/own-membership.ts";
+import { keepPeerUrl, onRemoval, resignLeadership } from "./members/own-membership.ts";
+import { publishProfile } from "./members/own-profile.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
 import { startDivergenceCheck, watchOverState } from "./quarantine.ts";
 import {
@@ -99,10 +102,10 @@ export async function serve(given: ServeOptions): Promise<Running> {
   });
   // It answers clients at once, also while it waits for a cluster to join.
   await clients.listen(config, security.clientPort);
-  const reserved = await Promise.all(config.peerListen.map((at) => reserve(at, "--peer-listen")));
+  const releasePeerPort = await reserveAll(config.peerListen, "--peer-listen");
   const onJoining = () => void (gate.waitsFor = "a member to let this node join");
-  const onRemoved = (why: string) => depart({ parts, gate }, why, log);
-  parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining });
+  const { onRemoved, finished } = onRemoval(() => ({ parts, gate }), options);
+  parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining, releasePeerPort });
   await options.confirmOpenPorts(parts, log);
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
@@ -115,7 +118,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
     isRunning: () => quarantine !== null,
     onPutBack: () => quarantine?.(PUT_BACK),
   });
-  await Promise.all(reserved.map((release) => release()));
+  await releasePeerPort();
   await listen(peers.listener, withTls(config.peerListen, security.peerPort), "--peer-listen");
   log.info(`clients: ${config.clientUrl}, peers: ${config.peerUrl}, data: ${config.dataDir}`);
   if (!self.joined) await firstStart(parts, options);
@@ -131,6 +134,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
     ...startReports(parts, { ...options, monitoring, turns, gate }),
   ];
   return {
+    finished,
     async stop() {
       await resignLeadership(parts, log);
       gate.stop();
@@ -258,6 +262,7 @@ function peerServer(
       knows,
       isRunning,
       catchUpForPeer: () => service.catchUpForPeer(),
+      joins: joinsOf(parts),
       report: monitoring.watch(parts),
       silentMs: (sender) => peers.silentMs(sender),
       isInUse,
@@ -265,9 +270,24 @@ function peerServer(
     format: FORMAT,
     urlsOf: (peer) => peers.urlsOf(peer),
     onWork: (path) => turns.begin(`another node's ${path}`),
+    onStream(from) {
+      // Scripts that start etcd wait for this line.
+      if (config.isEtcd)
+        log.info({ peer: from }, "established TCP streaming connection with remote peer");
+    },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     limits: { ...peerServerLimits, connectionsMax: affordable(wantedConnections, files).peers },
     onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
+  });
+}
+
+function joinsOf({ self, service, store, transport }: Parts): Joins {
+  return new Joins({
+    self,
+    members: service.members,
+    store,
+    catchUp: () => service.catchUpForPeer(),
+    vouch: (peer, claim) => vouch(transport, peer, claim),
   });
 }
 
@@ -311,11 +331,13 @@ function startReports(
   askAll();
   return [
     announceReady(() => options.gate.service !== null && parts.leaders.leader !== null, log),
-    keepPeerUrl(parts, log),
+    publishProfile(parts, config),
+    // In etcd only an operator changes the peer URL of a member.
+    ...(config.isEtcd ? [] : [keepPeerUrl(parts, log)]),
     watchMembers(parts, options),
     watchSpace(parts, options),
     nodeClock.every(SCRUB_STEP_MS, () => opened.scrub.step()),
-    ...(config.join.length > 0 ? [awaitLeader(parts, log)] : []),
+    ...(isToJoin(config) ? [awaitLeader(parts, log)] : []),
     ...(autoCompaction === null ? [] : [startAutoCompaction(compaction, autoCompaction)]),
     nodeClock.every(CLIENT_URLS_MS, askAll),
     ...(backupTarget === null ? [] : [startBackups(parts, backupTarget, options)]),

@@ -40,6 +40,8 @@ export interface PeerServerOptions extends PeerRequestDeps {
   readonly format: number;
   /** Called when nodes of another cluster believe that this node is their member. */
   readonly onMistaken: (cluster: string) => void;
+  /** Called when a node has opened a stream. */
+  readonly onStream?: (from: NodeId) => void;
   /** Called with the number of bytes that a node has sent on a stream. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
 }

@@ -24,6 +24,7 @@ export interface StreamServerOptions extends PeerRequestDeps {
   /** A stream that is silent for so long is closed. */
   readonly idleTimeoutMs: number;
   senderOf(request: FastifyRequest): Sender;
+  readonly onStream?: (from: NodeId) => void;
   /** Called with the number of bytes that a node has sent. */
   onReceived(from: NodeId, bytes: number): void;
 }
@@ -74,6 +75,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     );
     const stream = new ServedStream(socket, sender, options);
     served.add(stream);
+    options.onStream?.(sender.from);
     socket.once("close", () => served.delete(stream));
     return reply;
   });

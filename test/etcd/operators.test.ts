@@ -26,7 +26,7 @@ const context = (): CallContext => {
 };
 const added = create(MemberAddRequestSchema, { peerURLs: ["http://n9.test:5001"] });
 
-function backendOf({ id, service }: LabNode): Backend {
+function backendOf({ service }: LabNode): Backend {
   const gate = new Gate();
   gate.serve(service);
   return new Backend({ gate, cluster: () => "c1" });

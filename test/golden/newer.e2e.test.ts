@@ -73,9 +73,9 @@ function entryOfKind4(): Entry {
 }
 
 /** A configuration as a version with another format would write it. */
-function configurationOfFormat3(): Uint8Array {
+function configurationOfFormat4(): Uint8Array {
   const bytes = encodeConfiguration(configuration);
-  bytes[0] = 3;
+  bytes[0] = 4;
   return bytes;
 }
 
@@ -89,7 +89,7 @@ describe("U4: bytes of the future", () => {
     ["a command with other flags", () => decodeCommand(Uint8Array.of(1, 2, 2, 0, 1, 0x6b))],
     ["another condition", () => decodeCommand(Uint8Array.of(1, 2, 0, 1, 6, 1, 0x6b))],
     ["another operation in a transaction", () => decodeCommand(Uint8Array.of(1, 4, 0, 1, 6, 0))],
-    ["a configuration of another format", () => decodeConfiguration(configurationOfFormat3())],
+    ["a configuration of another format", () => decodeConfiguration(configurationOfFormat4())],
     ["a state of another format", () => new KvStore().restorer().feed(STATE_OF_FORMAT_7)],
     [
       "an entry of another kind, from a peer",
@@ -235,13 +235,13 @@ describe("U4: a data directory of the future is not opened, and nothing in it is
       noop,
       (folder) =>
         addField(folder, "identity.json", (value: object) => {
-          return { ...value, members: Buffer.from(configurationOfFormat3()).toString("hex") };
+          return { ...value, members: Buffer.from(configurationOfFormat4()).toString("hex") };
         }),
     ],
     ["an entry of another kind", append(entryOfKind4()), nothing],
     [
       "a configuration of another format in the log",
-      append(entryOf("config", configurationOfFormat3())),
+      append(entryOf("config", configurationOfFormat4())),
       nothing,
     ],
     ["a snapshot whose state has another format", stateOfFormat7, nothing],

@@ -1,4 +1,5 @@
 /** Requests and replies of every peer call, in every form that they can take. */
+import { configurationOf } from "../../src/raft/membership.ts";
 import { appendOf, heartbeatOf, n1, n2, n3 } from "./arbitrary.ts";
 import { memberQuestions, memberReplies } from "./member-examples.ts";
 import { REPORT } from "./report-example.ts";
@@ -16,6 +17,21 @@ const positions = [2 ** 40, 2 ** 40 + 1].map((index) => ({ index, term }));
 const hello = { name: n2, clientUrl: "http://127.0.0.1:4001" };
 const digests = { chain: "0123456789abcdef", page: "fedcba9876543210" };
 const question = { term, round: 5, commandCount: 700, start: bytes(40), revision: large };
+const peerUrl = "http://a.test:2380";
+const profile = {
+  memberId: "8e9e05c52164694d",
+  name: "nœud 1",
+  peerUrls: [peerUrl, "http://b.test:2380"],
+  clientUrls: ["https://a.test:2379"],
+};
+const withProfiles = [
+  { type: "add", id: n1, peerUrl, incarnation: "", isJoining: false, profile },
+  { type: "claim", id: n2, peerUrl, incarnation: "ab12", profile },
+  { type: "describe", id: n3, profile },
+  { type: "remove", id: "n4", profile },
+];
+const alone = configurationOf({ voters: [n1] });
+const configuration = { ...alone, members: [{ ...alone.members[0], profile }] };
 
 /** The first reply of a call fits its first request. */
 export const CALL_EXAMPLES = {
@@ -69,7 +85,7 @@ export const CALL_EXAMPLES = {
       { type: "refused", reason: "no_space" },
     ],
   },
-  members: { request: memberQuestions, reply: memberReplies },
+  members: { request: [...memberQuestions, { type: "change", changes: withProfiles }], reply: memberReplies },
   digest: {
     request: [null, { round: 4, ...digests }, { round: 4, chain: null, page: null }].map(
       (majority) => ({ ...question, majority }),
@@ -80,5 +96,13 @@ export const CALL_EXAMPLES = {
     ],
   },
   report: { request: [null], reply: [REPORT] },
+  join: {
+    request: [profile],
+    reply: [
+      { type: "joined", cluster: "c1", id: n1, configuration },
+      { type: "later", why: "it has no leader" },
+      { type: "refused", why: "no member has the peer URL" },
+    ],
+  },
   catchUp: { request: [null], reply: [true, false] },
 };

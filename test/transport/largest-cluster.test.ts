@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
 import { foundingConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
+import { fittedProfile } from "../../src/raft/profile.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { snapshotBytes, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
@@ -14,15 +15,23 @@ const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({
   incarnation: "i".repeat(64),
   epoch: asIndex(2 ** 50),
   isJoining: false,
+  profile: fittedProfile({
+    memberId: "f".repeat(16),
+    name: "n".repeat(1024),
+    peerUrls: ["p".repeat(1024), "too much"],
+    clientUrls: ["c".repeat(1024)],
+  }),
 }));
 
-test("a snapshot", () => {
+test("a snapshot, and the reply to a node that joins", () => {
   const urls = new Map(members.map(({ id, peerUrl }) => [id, peerUrl]));
   const configuration = { ...foundingConfiguration(urls), members };
   const meta = { index: asIndex(1), term: asTerm(1), time: 0 as ClusterTime, configuration };
   const scanner = new SnapshotScanner();
   for (const bytes of snapshotBytes(meta, [].values())) scanner.push(bytes);
   expect(scanner.finish()).toEqual(meta);
+  const joined = { type: "joined", cluster: "c".repeat(64), id: members[0].id, configuration };
+  expect(PEER_CALLS.join.reply.encode(joined).length).toBeLessThan(REPLY_BODY_BYTES_MAX);
 });
 
 test("the report of the leader", () => {

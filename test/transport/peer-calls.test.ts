@@ -91,7 +91,7 @@ describe("invalid bodies", () => {
     ["an empty target", asked(1, "")],
     ["changes that are no list", asked(0, "n4")],
     ["more changes than there can be members", asked(0, many)],
-    ["an unknown change", changed(5, "n4", url, "", false)],
+    ["an unknown change", changed(7, "n4", url, "", false)],
     ["a change with too little", changed(0, "n4", url, "")],
     ["a change with too much", changed(0, "n4", url, "", false, 1)],
     ["a member that is no node", changed(3, "a/b", "", "", false)],

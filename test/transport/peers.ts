@@ -201,6 +201,7 @@ function politeHandlers(received: Message[]): PeerHandlers {
     vouch: (_sender, { incarnation }) => incarnation === "n2-first",
     members: () => Promise.resolve({ type: "changed", result: { index: 13 as Index, term } }),
     digest: () => Promise.resolve({ chain: "00000000000000ff", page: null, capacity: null }),
+    join: () => ({ type: "later", why: "it is a test" }),
     report: () => REPORT,
     catchUp: () => Promise.resolve(true),
   };

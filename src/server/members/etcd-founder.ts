@@ -31,7 +31,12 @@ export interface EtcdCluster {
 const URL_CHARS_MAX = 200;
 
 /** The identity of a member that has a log already. Throws StartError if there can be none. */
-export function etcdFounder({ clusterId, memberId, members, beginning }: EtcdCluster): NodeIdentity {
+export function etcdFounder({
+  clusterId,
+  memberId,
+  members,
+  beginning,
+}: EtcdCluster): NodeIdentity {
   if (members.length > MEMBERS_MAX) {
     throw new StartError(`etcd has ${members.length} members: Quorate can have ${MEMBERS_MAX}`);
   }

@@ -20,7 +20,14 @@ import type { Disk } from "../../storage/disk.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import { StartError } from "../lifetime.ts";
 import { foreignDataIn } from "./foreign-data.ts";
-import { type Asker, incarnationOf, isToJoin, JOIN_FILE, joinCluster, tellUnusedJoin } from "./join.ts";
+import {
+  type Asker,
+  incarnationOf,
+  isToJoin,
+  JOIN_FILE,
+  joinCluster,
+  tellUnusedJoin,
+} from "./join.ts";
 import type { Log } from "../log.ts";
 import { newIncarnation } from "./local-identity.ts";
 
@@ -50,7 +57,7 @@ export function withToken(
   { initialClusterToken: token }: Pick<Config, "initialClusterToken">,
   beginning = "",
 ): string {
-  return token === null || token === ETCD_DEFAULT_TOKEN ? beginning : `${beginning} token ${token}`;
+  return !token || token === ETCD_DEFAULT_TOKEN ? beginning : `${beginning} token ${token}`;
 }
 
 export function newClusterId(): string {
@@ -132,7 +139,8 @@ function checkOwner(found: NodeIdentity, config: Config): void {
   }
   if (found.joined || initialCluster === null || isToJoin(config)) return;
   // The node has not started yet, so its token can still be wrong.
-  const hasToken = initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
+  const hasToken =
+    initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
   if (!hasToken || !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
 }
 

@@ -4,10 +4,33 @@ import { type NodeIdentity, writeIdentity } from "../../node/identity.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
+import type { Config } from "../config.ts";
+import { addressText } from "../config-values.ts";
+
+/** The default of --initial-advertise-peer-urls. */
+const ETCD_PEER_URL = "http://localhost:2380";
 
 /** A random name for a data directory, so that the loss of one is noticed. */
 export function newIncarnation(): string {
   return randomBytes(12).toString("hex");
+}
+
+/**
+ * The peer URL that this node tells the others. In etcd only an operator changes that of a member,
+ * and the flag may be left as it was at the first start, or be left out. Another value means that
+ * the node has moved, which its own log may not know yet.
+ */
+export function ownPeerUrl(
+  self: Pick<NodeIdentity, "id" | "bootstrap">,
+  configuration: Configuration,
+  { isEtcd, peerUrl, peerListen }: Config,
+): string {
+  const [first, now] = [self.bootstrap, configuration].map((each) => memberOf(each, self.id));
+  // The log of a node that has just joined may name an earlier member of the same name.
+  if (!isEtcd || now === undefined || now.epoch !== first?.epoch) return peerUrl;
+  const isServed = peerListen.some((at) => peerUrl.endsWith(`//${addressText(at)}`));
+  const isLeftOver = peerUrl === ETCD_PEER_URL || (peerUrl === first.peerUrl && !isServed);
+  return isLeftOver ? now.peerUrl : peerUrl;
 }
 
 interface Change {

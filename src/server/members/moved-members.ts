@@ -20,11 +20,7 @@ const ANSWER_MS = 1_000;
  * Takes new addresses of members from --initial-cluster. Throws StorageError if that lists the
  * members of another cluster.
  */
-export function heedInitialCluster(
-  { self, peers }: Parts,
-  config: Config,
-  log: Log,
-): void {
+export function heedInitialCluster({ self, peers }: Parts, config: Config, log: Log): void {
   const { initialCluster, dataDir } = config;
   if (initialCluster === null) return;
   const others = [...initialCluster].filter(([id]) => id !== self.id);

@@ -1,8 +1,6 @@
 /** What a node does about its own membership: when its address changes, it stops, or is removed. */
 import { nodeClock } from "../../lib/node-clock.ts";
-import type { NodeIdentity } from "../../node/identity.ts";
 import { memberOf } from "../../raft/membership.ts";
-import type { Configuration } from "../../raft/types.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
@@ -19,8 +17,6 @@ const CHANGE_MS = 5_000;
 const TRANSFER_MS = 2_000;
 /** On a busy machine, the first transfer may take too long. */
 const TRANSFERS = 2;
-/** The default of --initial-advertise-peer-urls. */
-const ETCD_PEER_URL = "http://localhost:2380";
 
 /**
  * Changes the address of this node in the configuration, if its operator has changed --peer-url.
@@ -54,22 +50,6 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
   return nodeClock.every(LOOK_MS, () => void look());
 }
 
-/**
- * The peer URL that this node tells the others. In etcd only an operator changes that of a member,
- * and the flag may be left as it was at the first start, or be left out. Another value means that
- * the node has moved, which its own log may not know yet.
- */
-export function ownPeerUrl(
-  self: Pick<NodeIdentity, "id" | "bootstrap">,
-  configuration: Configuration,
-  { isEtcd, peerUrl }: Config,
-): string {
-  const isInitial = [memberOf(self.bootstrap, self.id)?.peerUrl, ETCD_PEER_URL].includes(peerUrl);
-  const [first, now] = [self.bootstrap, configuration].map((each) => memberOf(each, self.id));
-  // The log of a node that has just joined may name an earlier member of the same name.
-  return isEtcd && isInitial && now && now.epoch === first?.epoch ? now.peerUrl : peerUrl;
-}
-
 /** Transfers leadership before this node stops, so that nobody has to wait for an election. */
 export async function resignLeadership({ opened, service }: Parts, log: Log): Promise<void> {
   for (let attempt = 1; attempt <= TRANSFERS; attempt++) {
@@ -86,27 +66,30 @@ export async function resignLeadership({ opened, service }: Parts, log: Log): Pr
 }
 
 /**
- * Takes the node out of service after the cluster has removed it. `parts`: null before its start.
+ * `onRemoved` takes the node out of service after the cluster has removed it. `finished` resolves
+ * then if the node is to exit, as etcd does. `parts`: null before the node has started.
  */
-export function depart(
-  { parts, gate }: { readonly parts: Parts | null; readonly gate: Gate },
-  why: string,
-  log: Log,
-): void {
-  if (gate.removed !== null) return;
-  const line =
-    "this node was removed from the cluster: stop it, and move its data directory aside before " +
-    "it joins again";
-  gate.removed = line;
-  log.error(`${line} (${why})`);
-  parts?.service.watches.close();
-  parts?.opened.node.retire();
-  parts?.service.depart();
-}
-
-/** Makes a removed member of etcd exit. Scripts wait for these lines of its log. */
-export function exitAsEtcd(log: Log, exit: (why: string) => void): void {
-  log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");
-  log.warn("data-dir used by this member must be removed");
-  exit("removed from the cluster");
+export function onRemoval(
+  target: () => { readonly parts: Parts | null; readonly gate: Gate },
+  { config, log }: { readonly config: Pick<Config, "isEtcd">; readonly log: Log },
+) {
+  const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
+  const onRemoved = (why: string) => {
+    const { parts, gate } = target();
+    if (gate.removed !== null) return;
+    const line =
+      "this node was removed from the cluster: stop it, and move its data directory aside before " +
+      "it joins again";
+    gate.removed = line;
+    log.error(`${line} (${why})`);
+    parts?.service.watches.close();
+    parts?.opened.node.retire();
+    parts?.service.depart();
+    if (!config.isEtcd) return;
+    // Scripts wait for these lines of etcd.
+    log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");
+    log.warn("data-dir used by this member must be removed");
+    finish();
+  };
+  return { onRemoved, finished };
 }

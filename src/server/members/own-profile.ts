@@ -1,5 +1,6 @@
 /** Publishes the name and the URLs of this node in the configuration of the cluster. */
 import { FORMAT_WITH_PROFILES } from "../../kv/format.ts";
+import type { KvStore } from "../../kv/store.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { isDone } from "../../raft/change.ts";
 import { isJoint, memberOf } from "../../raft/membership.ts";
@@ -7,8 +8,9 @@ import { fittedProfile } from "../../raft/profile.ts";
 import type { Profile } from "../../raft/types.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
-import type { Parts } from "../assemble.ts";
+import type { KvService } from "../../service/kv-service.ts";
 import type { Config } from "../config.ts";
+import type { LocalIdentity } from "./local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
 const LOOK_MS = 1_000;
@@ -19,8 +21,14 @@ export function profileOf({ etcdName, name, peerUrls, clientUrls }: Config): Pro
   return fittedProfile({ name: etcdName ?? name, peerUrls, clientUrls });
 }
 
+interface Publisher {
+  readonly self: Pick<LocalIdentity, "id" | "epoch">;
+  readonly service: Pick<KvService, "members" | "whenCaughtUp">;
+  readonly store: Pick<KvStore, "format">;
+}
+
 /** Returns how to stop. */
-export function publishProfile({ self, service, store }: Parts, config: Config): () => void {
+export function publishProfile({ self, service, store }: Publisher, config: Config): () => void {
   const change = { type: "describe", id: self.id, profile: profileOf(config) } as const;
   const isDue = () => {
     const { configuration } = service.members.current();

@@ -8,7 +8,7 @@ import { openStorage } from "../../storage/open.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import type { Config } from "../config.ts";
 import { SEGMENT_BYTES_MAX } from "../limits.ts";
-import { founder } from "../members/first-start.ts";
+import { founder, withToken } from "../members/first-start.ts";
 import { readBackup } from "./backup-file.ts";
 import { durable, withDisk } from "./offline-disk.ts";
 
@@ -46,7 +46,7 @@ const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
  */
 export async function restore(
   from: string,
-  config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster">,
+  config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
   { keepRevisions = false }: RestoreOptions = {},
 ): Promise<Restored> {
   const { file, meta: backedUp, store } = await readBackup(from);
@@ -57,7 +57,7 @@ export async function restore(
   // Members that disagree on the bump must not form a cluster, where an election would decide it.
   const beginning = keepRevisions ? `${state} kept` : state;
   // The node has a log already, so it need not ask the others whether it may start.
-  const identity = { ...founder(name, founders, beginning), joined: true };
+  const identity = { ...founder(name, founders, withToken(config, beginning)), joined: true };
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withDisk(config.dataDir, async (disk) => {
     checkIsEmpty(disk, config.dataDir);

@@ -1,0 +1,85 @@
+/** Profiles of members: their bytes, and what changes of the members do to them. */
+import { expect, test } from "vitest";
+import { configurationAfter, isDone } from "../../src/raft/change.ts";
+import {
+  decodeConfiguration,
+  encodeConfiguration,
+  foundingConfiguration,
+  memberOf,
+} from "../../src/raft/membership.ts";
+import { fittedProfile } from "../../src/raft/profile.ts";
+
+const [urlA, urlB] = ["http://a.test:2380", "http://b.test:2380"];
+const memberId = "00000000000000ab";
+const founded = foundingConfiguration(new Map([["n1", "http://n1.test:2380"]]));
+const announce = (name: string) => {
+  const profile = fittedProfile({ memberId, name, peerUrls: [urlA, urlB] });
+  const add = { type: "add", id: "a", peerUrl: urlA, incarnation: "", isJoining: false, profile };
+  return configurationAfter(founded, [add], 5);
+};
+const own = fittedProfile({ memberId: "f".repeat(16), name: "é 1", clientUrls: ["http://c"] });
+const arrival = { id: "chosen", peerUrl: urlA, incarnation: "first", profile: own };
+const claim = { type: "claim", ...arrival };
+
+test("only a configuration with a profile has the new format", () => {
+  const claimed = configurationAfter(announce(""), [claim], 6);
+  expect([founded, claimed].map((each) => encodeConfiguration(each)[0])).toEqual([2, 3]);
+  expect(decodeConfiguration(encodeConfiguration(claimed))).toEqual(claimed);
+});
+
+test.each(["x".repeat(5_000), "€".repeat(500), "\ud800"])("any name can be stored", (name) => {
+  const profile = fittedProfile({ name, clientUrls: ["a b", "http://c", "d".repeat(2_000)] });
+  const described = configurationAfter(founded, [{ type: "describe", id: "n1", profile }], 5);
+  expect(decodeConfiguration(encodeConfiguration(described))).toEqual(described);
+  expect(profile.clientUrls).toEqual(["http://c"]);
+});
+
+test.each([claim, { ...arrival, type: "add", isJoining: true }])(
+  "a member without a name keeps its id, URLs and role when it joins: $type",
+  (change) => {
+    const after = configurationAfter(announce(""), [change], 6);
+    expect(after.learners).toEqual(["chosen"]);
+    expect(memberOf(after, "chosen")).toEqual({
+      ...arrival,
+      epoch: 6,
+      isJoining: false,
+      profile: { ...own, memberId, peerUrls: [urlA, urlB] },
+    });
+    expect(isDone(after, change)).toBe(true);
+  },
+);
+
+test("a claim adds no member, and takes over none that has a data directory", () => {
+  const claimed = configurationAfter(announce(""), [claim], 6);
+  const second = { ...claim, incarnation: "second" };
+  for (const before of [founded, claimed]) {
+    expect(isDone(before, second)).toBe(false);
+    expect(configurationAfter(before, [second], 7)).toMatchObject({ problem: "unknown" });
+  }
+  const ofFounder = { ...claim, id: "n1", peerUrl: "http://n1.test:2380" };
+  expect(configurationAfter(founded, [ofFounder], 7)).toMatchObject({ problem: "unknown" });
+  const nameInUse = { ...claim, id: "n1" };
+  expect(configurationAfter(announce(""), [nameInUse], 7)).toMatchObject({ problem: "exists" });
+});
+
+test("no other name, and no other member, gets the URLs of a named announcement", () => {
+  for (const peerUrl of [urlA, urlB]) {
+    const add = { ...arrival, type: "add", peerUrl, isJoining: true };
+    expect(configurationAfter(announce("a"), [add], 6)).toMatchObject({ problem: "url_taken" });
+  }
+});
+
+test("a change for an earlier member of the same name is refused", () => {
+  const removal = (id: string) => [{ type: "remove", id: "a", profile: fittedProfile({ memberId: id }) }];
+  for (const earlier of ["", "00000000000000aa"]) {
+    expect(configurationAfter(announce("a"), removal(earlier), 6).problem).toBe("unknown");
+  }
+  expect(configurationAfter(announce("a"), removal(memberId), 6)).toEqual(founded);
+});
+
+test("a member that publishes its profile keeps its id, and the peer URLs of an operator", () => {
+  const describe = { type: "describe", id: "a", profile: { ...own, peerUrls: [urlA] } };
+  const after = configurationAfter(announce("a"), [describe], 6);
+  expect(memberOf(after, "a").profile).toEqual({ ...own, memberId, peerUrls: [urlA, urlB] });
+  expect([isDone(announce("a"), describe), isDone(after, describe)]).toEqual([false, true]);
+});
