@@ -52,6 +52,7 @@ export class ClientListener {
       cluster,
       settings: { ...config, profile: profileOf(config) },
     });
+    if (config.isEtcd) gate.isLearner = () => backend.isLearner;
     const limits = { bytesMax: clientMemoryBytes(), patienceMs: clientServerLimits.patienceMs };
     const memory = new ClientMemory(limits, nodeClock);
     const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;

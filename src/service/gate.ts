@@ -15,6 +15,8 @@ export class Gate {
   quarantined: string | null = null;
   /** Why all requests are refused: the cluster has removed this node. Null: it has not. */
   removed: string | null = null;
+  /** Whether this node is a learner. Null: learners are ready too, which they are not in etcd. */
+  isLearner: (() => boolean) | null = null;
   #service: KvService | null = null;
   readonly #untilStarted: (() => void)[] = [];
   #isStopping = false;
@@ -67,6 +69,12 @@ export class Gate {
       { name: "same-state", ok: this.quarantined === null, why: this.quarantined },
       { name: "member", ok: this.removed === null, why: this.removed },
     ];
+  }
+
+  /** The checks of `/readyz`. A learner is healthy, but clients of etcd should not be sent to it. */
+  readinessChecks(): readonly Check[] {
+    if (this.isLearner === null || this.#service === null) return this.checks();
+    return [...this.checks(), { name: "non_learner", ok: !this.isLearner() }];
   }
 
   get isReady(): boolean {

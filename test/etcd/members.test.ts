@@ -118,7 +118,10 @@ test("a voter that is down prevents additions, and can be removed at once", asyn
   const down = await lab.follower();
   const profile = fittedProfile({ name: "down", clientUrls: ["http://x"] });
   // An operator's change waits for a profile that is being published.
-  const changes = [{ type: "describe", id: down.id, profile }, { type: "move", id: down.id, peerUrl: urlB }];
+  const changes = [
+    { type: "describe", id: down.id, profile },
+    { type: "move", id: down.id, peerUrl: urlB },
+  ];
   await Promise.all(changes.map((each) => leader.service.members.change([each], within())));
   lab.cut(down.id);
   await expect(add()).rejects.toThrow("unhealthy cluster");

@@ -33,7 +33,11 @@ async function seats(count: number) {
       started.push(new NodeProcess(["etcd", ...flags]));
       return started.at(-1);
     };
-    const readiness = () => fetch(`${url}/readyz`).then(({ status }) => status, () => 0);
+    const readiness = () =>
+      fetch(`${url}/readyz`).then(
+        ({ status }) => status,
+        () => 0,
+      );
     const ready = () => until(`${url} is ready`, async () => (await readiness()) === 200);
     return { url, peerUrl, spareUrl, dataDir, start, readiness, ready };
   });
@@ -41,7 +45,11 @@ async function seats(count: number) {
 
 async function post(url: string, path: string, body: object = {}, authorization = "") {
   const headers = authorization === "" ? {} : { authorization };
-  const response = await fetch(`${url}/v3/${path}`, { method: "POST", headers, body: JSON.stringify(body) });
+  const response = await fetch(`${url}/v3/${path}`, {
+    method: "POST",
+    headers,
+    body: JSON.stringify(body),
+  });
   return { ok: response.ok, ...(await response.json()) };
 }
 
@@ -54,8 +62,12 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
   await post(a.url, "auth/user/grant", { user: "root", role: "root" });
   expect((await post(a.url, "auth/enable")).ok).toBe(true);
   const { token } = await post(a.url, "auth/authenticate", { name: "root", password: "secret" });
-  const member = (verb: string, body = {}, at = a) => post(at.url, `cluster/member/${verb}`, body, token);
-  const existing = (list: string) => ({ "initial-cluster-state": "existing", "initial-cluster": list });
+  const member = (verb: string, body = {}, at = a) =>
+    post(at.url, `cluster/member/${verb}`, body, token);
+  const existing = (list: string) => ({
+    "initial-cluster-state": "existing",
+    "initial-cluster": list,
+  });
 
   const name = "nœud: 2";
   const forB = existing(`a=${a.peerUrl},${name}=${b.peerUrl}`);
@@ -65,6 +77,7 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
 
   const { ID } = (await member("add", { peerURLs: [b.peerUrl], isLearner: true })).member;
   let second = b.start(name, forB);
+  await until("the learner listens", async () => (await b.readiness()) > 0);
   await until("the learner serves", async () => (await member("list", {}, b)).ok);
   expect(await b.readiness()).toBe(503);
   await second.said(/established TCP streaming connection with remote peer/);
@@ -89,7 +102,10 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
   const clientURLs = [b.url, "http://service.test:2379"];
   expect(shown).toContainEqual({ ID, name, peerURLs: [b.spareUrl], clientURLs });
   expect(shown).toContainEqual(expect.objectContaining({ ID: idOfC, name: "a" }));
-  second = b.start(name, { "listen-peer-urls": b.spareUrl, "initial-advertise-peer-urls": b.spareUrl });
+  second = b.start(name, {
+    "listen-peer-urls": b.spareUrl,
+    "initial-advertise-peer-urls": b.spareUrl,
+  });
   await b.ready();
 
   await until("it has removed itself", async () => (await member("remove", { ID }, b)).ok);

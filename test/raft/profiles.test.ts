@@ -70,7 +70,9 @@ test("no other name, and no other member, gets the URLs of a named announcement"
 });
 
 test("a change for an earlier member of the same name is refused", () => {
-  const removal = (id: string) => [{ type: "remove", id: "a", profile: fittedProfile({ memberId: id }) }];
+  const removal = (id: string) => [
+    { type: "remove", id: "a", profile: fittedProfile({ memberId: id }) },
+  ];
   for (const earlier of ["", "00000000000000aa"]) {
     expect(configurationAfter(announce("a"), removal(earlier), 6).problem).toBe("unknown");
   }

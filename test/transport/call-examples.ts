@@ -85,7 +85,10 @@ export const CALL_EXAMPLES = {
       { type: "refused", reason: "no_space" },
     ],
   },
-  members: { request: [...memberQuestions, { type: "change", changes: withProfiles }], reply: memberReplies },
+  members: {
+    request: [...memberQuestions, { type: "change", changes: withProfiles }],
+    reply: memberReplies,
+  },
   digest: {
     request: [null, { round: 4, ...digests }, { round: 4, chain: null, page: null }].map(
       (majority) => ({ ...question, majority }),

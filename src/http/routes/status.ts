@@ -82,9 +82,10 @@ export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
 }
 
 function readiness(gate: Gate, isVerbose: boolean): Answer {
-  const { isReady } = gate;
+  const checks = gate.readinessChecks();
+  const isReady = checks.every(({ ok }) => ok);
   const word = isReady ? "ok" : "not ready";
-  const lines = gate.checks().map(({ name, ok, why }) => {
+  const lines = checks.map(({ name, ok, why }) => {
     return `[${ok ? "+" : "-"}] ${name}${why ? `: ${why}` : ""}`;
   });
   const all = isVerbose ? [...lines, word] : [word];

@@ -182,8 +182,8 @@ export function isFoundedBy(
 
 function wasToJoin(dataDir: string): StorageError {
   return new StorageError(
-    `${dataDir} is of a node that was about to join a cluster: start it again with --join ` +
-      `or --initial-cluster-state existing, or remove ${JOIN_FILE} from it to found another cluster`,
+    `${dataDir} is of a node that was about to join a cluster: start it with --join again (or ` +
+      `--initial-cluster-state existing), or remove ${JOIN_FILE} from it to found another cluster`,
   );
 }
 
