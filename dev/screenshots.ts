@@ -1,136 +1,156 @@
-/** Makes the pictures of the live page in `docs/images`, from a real cluster under a small load. */
+/**
+ * Takes the screenshots in `docs/images` from a real cluster under a small load. With a folder as
+ * its argument, it writes every view there instead: wide and narrow, light and dark.
+ */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Browser, Page } from "playwright-core";
-import { Agent, request } from "undici";
+import type { Page } from "playwright-core";
 import { browserPath, launchBrowser } from "../test/integration/browser.ts";
-import { Cluster, type Member } from "../test/integration/cluster.ts";
+import { call } from "../test/integration/client.ts";
+import { Cluster } from "../test/integration/cluster.ts";
+import { POD } from "../test/ui/pod.ts";
 import { bundle } from "./bundle.ts";
 
-const FOLDER = join(import.meta.dirname, "..", "docs", "images");
-const DESKTOP = { width: 1240, height: 880 };
-const PHONE = { width: 390, height: 844 };
-/** Until the charts are full. */
-const FILL_MS = 65_000;
-/** Long enough for the others to notice. */
-const AWAY_MS = 3_000;
+const [, , reviewFolder] = process.argv;
+const FOLDER = reviewFolder ?? join(import.meta.dirname, "..", "docs", "images");
+const SIZES = { desktop: { width: 1366, height: 768 }, phone: { width: 390, height: 844 } };
+/** Long enough to fill the charts. */
+const FILL_MS = reviewFolder === undefined ? 60_000 : 0;
+/** The files in `docs/images`, by the view, size and color scheme that they show. */
+const PUBLISHED: Readonly<Record<string, string>> = {
+  "cluster-desktop-light": "healthy",
+  "cluster-phone-light": "phone",
+  "keys-desktop-light": "keys",
+  "editor-desktop-light": "editor",
+  "restore-desktop-dark": "dark",
+  "leases-desktop-light": "leases",
+  "users-desktop-light": "users",
+  "election-desktop-light": "leader-killed",
+};
+const POD_KEY = "/registry/pods/shop/web-7d9f";
 
-const agent = new Agent({ connections: 8 });
-
-async function send(url: string, method: "GET" | "PUT" | "POST", body?: unknown): Promise<void> {
-  const headers = { "content-type": "application/json" };
-  const given = body === undefined ? {} : { body: JSON.stringify(body), headers };
-  const response = await request(url, { method, dispatcher: agent, ...given });
-  await response.body.dump();
+/** Fills the store. Returns the revision before `app/` was last changed. */
+async function fill(url: string): Promise<number> {
+  const send = async (method: "PUT" | "POST", path: string, body: unknown) => {
+    return (await call(url + path, { method, body })).body;
+  };
+  const put = (key: string, value: unknown, terms = {}) => {
+    const text = typeof value === "string" ? value : JSON.stringify(value, null, 2);
+    return send("PUT", `/v1/kv/${encodeURIComponent(key)}`, { value: text, ...terms });
+  };
+  const config = { color: "green", limit: 5, features: { search: true, beta: false } };
+  await put(POD_KEY, btoa(POD), { encoding: "base64" });
+  await put("app/config", config);
+  await put("app/flags/checkout", "on");
+  await put("app/database/url", "postgres://db.internal:5432/shop");
+  await put("billing/eu/rate", "0.21");
+  const { mod_revision: revision } = await put("app/greeting", "Welcome back");
+  await put("app/config", { ...config, color: "blue", limit: 8 });
+  await put("app/flags/dark-mode", "off", { ttl: 3_600 });
+  for (const [id, name] of ["api", "web", "worker"].entries()) {
+    await send("POST", "/v1/leases", { id: id + 1, ttl: 300 * (id + 1) });
+    await put(`services/${name}/10.0.0.${id + 7}`, { port: 8080 }, { lease: id + 1 });
+  }
+  await send("POST", "/v1/locks/deploy", { owner: "ci-runner-2", ttl: 600 });
+  await send("POST", "/v1/locks/nightly-report", { owner: "worker-3", ttl: 900 });
+  const permissions = [
+    { prefix: "app/", right: "readwrite" },
+    { key: "billing/eu/rate", right: "read" },
+  ];
+  await send("PUT", "/v1/roles/app", { permissions });
+  await send("PUT", "/v1/roles/ops", {
+    permissions: [{ prefix: "", right: "read" }],
+    operator: true,
+  });
+  await send("PUT", "/v1/users/shop", { password: "a long password", roles: ["app"] });
+  await send("PUT", "/v1/users/deploy", { roles: ["app", "ops"] });
+  await send("POST", "/v1/tokens", { user: "deploy", purpose: "release pipeline" });
+  return Number(revision);
 }
 
-async function fill(url: string): Promise<void> {
-  const hosts = ["10.0.0.7", "10.0.0.8"];
-  const config = { color: "green", limit: 5, features: { search: true, beta: false }, hosts };
-  const versions = [config, { ...config, limit: 8 }, { ...config, color: "blue", limit: 8 }];
-  for (const value of versions) {
-    await send(`${url}/v1/kv/app/config`, "PUT", { value: JSON.stringify(value) });
-  }
-  const names = ["app/greeting", "app/flags/beta", "billing/eu/rate", "billing/us/rate"];
-  for (const name of names) await send(`${url}/v1/kv/${name}`, "PUT", { value: "1" });
-  for (const [lock, owner] of [
-    ["deploy", "ann"],
-    ["nightly-report", "worker-3"],
-  ]) {
-    await send(`${url}/v1/locks/${lock}`, "POST", { owner, ttl: 600 });
-  }
-  for (const ttl of [30, 60, 300]) await send(`${url}/v1/leases`, "POST", { ttl });
-}
-
-/** Writes and reads in waves, until it is told to stop. */
-async function work(urls: readonly string[], signal: AbortSignal): Promise<void> {
+/** Writes and reads in waves until the signal is aborted. */
+async function work(url: string, signal: AbortSignal): Promise<void> {
   for (let turn = 0; !signal.aborted; turn += 1) {
-    const wave = 1 + Math.sin(turn / 60) / 2 + Math.random() / 3;
-    const url = urls[turn % urls.length] ?? "";
-    const writes = Array.from({ length: Math.round(3 * wave) }, (_, at) => {
-      return send(`${url}/v1/kv/sensors/room-${(turn + at) % 40}`, "PUT", { value: `${turn}` });
+    const wave = 1 + Math.sin(turn / 15) / 2 + Math.random() / 3;
+    const requests = Array.from({ length: Math.round(6 * wave) }, (_, at) => {
+      const write = { method: "PUT", body: { value: `${turn}` } } as const;
+      return call(`${url}/v1/kv/sensors/room-${(turn + at) % 40}`, at % 3 === 0 ? write : {});
     });
-    const reads = Array.from({ length: Math.round(12 * wave) }, (_, at) => {
-      return send(`${url}/v1/kv/sensors/room-${at}`, "GET");
-    });
-    // Requests to a node that is killed fail.
-    await Promise.allSettled([...writes, ...reads, sleep(50)]);
+    await Promise.allSettled([...requests, sleep(200)]);
   }
 }
 
-/** Gives the page something to tell: a handover, and a member that was away. */
-async function live(cluster: Cluster): Promise<void> {
-  const leader = await cluster.leader();
-  await send(`${leader.url}/v1/cluster/leader`, "POST", {});
-  const next = await cluster.leader();
-  const away = cluster.members.find((member) => member !== next && member !== leader);
-  await away?.stop();
-  await sleep(AWAY_MS);
-  away?.start();
-  await cluster.ready();
-  await send(`${next.url}/v1/admin/backup`, "GET");
+async function take(page: Page, view: string): Promise<void> {
+  for (const [size, viewport] of Object.entries(SIZES)) {
+    for (const colorScheme of ["light", "dark"] as const) {
+      const variant = `${view}-${size}-${colorScheme}`;
+      const name = reviewFolder === undefined ? PUBLISHED[variant] : variant;
+      if (name === undefined) continue;
+      await page.setViewportSize(viewport);
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: join(FOLDER, `${name}.png`) });
+    }
+  }
+  await page.setViewportSize(SIZES.desktop);
 }
 
-async function take(page: Page, name: string): Promise<void> {
-  await page.screenshot({ path: join(FOLDER, `${name}.png`) });
-  console.log(`docs/images/${name}.png`);
-}
-
-/** Takes all pictures with one page, as each open one would cost the nodes a little. */
-async function takeAll(page: Page, cluster: Cluster, seen: Member): Promise<void> {
-  await take(page, "healthy");
-  await page.setViewportSize(PHONE);
-  await take(page, "phone");
-  await page.setViewportSize(DESKTOP);
-  await page.emulateMedia({ colorScheme: "dark" });
-  await page.locator("button[data-folder='app/']").click();
-  await page.locator("button[title='app/config']").click();
-  await page.getByRole("button", { name: "1", exact: true }).click();
-  await page.locator(".comparison").waitFor();
-  await page.locator(".keys").evaluate((keys) => keys.scrollIntoView({ block: "center" }));
-  await take(page, "dark");
-  await page.emulateMedia({ colorScheme: "light" });
-  await page.evaluate("scrollTo(0, 0)");
+async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<void> {
+  const show = async (view: string, hash: string, selector: string) => {
+    await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
+    await page.locator(selector).first().waitFor();
+    await page.locator(".loading").first().waitFor({ state: "detached" });
+    await take(page, view);
+  };
+  const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  await show("cluster", "#/cluster", ".health.green");
+  await page.getByRole("switch").click();
+  await show("keys", "#/keys?prefix=app/", ".listing table");
+  await show("kubernetes", `#/keys?key=${POD_KEY}`, ".kubernetes");
+  await show("hex", `#/keys?key=${POD_KEY}&view=hex`, ".hex");
+  await show("history", "#/keys?key=app/config&view=history", ".view table");
+  await show("key", "#/keys?key=app/config", ".json");
+  await click("Edit");
+  await show("editor", "#/keys?key=app/config", ".cm-line");
+  await show("restore", `#/keys?prefix=app/&revision=${revision}&view=compare`, ".comparison");
+  await show("lease", "#/leases?lease=1", ".lease table");
+  await show("leases", "#/leases", "[aria-label=Locks] table");
+  await show("users", "#/users", "[aria-label=Tokens] table");
+  await page.locator("[aria-label=Roles]").getByRole("button", { name: "Edit" }).first().click();
+  await take(page, "role");
+  await click("Cancel");
+  await page.evaluate('location.hash = "#/cluster"');
   await (await cluster.leader()).kill();
-  await page.locator(".ring .vote").first().waitFor();
-  await take(page, "leader-killed");
-  await cluster.running.find((member) => member !== seen)?.kill();
-  await page.locator(".health.grey").waitFor();
-  await take(page, "no-majority");
+  await show("election", "#/cluster", ".ring .vote text");
 }
 
-async function run(browser: Browser, cluster: Cluster): Promise<void> {
+async function run(page: Page, cluster: Cluster, signal: AbortSignal): Promise<void> {
   const program = await bundle(join(cluster.folder, "program"));
   for (const member of cluster.members) {
     member.program = program;
     member.start();
   }
   await cluster.ready();
-  await live(cluster);
+  await call(`${(await cluster.leader()).url}/v1/cluster/leader`, { method: "POST", body: {} });
   const leader = await cluster.leader();
-  const others = cluster.members.filter((member) => member !== leader);
-  const seen = others[0] ?? leader;
-  await fill(seen.url);
-  const stop = new AbortController();
-  const urls = others.map(({ url }) => url);
-  const working = work(urls, stop.signal);
-  const page = await browser.newPage({ viewport: DESKTOP, deviceScaleFactor: 1.5 });
-  await page.goto(`${seen.url}/ui`);
+  const revision = await fill(leader.url);
+  void work((cluster.members.find((member) => member !== leader) ?? leader).url, signal);
+  await page.goto(`${leader.url}/ui`);
   await sleep(FILL_MS);
-  await takeAll(page, cluster, seen);
-  stop.abort();
-  await working;
+  await takeAll(page, cluster, revision);
 }
 
-if (browserPath === null) throw new Error("no Chromium: install it, or name it in CHROMIUM");
+if (browserPath === null) throw new Error("Chromium was not found: install it, or set CHROMIUM");
 mkdirSync(FOLDER, { recursive: true });
 const browser = await launchBrowser(browserPath);
 const cluster = await Cluster.start({ stopped: true });
+const stop = new AbortController();
 try {
-  await run(browser, cluster);
+  const page = await browser.newPage({ viewport: SIZES.desktop });
+  page.on("pageerror", (error) => console.error(error));
+  await run(page, cluster, stop.signal);
 } finally {
+  stop.abort();
   await browser.close();
   await cluster[Symbol.asyncDispose]();
-  await agent.close();
 }

@@ -1,26 +1,33 @@
-/** Signing in and out, and the button that lets the page change anything. */
+/** Signing in and out, and the switch between read-only and editing. */
 import { html, useState } from "./lib/preact.js";
-import { signIn, signOut, useToken } from "./api.js";
+import { hasSession, signIn, signInWithToken, signOut } from "./api.js";
+import { loadCodeEditor } from "./editor.js";
+import { visible } from "./exact-text.js";
+import { Problem } from "./parts.js";
 import { poll } from "./poll.js";
-import { searchFor } from "./search.js";
-import { selectFolder } from "./selection.js";
-import { change, state, tell } from "./store.js";
-import { reload } from "./tree.js";
+import { discardDraft } from "./router.js";
+import { change, notify, state } from "./store.js";
 
 export function LockButton() {
   const { isUnlocked } = state;
+  // The editor's files come from this page's node, which may be down by the time they are needed.
+  if (isUnlocked) void loadCodeEditor();
   const toggle = () => change({ isUnlocked: !isUnlocked });
   return html`
-    <button class="lock ${isUnlocked ? "open" : ""}" aria-pressed=${isUnlocked} onClick=${toggle}>
-      ${isUnlocked ? "Editing: lock again" : "Read-only: unlock"}
+    <button class="lock" role="switch" aria-checked=${isUnlocked} onClick=${toggle}>
+      <span class="slider" aria-hidden="true"></span>Editing
     </button>
   `;
 }
 
 export function User() {
   if (state.user === null) return null;
-  const leave = () => signOut().catch(({ message }) => tell(message, true));
-  return html`<span class="user">${state.user} <button onClick=${leave}>Sign out</button></span>`;
+  const onError = ({ message }) => notify(`The token could not be revoked: ${message}`, true);
+  const leave = () => discardDraft(() => void signOut().catch(onError));
+  return html`
+    <span class="user">${visible(state.user)}</span>
+    ${hasSession() && html`<button onClick=${leave}>Sign out</button>`}
+  `;
 }
 
 export function SignIn() {
@@ -29,28 +36,26 @@ export function SignIn() {
     event.preventDefault();
     const { name, password, token } = Object.fromEntries(new FormData(event.target));
     try {
-      await (token ? useToken(token) : signIn(name, password));
-      searchFor("");
-      reload();
-      selectFolder("");
+      await (token.trim() ? signInWithToken(token.trim()) : signIn(name, password));
       await poll();
     } catch (error) {
-      setProblem(error.message);
+      setProblem(error);
     }
   };
   return html`
     <form class="card sign-in" onSubmit=${submit}>
       <h1>Sign in</h1>
-      <p class="hint">This cluster has users. The page keeps a token until this tab is closed.</p>
-      <label for="name">Name</label>
+      <p class="hint">This cluster requires authentication. You stay signed in until you close this
+        ${" "}tab, for at most 12 hours.</p>
+      <label for="name">User name</label>
       <input id="name" name="name" autocomplete="username" autofocus />
       <label for="password">Password</label>
       <input id="password" name="password" type="password" autocomplete="current-password" />
       <details>
-        <summary>Use a token</summary>
+        <summary>Use a token instead</summary>
         <input name="token" type="password" aria-label="Token" autocomplete="off" />
       </details>
-      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+      <${Problem} error=${problem} />
       <button class="main">Sign in</button>
     </form>
   `;

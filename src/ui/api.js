@@ -1,9 +1,11 @@
-/** Requests to the node that served this page. It never asks another one. */
-import { change, state } from "./store.js";
+/** Requests to the cluster, and the session of the user. */
+import { bytesOfText } from "./bytes.js";
+import { change, refresh, state } from "./store.js";
 
 const SESSION = "quorate-session";
+const SESSION_SECONDS = 12 * 3_600;
 
-/** A request that failed. `code` is that of the API, or `NO_ANSWER`. */
+/** A failed request. `code` is that of the API, or `NO_RESPONSE`. */
 export class ApiError extends Error {
   constructor(status, { code, error, details = {} }) {
     super(error);
@@ -13,79 +15,110 @@ export class ApiError extends Error {
   }
 }
 
-/** `{ id, user, token }` of who has signed in; null: nobody. It ends with the tab. */
+/** `{ id, token }`, or null if nobody is signed in. It is dropped when the tab closes. */
 let session = JSON.parse(sessionStorage.getItem(SESSION) ?? "null");
+/** Cancels the requests to a node that has failed, which could otherwise hang for minutes. */
+let connection = new AbortController();
 
-function keep(given) {
+function setSession(given) {
   session = given;
   if (given === null) sessionStorage.removeItem(SESSION);
   else sessionStorage.setItem(SESSION, JSON.stringify(given));
 }
 
-/** Sends a request, and returns the response whatever its status. */
-export async function send(path, { method = "GET", body, signal, headers = {} } = {}) {
-  const all = { ...(session && { authorization: `Bearer ${session.token}` }), ...headers };
-  if (body !== undefined) all["content-type"] = "application/json";
-  try {
-    return await fetch(path, { method, headers: all, body: JSON.stringify(body), signal });
-  } catch (cause) {
-    if (signal?.aborted && signal.reason?.name !== "TimeoutError") throw cause;
-    throw new ApiError(0, { code: "NO_ANSWER", error: "the node does not answer" });
-  }
+/** Sends all further requests to another node. */
+export function connectTo(origin) {
+  connection.abort();
+  connection = new AbortController();
+  change({ origin });
+  refresh();
 }
 
-/** Sends a request, and returns the JSON of its answer. Throws ApiError if it fails. */
-export async function ask(path, options) {
-  const asker = session;
-  const response = await send(path, options);
-  if (response.ok) return response.json();
-  const about = await response.json().catch(() => ({ code: "", error: response.statusText }));
-  // An answer from before somebody signed in says nothing about the new session.
-  if (response.status === 401 && session === asker) {
-    keep(null);
+/** Sends a request, and returns the response if it succeeded. Throws ApiError otherwise. */
+export async function send(path, options = {}) {
+  const { method = "GET", body, signal, authorization, origin = state.origin } = options;
+  const sender = session;
+  const credentials = authorization ?? (session && `Bearer ${session.token}`);
+  const response = await fetch(origin + path, {
+    method,
+    headers: {
+      ...(credentials && { authorization: credentials }),
+      ...(body !== undefined && { "content-type": "application/json" }),
+    },
+    ...(body !== undefined && { body: JSON.stringify(body) }),
+    signal: AbortSignal.any([connection.signal, ...(signal ? [signal] : [])]),
+  }).catch(() => Promise.reject(noResponse(options)));
+  if (response.ok) return response;
+  const unknown = { code: "", error: `the request failed with HTTP status ${response.status}` };
+  const about = await response.json().catch(() => unknown);
+  // A response to an earlier session, or to other credentials, says nothing about this session.
+  if (response.status === 401 && session === sender && authorization === undefined) {
+    setSession(null);
     change({ needsUser: true, user: null });
   }
-  throw new ApiError(response.status, about);
+  throw new ApiError(response.status, { ...unknown, ...about });
 }
 
-/** A path with parameters. Those that are undefined are left out. */
-export function pathOf(path, parameters) {
-  const given = Object.entries(parameters).filter(([, value]) => value !== undefined);
-  return `${path}?${new URLSearchParams(given)}`;
+/** Sends a request, and returns its JSON response. Throws ApiError. */
+export async function request(path, options = {}) {
+  const response = await send(path, options);
+  return response.json().catch(() => Promise.reject(noResponse(options)));
 }
 
-/**
- * The whole key is one escaped segment. Else browsers would go from `a/../b` to `b`, and the node
- * from `a/` to `a`: another key would be written, or deleted.
- */
-export function keyPath(key) {
-  return `/v1/kv/${encodeURIComponent(key)}`;
+/** Sends a request that changes something, and then refreshes all views. */
+export async function write(method, path, options = {}) {
+  const result = await request(path, { ...options, method, isWrite: true });
+  refresh(result.revision);
+  return result;
 }
 
-const SESSION_SECONDS = 12 * 3_600;
+function noResponse({ isWrite }) {
+  const outcome = isWrite ? ", so the change may or may not have been applied" : "";
+  return new ApiError(0, { code: "NO_RESPONSE", error: `the node did not respond${outcome}` });
+}
+
+/** The path of a user, role, token or lock. */
+export function namePath(collection, name) {
+  return `/v1/${collection}/${encodeURIComponent(name)}`;
+}
+
+export function basic(name, password) {
+  return `Basic ${btoa(bytesOfText(`${name}:${password}`))}`;
+}
+
+export function hasSession() {
+  return session !== null;
+}
 
 /** Gets a token for this tab, so that the password need not be kept. */
 export async function signIn(name, password) {
-  const bytes = new TextEncoder().encode(`${name}:${password}`);
-  const headers = { authorization: `Basic ${btoa(String.fromCodePoint(...bytes))}` };
-  const body = { purpose: "the page /ui", ttl: SESSION_SECONDS };
-  const { id, user, token } = await ask("/v1/tokens", { method: "POST", headers, body });
-  keep({ id, user, token });
+  const { id, user, token } = await request("/v1/tokens", {
+    method: "POST",
+    authorization: basic(name, password),
+    body: { purpose: "console session", ttl: SESSION_SECONDS },
+  });
+  setSession({ id, token });
   change({ needsUser: false, user });
 }
 
-export async function useToken(token) {
-  keep({ id: null, user: null, token });
-  const { user } = await ask("/v1/auth");
-  keep({ id: null, user, token });
+export async function signInWithToken(token) {
+  if (!/^[!-~]+$/.test(token)) throw new Error("This is not a valid token.");
+  const { user } = await request("/v1/auth", { authorization: `Bearer ${token}` });
+  setSession({ id: null, token });
   change({ needsUser: false, user });
 }
 
+/** Revokes the console's token. The session is dropped even if that fails. */
 export async function signOut() {
-  const id = session?.id;
-  if (id) await ask(`/v1/tokens/${encodeURIComponent(id)}`, { method: "DELETE" });
-  keep(null);
-  change({ needsUser: true, user: null, isUnlocked: false, overview: null });
+  try {
+    if (session?.id) await request(namePath("tokens", session.id), { method: "DELETE" });
+  } finally {
+    setSession(null);
+    change({ needsUser: true, user: null, isUnlocked: false, overview: null });
+  }
 }
 
-if (session !== null) state.user = session.user;
+/** Whether this is the token of the console's own session. */
+export function isOwnToken(id) {
+  return session?.id === id;
+}

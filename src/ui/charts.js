@@ -7,10 +7,10 @@ import { state } from "./store.js";
 const CHARTS = [
   { field: "writes_per_s", title: "Writes", unit: "/s", format: count },
   { field: "reads_per_s", title: "Reads", unit: "/s", format: count },
-  { field: "p99_ms", title: "Slowest 1 %", unit: "", format: millis },
+  { field: "p99_ms", title: "Latency (p99)", unit: "", format: millis },
   { field: "events_per_s", title: "Watch events", unit: "/s", format: count },
 ];
-const HEIGHT = 48;
+const HEIGHT = 36;
 
 export function Charts() {
   return html`

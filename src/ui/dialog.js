@@ -1,70 +1,99 @@
-/** Dialogs: one at a time, closed by Escape. */
-import { html, useEffect, useRef, useState } from "./lib/preact.js";
-import { redraw } from "./store.js";
+/** Modal dialogs, one at a time. Escape cancels them. */
+import { html, useLayoutEffect, useRef, useState } from "./lib/preact.js";
+import { sentence } from "./format.js";
+import { change } from "./store.js";
 
 let shown = null;
+let lastId = 0;
 
-/** Shows `{ title, text, fields, action, isBad, run }`. `run` gets the fields by their names. */
+/**
+ * Shows `{ title, text, body, fields, action, cancel, isDanger, isWide, run, onCancel }`. `run`
+ * gets the values of the fields by name, and its error is shown in the dialog. A field is
+ * `{ name, label, value, type, hint, isRequired, mustBe }`, or has its own component in `Input`.
+ */
 export function openDialog(about) {
-  shown = about;
-  redraw();
+  lastId += 1;
+  shown = { ...about, id: lastId };
+  change();
 }
 
-function close() {
-  shown = null;
-  redraw();
+export function isDialogOpen() {
+  return shown !== null;
 }
 
 export function Dialog() {
-  return shown && html`<${Form} key=${shown.title} about=${shown} />`;
+  return shown && html`<${Form} key=${shown.id} about=${shown} />`;
 }
 
-function Form({ about: { title, text, fields, action, isBad, run } }) {
+function Form({ about }) {
+  const { title, text, body, fields = [], action, cancel = "Cancel", isDanger, isWide } = about;
   const dialog = useRef(null);
-  const [problem, setProblem] = useState(null);
+  const [{ problem, isBusy }, setStatus] = useState({ problem: null, isBusy: false });
   const [values, setValues] = useState(() => {
     return Object.fromEntries(fields.map(({ name, value = "" }) => [name, value]));
   });
-  useEffect(() => dialog.current.showModal(), []);
-  const isReady = fields.every(
-    ({ name, mustBe }) => mustBe === undefined || values[name] === mustBe,
-  );
+  useLayoutEffect(() => dialog.current.showModal(), []);
+  const close = () => {
+    if (shown !== about) return;
+    dialog.current.close();
+    shown = null;
+    change();
+  };
+  const onCancel = () => {
+    if (shown === about) about.onCancel?.();
+    close();
+  };
+  const isReady = fields.every(({ name, mustBe }) => (mustBe ?? values[name]) === values[name]);
   const submit = async (event) => {
     event.preventDefault();
+    if (isBusy || !isReady) return;
+    setStatus({ problem: null, isBusy: true });
     try {
-      await run(values);
+      await about.run(values);
       close();
     } catch (error) {
-      setProblem(error.message);
+      setStatus({ problem: sentence(error.message), isBusy: false });
     }
   };
+  const kind = isDanger ? "main danger" : "main";
   return html`
-    <dialog ref=${dialog} onClose=${close}>
+    <dialog ref=${dialog} class=${isWide && "wide"} aria-label=${title} onClose=${onCancel}>
       <form onSubmit=${submit}>
         <h2>${title}</h2>
-        <p>${text}</p>
+        ${text && html`<p class="lead">${text}</p>`}
+        ${body}
         ${fields.map((field) => {
-          const set = (event) => setValues({ ...values, [field.name]: event.target.value });
-          return html`<${Field} ...${field} value=${values[field.name]} onInput=${set} />`;
+          const set = (value) => setValues((all) => ({ ...all, [field.name]: value }));
+          return html`<${field.Input ?? Field} ...${field} value=${values[field.name]}
+            set=${set} />`;
         })}
         ${problem && html`<p class="problem" role="alert">${problem}</p>`}
         <footer>
-          <button type="button" onClick=${() => dialog.current.close()}>Cancel</button>
-          <button class="main ${isBad ? "danger" : ""}" disabled=${!isReady}>${action}</button>
+          <button type="button" onClick=${onCancel}>${cancel}</button>
+          ${
+            action &&
+            html`<button class=${kind} aria-disabled=${!isReady || isBusy}>${action}</button>`
+          }
         </footer>
       </form>
     </dialog>
   `;
 }
 
-function Field({ label, type = "text", name, value, onInput }) {
-  const given = { id: `field-${name}`, name, value, onInput, autocomplete: "off" };
+function Field({ label, type = "text", name, hint, isRequired, autocomplete = "off", value, set }) {
+  const id = `field-${name}`;
+  if (type === "checkbox") {
+    const toggle = ({ target }) => set(target.checked);
+    return html`
+      <label class="check">
+        <input type="checkbox" checked=${value} onChange=${toggle} />${label}
+      </label>
+    `;
+  }
+  const given = { id, type, value, autocomplete, required: isRequired, spellcheck: false };
   return html`
-    <label for=${given.id}>${label}</label>
-    ${
-      type === "area"
-        ? html`<textarea rows="6" spellcheck=${false} ...${given}></textarea>`
-        : html`<input type=${type} spellcheck=${false} ...${given} />`
-    }
+    <label for=${id}>${label}</label>
+    <input ...${given} onInput=${({ target }) => set(target.value)} />
+    ${hint && html`<p class="hint">${hint}</p>`}
   `;
 }

@@ -12,7 +12,7 @@ const DEPTH_MAX = 100;
 export function jsonTree(text) {
   if (!/^\s*[[{]/.test(text)) return undefined;
   try {
-    JSON.parse(text);
+    JSON.parse(text.replace(/^\ufeff/, ""));
     const tokens = text.match(TOKEN).toReversed();
     return nodeOf(tokens, 0);
   } catch {
@@ -54,13 +54,13 @@ export function visible(text) {
   });
 }
 
-/** The text as a text area holds it: all its line endings are LF. */
+/** The text as an editor holds it: all its line endings are LF. */
 export function editable(text) {
   return text.replace(/\r\n?/g, "\n");
 }
 
 /**
- * Applies an edit in a text area to the original text. Line endings outside the edited part stay as
+ * Applies an edit to the original text. Line endings outside the edited part stay as
  * they are, and new ones are like the first one of the original.
  */
 export function withEdit(original, edited) {

@@ -1,4 +1,4 @@
-/** Numbers and times as people read them. */
+/** Formats numbers, times and messages. */
 const plain = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
 const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
@@ -44,4 +44,16 @@ export function span(ms) {
 
 export function clock(at) {
   return time.format(new Date(at));
+}
+
+/** Such as `1 key` or `1,200 keys`. */
+export function plural(value, noun) {
+  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
+/** Turns a message of the API, which is in lower case, into a sentence. */
+export function sentence(text) {
+  // A first word such as `n1` is a name.
+  const capitalized = text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase());
+  return /[.?…]$/.test(text) ? capitalized : `${capitalized}.`;
 }

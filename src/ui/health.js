@@ -1,49 +1,48 @@
-/** The first lines: whether all is well, and how many more may fail. */
+/** The health of the cluster, and how many more members can fail. */
 import { html } from "./lib/preact.js";
-import { clock, NONE, span } from "./format.js";
+import { originOf } from "./failover.js";
+import { clock, NONE, plural, sentence, span } from "./format.js";
+import { Facts } from "./parts.js";
 import { leaderOf, state } from "./store.js";
 
-const WORDS = {
-  healthy: "All is well",
-  degraded: "Not all is well",
-  no_majority: "No majority in sight",
-};
-
-/** `{ tone, title, text }`. The tone is grey wherever this page cannot know. */
+/** Returns `{ tone, short, title, text }`. */
 export function healthOf({ overview, problem, heardAt }) {
   if (problem !== null) {
     const node = overview?.answered_by ?? location.host;
-    const last = overview === null ? "It has not answered yet" : `Last heard ${agoOf(heardAt)}`;
-    if (problem.code === "NO_ANSWER") {
-      return { tone: "grey", title: `${node} does not answer`, text: `${last}.` };
+    const offline = { tone: "red", short: "Disconnected" };
+    if (problem.code !== "NO_RESPONSE") {
+      return { ...offline, title: `${node} is unavailable`, text: sentence(problem.message) };
     }
-    return { tone: "grey", title: `${node} cannot tell how it is`, text: problem.message };
+    const last = `The last response was ${span(Date.now() - heardAt)} ago, at ${clock(heardAt)}.`;
+    const text = overview === null ? "Retrying every second." : last;
+    return { ...offline, title: `${node} is not responding`, text };
   }
-  if (overview === null) return { tone: "grey", title: "Asking the cluster", text: " " };
-  const { state: found, text } = overview.health;
-  if (found === "no_majority") {
-    const known = `${text[0].toUpperCase()}${text.slice(1)}.`;
-    return {
-      tone: "grey",
-      title: WORDS[found],
-      text: `${known} Reads may be old, and writes wait.`,
-    };
+  if (overview === null) {
+    return { tone: "grey", short: "Connecting", title: "Connecting", text: "" };
   }
-  return { tone: found === "degraded" ? "amber" : "green", title: WORDS[found], text };
-}
-
-function agoOf(at) {
-  return `${span(Date.now() - at)} ago, at ${clock(at)}`;
+  const { health, members } = overview;
+  if (health.state === "no_majority") {
+    const text = `${sentence(health.text)} Data may be out of date, and writes will fail.`;
+    return { tone: "red", short: "No quorum", title: "No quorum", text };
+  }
+  if (health.state === "degraded") {
+    const text = sentence(health.text);
+    return { tone: "amber", short: "Degraded", title: "The cluster is degraded", text };
+  }
+  const all = members.length === 1 ? "The only member is" : `All ${members.length} members are`;
+  const tolerance = health.may_fail === 0 ? "no failure" : plural(health.may_fail, "failure");
+  const text = `${all} reachable. The cluster can tolerate ${tolerance}.`;
+  return { tone: "green", short: "Healthy", title: "The cluster is healthy", text };
 }
 
 export function Health() {
   const { tone, title, text } = healthOf(state);
   return html`
-    <section class="health ${tone}" role="status">
+    <section class="health ${tone}">
       <span class="lamp" aria-hidden="true"></span>
       <div>
-        <h1>${title}</h1>
-        <p>${text}</p>
+        <h1 aria-live="polite">${title}</h1>
+        <p>${text} <${OtherNodes} /></p>
       </div>
       <${Leadership} />
     </section>
@@ -52,30 +51,28 @@ export function Health() {
 
 function Leadership() {
   const { overview, problem } = state;
-  if (problem !== null) return html`<${OtherNodes} />`;
-  if (overview === null) return null;
+  if (overview === null || problem !== null) return null;
   const { term, leader_for_ms: forMs } = overview.cluster;
   const leader = leaderOf(overview);
-  return html`
-    <dl class="facts">
-      <div><dt>Leader</dt><dd>${leader ?? "none"}</dd></div>
-      <div><dt>Since</dt><dd>${leader === null || forMs === null ? NONE : span(forMs)}</dd></div>
-      <div><dt>Term</dt><dd>${term}</dd></div>
-    </dl>
-  `;
+  const facts = [
+    ["Leader", leader ?? "None"],
+    ["Elected", leader === null || forMs === null ? NONE : `${span(forMs)} ago`],
+    ["Term", term],
+  ];
+  return html`<${Facts} facts=${facts} />`;
 }
 
-/** Links to the same page elsewhere, as this one asks no other node. */
-function OtherNodes() {
-  const { overview } = state;
-  const others = (overview?.members ?? []).filter(({ name, client_url: url }) => {
-    return name !== overview.answered_by && url !== null;
+/** Links to the same view at other members, for when the console cannot reach them by itself. */
+export function OtherNodes() {
+  const { overview, problem } = state;
+  const others = (overview?.members ?? []).filter((member) => {
+    return member.name !== overview.answered_by && originOf(member) !== null;
   });
-  if (others.length === 0) return null;
+  if (problem === null || others.length === 0) return null;
   return html`
-    <p class="others">
-      Look from${" "}
-      ${others.map(({ name, client_url: url }) => html`<a href="${url}/ui">${name}</a>${" "}`)}
-    </p>
+    <span class="others">
+      Try another member:
+      ${others.map((one) => html` <a href="${originOf(one)}/ui${location.hash}">${one.name}</a>`)}
+    </span>
   `;
 }

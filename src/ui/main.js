@@ -1,47 +1,48 @@
-/** The page: what is shown where. docs/UI.md says what it is for. */
+/** The console: its frame, and the view of each tab. */
 import { html, render } from "./lib/preact.js";
 import { LockButton, SignIn, User } from "./access.js";
-import { Charts } from "./charts.js";
-import { Dialog } from "./dialog.js";
-import { Events } from "./events.js";
-import { Health, healthOf } from "./health.js";
+import { labelOf } from "./bytes.js";
+import { Cluster } from "./cluster.js";
+import { Dialog, isDialogOpen } from "./dialog.js";
+import { healthOf, OtherNodes } from "./health.js";
 import { Keys } from "./keys.js";
-import { Members } from "./members.js";
-import { Lists } from "./lists.js";
+import { Leases } from "./leases.js";
 import { startPolling } from "./poll.js";
-import { Ring } from "./ring.js";
-import { selectFolder } from "./selection.js";
-import { onChange, redraw, state } from "./store.js";
-import { openFolder } from "./tree.js";
+import { navigate, startRouter } from "./router.js";
+import { hashOf, TABS } from "./routes.js";
+import { onChange, state } from "./store.js";
+import { Users } from "./users.js";
+
+const VIEWS = {
+  cluster: { title: "Cluster", View: Cluster },
+  keys: { title: "Keys", View: Keys },
+  leases: { title: "Leases and locks", View: Leases },
+  users: { title: "Users", View: Users },
+};
 
 function App() {
-  const { needsUser, notice } = state;
+  const { needsUser, notice, route, overview, problem } = state;
+  // The first overview shows whether a sign-in is needed.
+  const isKnown = overview !== null || problem !== null;
+  const View = needsUser ? SignIn : isKnown ? VIEWS[route.tab].View : null;
   return html`
-    <${Top} />
+    <${Header} />
     <main>
-      ${
-        needsUser
-          ? html`<${SignIn} />`
-          : html`
-            <${Health} />
-            <${Charts} />
-            <div class="pair"><${Ring} /><${Events} /></div>
-            <${Members} />
-            <${Keys} />
-            <${Lists} />
-          `
-      }
+      ${!needsUser && route.tab !== "cluster" && html`<${Outage} />`}
+      ${View && html`<${View} />`}
     </main>
-    <${Foot} />
-    <div class="notice ${notice?.isBad ? "bad" : ""}" role="status">${notice?.text}</div>
+    <${Footer} />
+    <div class="notice ${notice?.isError ? "error" : ""}" role="status">${notice?.text}</div>
     <${Dialog} />
   `;
 }
 
-function Top() {
+function Header() {
+  const { needsUser, route } = state;
+  const { tone, short } = healthOf(state);
   return html`
     <header class="top">
-      <a class="brand" href="/ui">
+      <a class="brand" href="#/cluster">
         <svg viewBox="0 0 24 24" aria-hidden="true">
           <circle cx="12" cy="5" r="3.4" /><circle cx="5" cy="17.5" r="3.4" />
           <circle cx="19" cy="17.5" r="3.4" />
@@ -49,39 +50,65 @@ function Top() {
         </svg>
         Quorate
       </a>
-      <nav><a href="/docs">API</a></nav>
-      <${User} />
-      ${!state.needsUser && html`<${LockButton} />`}
+      <nav class="tabs" aria-label="Sections">
+        ${(needsUser ? [] : TABS).map((tab) => {
+          const current = tab === route.tab ? "page" : null;
+          return html`<a href=${hashOf({ tab })} aria-current=${current}>${VIEWS[tab].title}</a>`;
+        })}
+      </nav>
+      ${
+        !needsUser &&
+        html`<div class="session">
+          <a class="pill ${tone}" href="#/cluster"><span class="lamp"></span>${short}</a>
+          <${LockButton} />
+          <${User} />
+        </div>`
+      }
     </header>
   `;
 }
 
-function Foot() {
-  const { overview } = state;
-  if (overview === null) return null;
-  const own = overview.members.find(({ name }) => name === overview.answered_by);
-  const version = own?.version ? `, version ${own.version}` : "";
+/** Warns that the data on other tabs may be out of date. */
+function Outage() {
+  const { tone, title, text } = healthOf(state);
+  if (tone !== "red") return null;
+  return html`<div class="banner" role="status"><b>${title}.</b> ${text} <${OtherNodes} /></div>`;
+}
+
+function Footer() {
+  const { overview, origin } = state;
+  const node = overview?.members.find(({ name }) => name === overview.answered_by);
   return html`<footer class="foot">
-    <span>Served by ${overview.answered_by}${version}</span>
-    <span>Cluster ${overview.cluster.id}</span>
-    <span><kbd>/</kbd> to search, arrow keys in the tree</span>
+    ${
+      node &&
+      html`<span>Connected to ${node.name}${node.version && `, version ${node.version}`}</span>`
+    }
+    ${overview && html`<span>Cluster ID ${overview.cluster.id}</span>`}
+    <a href="${origin}/docs">API reference</a>
+    <span class="keyboard">Press <kbd>/</kbd> to search keys</span>
   </footer>`;
 }
 
+function titleOf({ route, needsUser }) {
+  if (needsUser) return "Sign in";
+  if (route.tab === "cluster") return healthOf(state).title;
+  return (route.tab === "keys" && labelOf(route.key ?? route.prefix)) || VIEWS[route.tab].title;
+}
+
 document.addEventListener("keydown", (event) => {
-  const isTyping = /^(INPUT|TEXTAREA)$/.test(document.activeElement?.tagName ?? "");
-  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
+  const [target] = event.composedPath();
+  const isTyping = target.isContentEditable || /^(INPUT|TEXTAREA|SELECT)$/.test(target.tagName);
+  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey || isDialogOpen()) return;
   event.preventDefault();
-  document.getElementById("search")?.focus();
+  if (state.route.tab !== "keys") navigate("#/keys");
+  // The view is drawn in a microtask.
+  queueMicrotask(() => document.getElementById("search")?.focus());
 });
 
-const root = document.body;
-root.replaceChildren();
+document.body.replaceChildren();
 onChange(() => {
-  document.title = `${healthOf(state).title} · Quorate`;
-  render(html`<${App} />`, root);
+  document.title = `${titleOf(state)} · Quorate`;
+  render(html`<${App} />`, document.body);
 });
-redraw();
-openFolder("");
-selectFolder("");
+startRouter();
 void startPolling();

@@ -1,85 +1,69 @@
-/** The table of members, and the buttons to hand leadership over. */
+/** The table of members, with buttons that transfer leadership. */
 import { html } from "./lib/preact.js";
-import { ask } from "./api.js";
-import { bytes, count, millis, NONE, span } from "./format.js";
-import { roleOf, state, tell } from "./store.js";
+import { write } from "./api.js";
+import { originOf } from "./failover.js";
+import { bytes, count, millis, NONE, sentence, span } from "./format.js";
+import { EditButton, Table } from "./parts.js";
+import { notify, roleOf, state } from "./store.js";
 
-/** Beyond these, a figure is marked. */
-const SLOW_FSYNC_MS = 100;
-const SLOW_LOOP_MS = 100;
+/** Figures above these are highlighted. */
+const SLOW_MS = 100;
 const FAR_BEHIND = 1_000;
 
+function marked(text, isHigh) {
+  return isHigh ? html`<span class="high">${text}</span>` : text;
+}
+
 const COLUMNS = [
-  ["Lag", ({ lag }) => count(lag), (member) => member.reachable && member.lag > FAR_BEHIND],
-  ["Round trip", ({ round_trip_ms: ms }) => millis(ms)],
-  ["Disk write", ({ fsync_ms: ms }) => millis(ms), ({ fsync_ms: ms }) => ms > SLOW_FSYNC_MS],
-  ["Event loop", ({ loop_delay_ms: ms }) => millis(ms), (m) => m.loop_delay_ms > SLOW_LOOP_MS],
-  ["Memory", ({ memory_bytes: size }) => bytes(size)],
-  ["Disk", ({ disk_bytes: size }) => bytes(size)],
-  ["Version", ({ version }) => version ?? NONE],
+  ["Member", (member) => html`<${Name} member=${member} />`],
+  ["Lag", ({ lag, reachable }) => marked(count(lag), reachable && lag > FAR_BEHIND), "number"],
+  ["Round trip", ({ round_trip_ms: ms }) => millis(ms), "number"],
+  ["Disk sync", ({ fsync_ms: ms }) => marked(millis(ms), ms > SLOW_MS), "number"],
+  ["Event loop", ({ loop_delay_ms: ms }) => marked(millis(ms), ms > SLOW_MS), "number"],
+  ["Memory", ({ memory_bytes: size }) => bytes(size), "number"],
+  ["Disk", ({ disk_bytes: size }) => bytes(size), "number"],
+  ["Version", ({ version }) => version ?? NONE, "number"],
+  ["", transferButton, "action"],
 ];
 
 export function Members() {
-  const { overview } = state;
+  const { overview, problem } = state;
   if (overview === null) return null;
   return html`
-    <section class="card members ${state.problem === null ? "" : "old"}">
-      <table>
-        <thead>
-          <tr>
-            <th>Member</th>
-            ${COLUMNS.map(([title]) => html`<th class="number">${title}</th>`)}
-            <th><span class="hidden">Leadership</span></th>
-          </tr>
-        </thead>
-        <tbody>
-          ${overview.members.map((member) => html`<${Row} key=${member.name} member=${member} />`)}
-        </tbody>
-      </table>
+    <section class="card members ${problem === null ? "" : "old"}" aria-label="Members">
+      <${Table} columns=${COLUMNS} rows=${overview.members} keyOf=${({ name }) => name} />
     </section>
   `;
 }
 
-function Row({ member }) {
-  const { name, votes, reachable: isHere, client_url: url, heard_ms: heardMs } = member;
+function Name({ member }) {
+  const { name, votes, reachable, heard_ms: heardMs } = member;
   const role = roleOf(member);
-  const here = name === state.overview.answered_by;
-  const heard = heardMs === null ? "" : `, heard ${span(heardMs)} ago`;
-  const text = `${role}${votes || role === "learner" ? "" : ", no vote"}`;
+  const origin = originOf(member);
+  const isConnected = name === state.overview.answered_by;
+  const notes = [
+    role,
+    !votes && role !== "learner" && "non-voting",
+    isConnected && "connected",
+    !reachable && heardMs !== null && `last seen ${span(heardMs)} ago`,
+  ];
   return html`
-    <tr class=${isHere ? "" : "silent"}>
-      <th scope="row">
-        <span class="dot ${role}" aria-hidden="true"></span>
-        ${url === null || here ? name : html`<a href="${url}/ui">${name}</a>`}
-        <small>${text}${here ? ", this node" : isHere ? "" : heard}</small>
-      </th>
-      ${COLUMNS.map(([title, show, isBad]) => {
-        const bad = isBad?.(member) ? "bad" : "";
-        return html`<td class="number ${bad}" data-title=${title}>${show(member)}</td>`;
-      })}
-      <td class="action"><${HandOver} member=${member} /></td>
-    </tr>
+    <span class="dot ${role}" aria-hidden="true"></span>
+    ${origin === null || isConnected ? name : html`<a href="${origin}/ui">${name}</a>`}
+    <small>${notes.filter(Boolean).join(", ")}</small>
   `;
 }
 
-function HandOver({ member }) {
-  const { name, votes, reachable: isHere } = member;
-  const leads = roleOf(member) === "leader";
-  if (!votes || !isHere || (!leads && !state.isUnlocked)) return null;
-  return html`
-    <button onClick=${() => handOver(leads ? undefined : name)}>
-      ${leads ? "Hand over" : "Make leader"}
-    </button>
-  `;
+function transferButton(member) {
+  if (!member.votes || roleOf(member) !== "follower") return null;
+  return html`<${EditButton} onClick=${() => transferTo(member.name)}>Make leader<//>`;
 }
 
-/** Without a target, the member with the newest log leads next. */
-async function handOver(target) {
-  if (!state.isUnlocked) return tell("This page is read-only: unlock it first, at the top");
+async function transferTo(target) {
   try {
-    const { leader } = await ask("/v1/cluster/leader", { method: "POST", body: { target } });
-    tell(`${leader} leads now`);
+    const { leader } = await write("POST", "/v1/cluster/leader", { body: { target } });
+    notify(`${leader} is now the leader`);
   } catch (error) {
-    tell(error.message, true);
+    notify(sentence(error.message), true);
   }
 }

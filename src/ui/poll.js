@@ -1,35 +1,39 @@
-/** Asks for the overview once a second, but not while the page is hidden or needs a user. */
-import { ask } from "./api.js";
-import { change, leaderOf, state } from "./store.js";
+/** Reads the overview once a second, except while the page is hidden or needs a sign-in. */
+import { request } from "./api.js";
+import { failOver } from "./failover.js";
+import { change, leaderOf, refresh, state } from "./store.js";
 
 const POLL_MS = 1_000;
 const TIMEOUT_MS = 3_000;
+const REVISION_MS = 2_000;
 const SAMPLES_MAX = 180;
-const EVENTS_MAX = 100;
-
-const listeners = [];
-
-/** Calls `refresh` after each overview, for lists that follow what it says. */
-export function afterEach(refresh) {
-  listeners.push(refresh);
-}
+/** Nodes keep 50 events each. The console keeps more for as long as it is open. */
+const EVENTS_MAX = 1_000;
+/** A leader that is newer than this when the page opens is shown as just elected. */
+const NEW_LEADER_MS = 5_000;
 
 let timer = null;
+let isPolling = false;
+let revisionAt = 0;
 
 export async function poll() {
+  if (isPolling || document.hidden || state.needsUser) return;
   clearTimeout(timer);
-  if (document.hidden || state.needsUser) return;
+  isPolling = true;
   const startedAt = performance.now();
   try {
-    take(await ask("/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MS) }));
-    for (const refresh of listeners) refresh();
+    take(await request("/v1/overview", { signal: AbortSignal.timeout(TIMEOUT_MS) }));
   } catch (error) {
-    addSample(null);
-    change({ problem: error });
+    const isOutage = error.status === 0 || error.status >= 500;
+    const overview = isOutage ? await failOver() : null;
+    if (overview !== null) take(overview);
+    else if (!state.needsUser) {
+      addSample(null);
+      change({ problem: error });
+    }
   }
-  const passed = performance.now() - startedAt;
-  clearTimeout(timer);
-  timer = setTimeout(poll, Math.max(100, POLL_MS - passed));
+  isPolling = false;
+  timer = setTimeout(poll, Math.max(100, POLL_MS - (performance.now() - startedAt)));
 }
 
 export function startPolling() {
@@ -38,9 +42,19 @@ export function startPolling() {
 }
 
 function take(overview) {
+  if (state.needsUser) return;
   const leader = leaderOf(overview);
-  const before = state.overview?.cluster;
-  const isNew = before !== undefined && leader !== null && leader !== state.lastLeader;
+  const isFirst = state.overview === null;
+  const isRecent = (overview.cluster.leader_for_ms ?? Infinity) < NEW_LEADER_MS;
+  const isElected = leader !== null && leader !== state.lastLeader && (!isFirst || isRecent);
+  // After a restore, revisions of the earlier cluster mean nothing.
+  if (!isFirst && overview.cluster.id !== state.overview.cluster.id) refresh(null);
+  else if (state.problem !== null) refresh();
+  if (isFirst || state.problem !== null) void readUser();
+  if (Date.now() - revisionAt >= REVISION_MS && overview.store.revision !== state.revision) {
+    revisionAt = Date.now();
+    state.revision = overview.store.revision;
+  }
   addSample(overview.rates);
   addEvents(overview.events);
   change({
@@ -48,11 +62,17 @@ function take(overview) {
     heardAt: Date.now(),
     problem: null,
     ...(leader !== null && { lastLeader: leader }),
-    ...(isNew && { election: { leader, term: overview.cluster.term, at: Date.now() } }),
+    ...(isElected && { electedAt: Date.now() }),
   });
 }
 
-/** Keeps what was told before, as a node that fails takes its part of the list with it. */
+/** The user may come from a session before a reload, or from a client certificate. */
+async function readUser() {
+  const auth = await request("/v1/auth").catch(() => null);
+  if (auth !== null && !state.needsUser) change({ user: auth.user });
+}
+
+/** Keeps earlier events, as a node that fails takes its own events with it. */
 function addEvents(events) {
   const ids = new Set(events.map(({ id }) => id));
   const older = state.events.filter(({ id }) => !ids.has(id));
@@ -60,7 +80,7 @@ function addEvents(events) {
   state.events = all.slice(0, EVENTS_MAX);
 }
 
-/** Null: the node did not answer, which leaves a gap. */
+/** `rates` is null if the node did not respond, which leaves a gap in the charts. */
 function addSample(rates) {
   state.samples.push({ at: Date.now() / 1_000, ...rates });
   if (state.samples.length > SAMPLES_MAX) state.samples.shift();

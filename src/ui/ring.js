@@ -4,10 +4,10 @@ import { millis } from "./format.js";
 import { animate, leaderOf, roleOf, state } from "./store.js";
 
 const CENTER = { x: 220, y: 160 };
-const RADIUS = { x: 148, y: 112 };
+const RADIUS = { x: 148, y: 100 };
 const NODE = 30;
 /** An election is over sooner than it can be read about. */
-const ELECTION_SHOWN_MS = 4_000;
+const ELECTION_SHOWN_MS = 6_000;
 const DOT_GAP = 16;
 
 export function Ring() {
@@ -18,7 +18,7 @@ export function Ring() {
   const isOld = state.problem !== null;
   return html`
     <section class="card ring ${isOld ? "old" : ""}">
-      <h2>Members</h2>
+      <h2>Replication</h2>
       <svg ref=${canvas} viewBox=${boxOf(places)} role="img" aria-label=${labelOf(overview)}>
         ${linksOf(places).map((link) => html`<${Link} ...${link} />`)}
         <${Middle} />
@@ -30,7 +30,7 @@ export function Ring() {
 
 function labelOf(overview) {
   const leader = leaderOf(overview);
-  return leader ? `${leader} leads ${overview.members.length} members` : "Nobody leads";
+  return leader ? `${leader} is the leader` : "There is no leader";
 }
 
 /** Room for the nodes and their words, and none above or below. */
@@ -52,8 +52,8 @@ function placesOf(members) {
 }
 
 function isElecting() {
-  const { election } = state;
-  return election !== null && Date.now() - election.at < ELECTION_SHOWN_MS;
+  const { electedAt } = state;
+  return electedAt !== null && Date.now() - electedAt < ELECTION_SHOWN_MS;
 }
 
 /** The leader sends its log to the others. After an election, their votes go to it. */
@@ -101,17 +101,17 @@ function Link({ from, to, kind, text }) {
 function middleOf(overview) {
   const leader = leaderOf(overview);
   if (leader !== null) {
-    return isElecting() ? [`${leader} is elected`, `term ${overview.cluster.term}`] : ["", ""];
+    return isElecting() ? [`${leader} was elected`, `term ${overview.cluster.term}`] : ["", ""];
   }
-  if (overview.health.state === "no_majority") return ["no majority", "nobody can lead"];
-  return ["no leader", "an election is under way"];
+  if (overview.health.state === "no_majority") return ["No quorum", "no leader"];
+  return ["No leader", "election in progress"];
 }
 
 function Middle() {
   const { overview } = state;
   if (overview === null || overview.members.length < 3) return null;
   const [title, text] = middleOf(overview);
-  const y = CENTER.y + 8;
+  const y = CENTER.y + 12;
   return html`
     <g class="middle" text-anchor="middle">
       <text class="title" x=${CENTER.x} y=${y}>${title}</text>
@@ -124,7 +124,7 @@ function Node({ member, x, y }) {
   const { name, lag, votes } = member;
   const role = roleOf(member);
   const isBehind = role === "follower" && lag > 100;
-  const text = isBehind ? `${lag} behind` : role === "leader" ? "leads" : role;
+  const text = isBehind ? `${lag} behind` : role;
   const isNew = role === "leader" && isElecting();
   return html`
     <g class="node ${role} ${votes ? "" : "learner"}" transform="translate(${x} ${y})">

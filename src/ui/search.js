@@ -1,58 +1,117 @@
-/** Finds keys that have a text anywhere in them, by going through all names page by page. */
-import { ask, pathOf } from "./api.js";
-import { redraw } from "./store.js";
+/** Finds keys that contain a text, by scanning their names until a page of results is full. */
+import { html, useLayoutEffect, useState } from "./lib/preact.js";
+import { bytesOfText, labelOf } from "./bytes.js";
+import { count, plural } from "./format.js";
+import { listKeys, readableKeys, scanKeys } from "./key-api.js";
+import { Pager, Problem } from "./parts.js";
+import { redrawSoon, state } from "./store.js";
+import { KeyRow } from "./tree.js";
 
-const FOUND_MAX = 100;
-const PAGE = 1_000;
-const PAUSE_MS = 250;
+const PAGE = 50;
+const TYPING_MS = 250;
 
-/** Null: nothing is searched for. */
-export const search = { text: "", found: null, seen: 0, isDone: true, problem: null };
-
-let current = null;
-
-/** Starts when nothing was typed for a moment. An earlier search ends. */
-export function searchFor(text) {
-  current?.abort();
-  current = new AbortController();
-  const { signal } = current;
-  const isNone = text.trim() === "";
-  Object.assign(search, { text, found: isNone ? null : [], seen: 0, problem: null });
-  search.isDone = isNone;
-  redraw();
-  if (isNone) return;
-  const timer = setTimeout(() => void run(text.trim(), signal), PAUSE_MS);
-  signal.addEventListener("abort", () => clearTimeout(timer));
-}
-
-async function run(text, signal) {
+/** The keys and prefixes to search: all keys, or those that the user can read. */
+async function scopesOf(signal) {
   try {
-    // Those that begin with the text come first, and at once.
-    const first = { prefix: text, limit: FOUND_MAX / 2, keys_only: true, consistency: "stale" };
-    add((await ask(pathOf("/v1/kv", first), { signal })).items);
-    await goThrough(text.toLowerCase(), signal);
+    await listKeys({ prefix: "", limit: 1 }, signal);
+    return [{ key: "", isFolder: true }];
   } catch (error) {
-    if (signal.aborted) return;
-    search.problem = error.message;
+    if (error.code !== "PERMISSION_DENIED") throw error;
+    const { items } = await readableKeys(signal);
+    const covers = (outer, inner) =>
+      outer !== inner && outer.isFolder && inner.key.startsWith(outer.key);
+    return items.filter((item) => !items.some((other) => covers(other, item)));
   }
-  search.isDone = true;
-  redraw();
 }
 
-async function goThrough(text, signal) {
-  let cursor;
-  do {
-    const query = { prefix: "", limit: PAGE, keys_only: true, consistency: "stale", cursor };
-    const page = await ask(pathOf("/v1/kv", query), { signal });
-    search.seen += page.items.length;
-    add(page.items.filter(({ key }) => key.toLowerCase().includes(text)));
-    cursor = page.cursor ?? undefined;
-  } while (cursor !== undefined && search.found.length < FOUND_MAX);
+/** Yields the keys that begin with the text, which needs no scan, and then all other matches. */
+async function* matches({ text, revision, onScanned }, signal) {
+  await new Promise((resolve) => setTimeout(resolve, TYPING_MS));
+  const start = bytesOfText(text);
+  const scopes = await scopesOf(signal);
+  const hasStart = scopes.some(({ key, isFolder }) => isFolder && start.startsWith(key));
+  if (hasStart) {
+    for await (const { key } of scanKeys({ prefix: start, revision }, signal)) yield key;
+  }
+  const wanted = text.toLowerCase();
+  for (const scope of scopes) {
+    const items = scope.isFolder ? scanKeys({ prefix: scope.key, revision }, signal) : [scope];
+    for await (const { key } of items) {
+      onScanned();
+      if (hasStart && key.startsWith(start)) continue;
+      if (labelOf(key).toLowerCase().includes(wanted)) yield key;
+    }
+  }
 }
 
-function add(items) {
-  const known = new Set(search.found.map(({ key }) => key));
-  const others = items.filter(({ key, key_encoding: of }) => of === undefined && !known.has(key));
-  search.found = [...search.found, ...others].slice(0, FOUND_MAX);
-  redraw();
+function startSearch(text, revision) {
+  const controller = new AbortController();
+  const search = { found: [], scanned: 0, wanted: 0, isBusy: false, isDone: false, error: null };
+  const onScanned = () => {
+    search.scanned += 1;
+    redrawSoon();
+  };
+  const results = matches({ text, revision, onScanned }, controller.signal);
+  search.stop = () => controller.abort();
+  search.find = async (wanted) => {
+    search.wanted = wanted;
+    if (search.isBusy) return;
+    search.isBusy = true;
+    try {
+      while (!search.isDone && search.found.length < search.wanted) {
+        const { value, done } = await results.next();
+        if (done) search.isDone = true;
+        else search.found.push(value);
+        redrawSoon();
+      }
+    } catch (error) {
+      Object.assign(search, { error, isDone: true });
+    }
+    search.isBusy = false;
+    redrawSoon();
+  };
+  return search;
+}
+
+export function Search({ text }) {
+  const { revision } = state.route;
+  const [{ search, page }, setPlace] = useState({ search: null, page: 0 });
+  const show = (current, wanted) => {
+    // One more than the page holds shows whether there is a next page.
+    void current.find((wanted + 1) * PAGE + 1);
+    setPlace({ search: current, page: wanted });
+  };
+  useLayoutEffect(() => {
+    const started = startSearch(text, revision);
+    show(started, 0);
+    return started.stop;
+  }, [revision]);
+  if (search === null) return null;
+  const { found, error } = search;
+  const hasNext = found.length > (page + 1) * PAGE;
+  return html`
+    <p class="hint" aria-live="polite">${error === null && summaryOf(search)}</p>
+    <${Problem} error=${error} />
+    <ul>
+      ${found.slice(page * PAGE, (page + 1) * PAGE).map((key) => {
+        return html`<${KeyRow} key=${key} name=${key} text=${marked(labelOf(key), text)} />`;
+      })}
+    </ul>
+    <${Pager} label="results" text=${`Page ${page + 1}`} isNeeded=${page > 0 || hasNext}
+      onPrevious=${page > 0 ? () => show(search, page - 1) : null}
+      onNext=${hasNext ? () => show(search, page + 1) : null} />
+  `;
+}
+
+function summaryOf({ found, scanned, isBusy, isDone }) {
+  if (isDone) return `${plural(found.length, "result")} in ${plural(scanned, "key")}`;
+  if (isBusy) return `Searching… ${plural(scanned, "key")} scanned`;
+  return `More than ${count(found.length - 1)} results`;
+}
+
+function marked(label, text) {
+  const at = label.toLowerCase().indexOf(text.toLowerCase());
+  if (at === -1) return label;
+  const end = at + text.length;
+  return html`${label.slice(0, at)}<mark>${label.slice(at, end)}</mark>${label.slice(end)}`;
 }

@@ -1,83 +1,104 @@
-/** The state of the page, and when it is drawn: at most eight times a second. */
-const DRAW_MS = 125;
+/** The state that views share, and when the page is drawn. */
 
-/**
- * What the whole page shows. Parts of it have such an object in their own module: `selection`,
- * `folders`, `search` and `changes`. Whoever changes one of them calls `redraw`.
- */
+/** Data from the cluster is drawn at most this often. */
+const DRAW_MS = 125;
+const NOTICE_MS = 6_000;
+
 export const state = {
-  /** The last answer of `/v1/overview`. Null: there was none yet. */
+  /** The current view: see routes.js. */
+  route: null,
+  /** The origin that requests are sent to. It changes when a node fails. */
+  origin: location.origin,
+  /** The last response of `/v1/overview`, or null before the first. */
   overview: null,
-  /** When it came. */
+  /** When that response arrived. */
   heardAt: 0,
-  /** Why there is no newer one; null: there is. */
+  /** Why there is no newer response, or null. */
   problem: null,
-  /** One sample a second for the charts. */
+  /** One sample a second, for the charts. */
   samples: [],
-  /** What happened, the newest first. */
+  /** Cluster events, newest first. */
   events: [],
-  /** Who led last, as far as this page knows. */
+  /** The last known leader. */
   lastLeader: null,
-  /** The last change of leader that this page saw. */
-  election: null,
-  /** Whether the page may change anything. */
+  /** When the console learned of the last election, or null. */
+  electedAt: null,
+  /** The revision of the store, updated at most every two seconds. Lists of keys follow it. */
+  revision: 0,
+  /** Reads wait for this revision, so that they include the console's own writes. */
+  minRevision: null,
+  /** Increases whenever all views must read their data again. */
+  refreshes: 0,
+  /** Whether editing is enabled. */
   isUnlocked: false,
-  /** Null: nobody has signed in. @type {string | null} */
+  /** The name of the user who is signed in, or null. */
   user: null,
   needsUser: false,
-  /** A short message about the last action. */
+  /** The key that is being edited, or null: see draft.js. */
+  draft: null,
+  /** A short message about the last action, or null. */
   notice: null,
 };
 
-/** Without a majority nobody can lead, whatever a node still believes. */
+/** Without a quorum there is no leader, whatever a node still believes. */
 export function leaderOf(overview) {
   if (overview === null || overview.health.state === "no_majority") return null;
   return overview.cluster.leader;
 }
 
-/** The role of a member, or that it is silent, or a leader that nobody follows. */
+/** The role of a member, or `unreachable`, or `isolated` for a leader without a quorum. */
 export function roleOf({ name, role, reachable }) {
-  if (!reachable) return "silent";
-  return role === "leader" && leaderOf(state.overview) !== name ? "alone" : role;
+  if (!reachable) return "unreachable";
+  return role === "leader" && leaderOf(state.overview) !== name ? "isolated" : (role ?? "member");
 }
 
 let draw = () => {};
-let isChanged = false;
+let isDue = false;
 const animations = new Set();
 
 export function onChange(callback) {
   draw = callback;
 }
 
-export function change(patch) {
+function drawIfDue() {
+  if (!isDue) return;
+  isDue = false;
+  draw();
+}
+
+/** Changes the state, and draws before the browser paints. */
+export function change(patch = {}) {
   Object.assign(state, patch);
-  redraw();
+  isDue = true;
+  queueMicrotask(drawIfDue);
 }
 
-/** Draws soon. Several changes in a short time are drawn together. */
-export function redraw() {
-  isChanged = true;
+/** Draws at the next interval, for changes that can be frequent. */
+export function redrawSoon() {
+  isDue = true;
 }
 
-/** Calls `step` each time before the browser draws. Returns how to stop. */
+/** Makes all views read again. `revision` is one that they must include. */
+export function refresh(revision = state.minRevision) {
+  change({ minRevision: revision, refreshes: state.refreshes + 1 });
+}
+
+/** Calls `step` at each interval. Returns a function that stops it. */
 export function animate(step) {
   animations.add(step);
   return () => animations.delete(step);
 }
 
 setInterval(() => {
-  if (isChanged) {
-    isChanged = false;
-    draw();
-  }
+  drawIfDue();
   for (const step of animations) step();
 }, DRAW_MS);
 
 let noticeTimer = null;
 
-/** Shows a message for some seconds. */
-export function tell(text, isBad = false) {
+/** Shows a message for a few seconds. */
+export function notify(text, isError = false) {
   clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => change({ notice: null }), 6_000);
-  change({ notice: { text, isBad } });
+  noticeTimer = setTimeout(() => change({ notice: null }), NOTICE_MS);
+  change({ notice: { text, isError } });
 }

@@ -1,94 +1,125 @@
-/** The keys as folders, of which only the open ones are loaded, from the node's own memory. */
-import { ask, pathOf } from "./api.js";
-import { afterEach } from "./poll.js";
-import { redraw, state } from "./store.js";
+/** The keys as a tree of folders. Each open folder reads one page at a time. */
+import { html, useRef } from "./lib/preact.js";
+import { foldersOf, labelOf } from "./bytes.js";
+import { plural } from "./format.js";
+import { usePages, whenKeysChange } from "./hooks.js";
+import { listKeys, readableKeys } from "./key-api.js";
+import { Pager, Status } from "./parts.js";
+import { keysHash } from "./routes.js";
+import { change, state } from "./store.js";
 
-const PAGE = 100;
-const PAGE_MAX = 1_000;
-const REFRESH_MS = 2_000;
-const REFRESHED_MAX = 8;
+const PAGE = 50;
 
-/** Open folders by their prefix. The root is the empty one. */
-export const folders = new Map();
+/** The prefixes of the open folders. */
+const opened = new Set();
+let revealed = null;
 
-export function openFolder(prefix) {
-  if (folders.has(prefix)) return;
-  const folder = { prefix, limit: PAGE, items: null, prefixes: [], hasMore: false, problem: null };
-  folders.set(prefix, folder);
-  void load(folder);
+export function Tree() {
+  const { key, prefix, revision } = state.route;
+  const selected = key ?? prefix;
+  if (selected !== revealed) for (const folder of foldersOf(selected)) opened.add(folder);
+  revealed = selected;
+  const current = prefix === "" ? "true" : null;
+  return html`
+    <a class="row root" href=${keysHash({ revision })} aria-current=${current}>All keys</a>
+    <${Folder} prefix="" />
+  `;
 }
 
-export function closeFolder(prefix) {
-  for (const each of folders.keys()) {
-    if (each !== "" && each.startsWith(prefix)) folders.delete(each);
-  }
-  redraw();
-}
-
-/** False: there are too many for a page of the API, and only a search finds the others. */
-export function mayShowMore({ limit }) {
-  return limit < PAGE_MAX;
-}
-
-export function showMore(folder) {
-  folder.limit = Math.min(PAGE_MAX, folder.limit * 4);
-  void load(folder);
-}
-
-async function load(folder) {
-  const { prefix, limit } = folder;
-  const query = { prefix, delimiter: "/", keys_only: true, limit, consistency: "stale" };
+async function readFolder(wanted, signal) {
   try {
-    const list = await ask(pathOf("/v1/kv", query));
-    const before = new Map(folder.items?.map((item) => [item.key, item.mod_revision]));
-    const isFirst = folder.items === null;
-    folder.items = list.items.map((item) => {
-      return { ...item, isNew: !isFirst && before.get(item.key) !== item.mod_revision };
-    });
-    folder.prefixes = list.prefixes.filter((each) => typeof each === "string");
-    folder.hasMore = list.cursor !== null;
-    folder.problem = null;
+    return await listKeys({ ...wanted, limit: PAGE, isGrouped: true }, signal);
   } catch (error) {
-    folder.problem = error.message;
-    if (prefix === "" && error.code === "PERMISSION_DENIED") await showAllowed(folder);
-  }
-  redraw();
-}
-
-/** Who may not read all keys sees the prefixes that its roles allow. */
-async function showAllowed(root) {
-  const nameOf = encodeURIComponent;
-  try {
-    const { roles } = await ask(`/v1/users/${nameOf(state.user)}`);
-    const found = await Promise.all(roles.map((role) => ask(`/v1/roles/${nameOf(role)}`)));
-    const readable = found
-      .flatMap(({ permissions }) => permissions)
-      .filter((permission) => {
-        return (
-          permission.prefix && permission.key_encoding === undefined && permission.right !== "write"
-        );
-      });
-    root.prefixes = [...new Set(readable.map(({ prefix }) => prefix))];
-    root.items = [];
-    root.problem = null;
-  } catch (error) {
-    root.problem = error.message;
+    if (wanted.prefix !== "" || error.code !== "PERMISSION_DENIED") throw error;
+    // A user who cannot read all keys sees what the user's roles permit.
+    const { items, rangeCount } = await readableKeys(signal);
+    const start = wanted.from ?? 0;
+    const next = start + PAGE < items.length ? start + PAGE : null;
+    return { items: items.slice(start, start + PAGE).filter(({ key }) => key), next, rangeCount };
   }
 }
 
-/** Loads all open folders anew, after a write of this page. */
-export function reload() {
-  for (const folder of folders.values()) void load(folder);
+function Folder({ prefix }) {
+  const { revision } = state.route;
+  const lastRead = useRef(Infinity);
+  const read = async (from, signal) => {
+    const page = await readFolder({ prefix, from, revision }, signal);
+    const before = revision === null ? lastRead.current : Infinity;
+    lastRead.current = revision === null ? page.revision : Infinity;
+    return { ...page, before };
+  };
+  const { data, error, pager } = usePages(read, [prefix, revision], whenKeysChange());
+  const ranges = data?.rangeCount > 0 && plural(data.rangeCount, "key range");
+  return html`
+    <div class="level">
+      <${Status} data=${data} error=${error} />
+      ${data?.items.length === 0 && html`<p class="empty">No keys</p>`}
+      <ul>
+        ${data?.items.map((item) => {
+          const text = labelOf(item.key.slice(prefix.length) || item.key);
+          if (item.isFolder)
+            return html`<${FolderRow} key=${item.key} name=${item.key} text=${text} />`;
+          const isChanged = item.revision > data.before;
+          return html`<${KeyRow} key=${`${item.key}\0`} name=${item.key} text=${text}
+            isChanged=${isChanged} />`;
+        })}
+      </ul>
+      ${ranges && html`<p class="hint">You can also read ${ranges}: see the Users tab.</p>`}
+      <${Pager} label=${labelOf(prefix) || "the top level"} ...${pager} />
+    </div>
+  `;
 }
 
-let loadedAt = 0;
-let revision = 0;
+function setOpen(name, isOpen) {
+  if (isOpen) opened.add(name);
+  else opened.delete(name);
+  change();
+}
 
-/** Lists what is open again if anything was written. */
-afterEach(() => {
-  const { overview } = state;
-  if (overview.store.revision === revision || Date.now() - loadedAt < REFRESH_MS) return;
-  revision = overview.store.revision;
-  loadedAt = Date.now();
-  for (const folder of [...folders.values()].slice(0, REFRESHED_MAX)) void load(folder);
-});
+function FolderRow({ name, text }) {
+  const { prefix, revision } = state.route;
+  const isOpen = opened.has(name);
+  const onKeyDown = ({ key }) => {
+    if (key === "ArrowRight" || key === "ArrowLeft") setOpen(name, key === "ArrowRight");
+  };
+  const onArrow = (event) => {
+    event.preventDefault();
+    event.stopPropagation();
+    setOpen(name, !isOpen);
+  };
+  return html`
+    <li>
+      <a class="row" href=${keysHash({ prefix: name, revision })} title=${labelOf(name)}
+        tabindex="-1"
+        aria-expanded=${String(isOpen)} aria-current=${prefix === name ? "true" : null}
+        onClick=${() => setOpen(name, !(isOpen && prefix === name))} onKeyDown=${onKeyDown}>
+        <span class="arrow" aria-hidden="true" onClick=${onArrow}></span>
+        <span class="text">${text}</span>
+      </a>
+      ${isOpen && html`<${Folder} prefix=${name} />`}
+    </li>
+  `;
+}
+
+export function KeyRow({ name, text, isChanged }) {
+  const { key, revision } = state.route;
+  return html`
+    <li>
+      <a class="row leaf" href=${keysHash({ key: name, revision })} title=${labelOf(name)}
+        tabindex="-1" aria-current=${key === name ? "true" : null}>
+        <span class="text">${text}</span>
+        ${isChanged && html`<span class="changed">changed</span>`}
+      </a>
+    </li>
+  `;
+}
+
+/** The arrow keys move through the rows, so that Tab need not. */
+export function moveInTree(event) {
+  const rows = [...event.currentTarget.querySelectorAll("#search, .row")];
+  const at = rows.indexOf(document.activeElement);
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  if (step === undefined || at === -1) return;
+  event.preventDefault();
+  rows[at + step]?.focus();
+}

@@ -1,129 +1,106 @@
-/** Shows a value: JSON to fold, text as it is, other bytes as numbers. */
-import { html } from "./lib/preact.js";
-import { indented, jsonTree, visible } from "./exact-text.js";
-import { bytes } from "./format.js";
+/** The views of a value: a Kubernetes object, foldable JSON, text and hex. */
+import { html, useMemo, useState } from "./lib/preact.js";
+import { hexDump, hexOf, textOf } from "./bytes.js";
+import { jsonTree, visible } from "./exact-text.js";
+import { useSlice } from "./hooks.js";
+import { kubernetesObject } from "./kubernetes.js";
+import { Facts, Pager } from "./parts.js";
 
-const CHARS_MAX = 100_000;
-const BYTES_SHOWN = 512;
+const TEXT_PAGE = 100_000;
+const HEX_PAGE = 4_096;
+const JSON_PAGE = 100;
 const OPEN_DEPTH = 3;
-const ENTRIES_MAX = 200;
+/** Larger objects and arrays start folded, except at the top. */
+const OPEN_ENTRIES_MAX = 20;
+const PREVIEW_CHARS = 120;
 /** The types of JSON scalars other than numbers, by their first character. */
 const TYPES = { '"': "string", t: "boolean", f: "boolean", n: "null" };
 
-/** The object or list that a text is; undefined: it is neither. */
-function jsonIn(text) {
-  return text.length > CHARS_MAX ? undefined : jsonTree(text);
+/** One line that stands for a value in a table. */
+export function previewOf({ value }) {
+  const kind = kubernetesObject(value)?.kind;
+  if (kind !== undefined) return html`<span class="badge">${visible(kind)}</span>`;
+  const text = textOf(value);
+  if (text === null) return `${hexOf(value.slice(0, 8))}${value.length > 8 ? " …" : ""}`;
+  const start = visible(text.slice(0, PREVIEW_CHARS).replace(/\s+/g, " "));
+  return text.length > PREVIEW_CHARS ? `${start}…` : start;
 }
 
-/** The lines of two values. JSON is indented, unless that would hide the only difference. */
-function linesOf(items) {
-  const trees = items.map(({ value, encoding }) => encoding !== "base64" && jsonIn(value));
-  const texts = trees.map((tree) => tree && indented(tree));
-  const isJson = texts.every(Boolean) && texts[0] !== texts[1];
-  const sides = (isJson ? texts : items.map(({ value }) => value)).map((text) => {
-    return visible(text.slice(0, CHARS_MAX)).split("\n");
-  });
-  // In JSON, a comma at the end only says that another line follows.
-  const compared = isJson ? sides.map((all) => all.map((line) => line.replace(/,$/, ""))) : sides;
-  return { sides, compared };
+/** The views that fit a value, the best one first: `{ name, title, show }`. */
+export function useViews(value) {
+  return useMemo(() => {
+    const object = kubernetesObject(value);
+    const text = textOf(value);
+    const tree = text === null ? undefined : jsonTree(text);
+    const views = [
+      object && ["kubernetes", "Kubernetes", () => html`<${Kubernetes} ...${object} />`],
+      tree && ["json", "JSON", () => html`<div class="value json"><${Json} node=${tree} /></div>`],
+      text !== null && ["text", "Text", () => html`<${Text} text=${text} />`],
+      ["hex", "Hex", () => html`<${Hex} value=${value} />`],
+    ];
+    return views.filter(Boolean).map(([name, title, show]) => ({ name, title, show }));
+  }, [value]);
 }
 
-export function Value({ item: { value, encoding } }) {
-  if (encoding === "base64") return html`<${Bytes} value=${value} />`;
-  if (value === "") return html`<p class="empty">The value is empty.</p>`;
-  const parsed = jsonIn(value);
-  if (parsed !== undefined) {
-    return html`<div class="value json"><${Part} value=${parsed} depth=${0} /></div>`;
+const EMPTY = "The value is empty.";
+
+function Text({ text }) {
+  const { shown, pager } = useSlice(text, TEXT_PAGE);
+  const content = useMemo(() => visible(shown), [shown]);
+  if (text === "") return html`<p class="empty">${EMPTY}</p>`;
+  return html`<pre class="value" tabindex="0">${content}</pre>
+  <${Pager} label="text" ...${pager} />`;
+}
+
+function Hex({ value }) {
+  const { shown, offset, pager } = useSlice(value, HEX_PAGE);
+  const dump = useMemo(() => hexDump(shown, offset).join("\n"), [shown, offset]);
+  if (value === "") return html`<p class="empty">${EMPTY}</p>`;
+  return html`<pre class="value hex" tabindex="0">${dump}</pre>
+  <${Pager} label="bytes" ...${pager} />`;
+}
+
+function Json({ name, node, depth = 0 }) {
+  const label = name !== undefined && html`<span class="name">${visible(name)}</span>`;
+  if (typeof node === "string") {
+    const type = TYPES[node[0]] ?? "numeral";
+    return html`<div>${label}<span class=${type}>${visible(node)}</span></div>`;
   }
-  const isCut = value.length > CHARS_MAX;
-  return html`
-    <pre class="value">${visible(value.slice(0, CHARS_MAX))}</pre>
-    ${isCut && html`<p class="hint">The first ${bytes(CHARS_MAX)} of ${bytes(value.length)}.</p>`}
-  `;
+  if (node.entries.length === 0) return html`<div>${label}${node.brackets}</div>`;
+  return html`<${Branch} label=${label} node=${node} depth=${depth} />`;
 }
 
-function Part({ name, value, depth }) {
-  const label = name === undefined ? "" : html`<span class="name">${visible(name)}</span>`;
-  if (typeof value === "string") {
-    const type = TYPES[value[0]] ?? "number";
-    return html`<div class="entry">${label}<span class=${type}>${visible(value)}</span></div>`;
-  }
-  const { brackets, entries } = value;
-  const rest = entries.length - ENTRIES_MAX;
-  const [open, close] = brackets;
-  if (entries.length === 0) return html`<div class="entry">${label}${open}${close}</div>`;
+function Branch({ label, node: { brackets, entries }, depth }) {
+  const startsOpen = depth === 0 || (depth < OPEN_DEPTH && entries.length <= OPEN_ENTRIES_MAX);
+  const [isOpen, setOpen] = useState(startsOpen);
+  const { shown, offset, pager } = useSlice(entries, JSON_PAGE);
   return html`
-    <details open=${depth < OPEN_DEPTH}>
-      <summary>${label}<span class="size">${open} ${entries.length} ${close}</span></summary>
-      ${entries.slice(0, ENTRIES_MAX).map(([key, each], at) => {
-        return html`<${Part} key=${at} name=${key} value=${each} depth=${depth + 1} />`;
-      })}
-      ${rest > 0 && html`<p class="hint">${rest} more</p>`}
+    <details open=${isOpen} onToggle=${({ target }) => setOpen(target.open)}>
+      <summary>
+        ${label}<span class="size">${brackets[0]} ${entries.length} ${brackets[1]}</span>
+      </summary>
+      ${
+        isOpen &&
+        shown.map(([name, node], at) => {
+          return html`<${Json} key=${offset + at} name=${name} node=${node} depth=${depth + 1} />`;
+        })
+      }
+      <${Pager} label="entries" ...${pager} />
     </details>
   `;
 }
 
-function Bytes({ value }) {
-  const all = Uint8Array.fromBase64(value);
-  const rows = [];
-  for (let at = 0; at < Math.min(all.length, BYTES_SHOWN); at += 16) {
-    const row = [...all.subarray(at, at + 16)].map((byte) => byte.toString(16).padStart(2, "0"));
-    rows.push(`${at.toString(16).padStart(4, "0")}  ${row.join(" ")}`);
-  }
+function Kubernetes({ kind, fields, labels, annotations }) {
+  const list = (pairs) => {
+    const facts = pairs.map((pair) => pair.map((text) => visible(text)));
+    return html`<${Facts} kind="pairs" facts=${facts} />`;
+  };
   return html`
-    <pre class="value">${rows.join("\n")}</pre>
-    <p class="hint">${bytes(all.length)} that are no text.</p>
-  `;
-}
-
-/** Two versions side by side, with the lines marked that only one of them has. */
-export function Comparison({ older, newer }) {
-  const { sides, compared } = linesOf([older, newer]);
-  const common = commonLines(...compared);
-  const isCut = sides.some((lines) => lines.join("\n").length >= CHARS_MAX);
-  return html`
-    <div class="comparison">
-      ${[older, newer].map((item, side) => {
-        return html`
-          <div>
-            <h4>Version ${item.version}</h4>
-            <pre class="value">${sides[side].map((line, at) => {
-              const isOwn = !common[side].has(at);
-              const kind = isOwn ? (side === 0 ? "gone" : "added") : "";
-              return html`<span class="row ${kind}">${line || " "}</span>`;
-            })}</pre>
-          </div>
-        `;
-      })}
+    <div class="kubernetes">
+      <h3><span class="badge">${visible(kind)}</span></h3>
+      ${list(fields)}
+      ${labels.length > 0 && html`<h3>Labels</h3>${list(labels)}`}
+      ${annotations.length > 0 && html`<h3>Annotations</h3>${list(annotations)}`}
     </div>
-    ${isCut && html`<p class="hint">Only the first ${bytes(CHARS_MAX)} are compared.</p>`}
   `;
-}
-
-const LINES_MAX = 1_000;
-
-/** The places of a longest common subsequence, on both sides. */
-function commonLines(a, b) {
-  const [all, others] = [a, b].map((lines) => lines.slice(0, LINES_MAX));
-  const width = others.length + 1;
-  const lengths = new Uint16Array((all.length + 1) * width);
-  for (let i = all.length - 1; i >= 0; i -= 1) {
-    for (let j = others.length - 1; j >= 0; j -= 1) {
-      const at = i * width + j;
-      const best = Math.max(lengths[at + width], lengths[at + 1]);
-      lengths[at] = all[i] === others[j] ? lengths[at + width + 1] + 1 : best;
-    }
-  }
-  const places = [new Set(), new Set()];
-  let [i, j] = [0, 0];
-  while (i < all.length && j < others.length) {
-    if (all[i] === others[j]) {
-      places[0].add(i);
-      places[1].add(j);
-      i += 1;
-      j += 1;
-    } else if (lengths[(i + 1) * width + j] >= lengths[i * width + j + 1]) i += 1;
-    else j += 1;
-  }
-  return places;
 }

@@ -1,99 +1,136 @@
-/** What changes on screen: one stream, for the key or the folder that is selected. */
+/** Live changes of the selected key or prefix, from one watch. */
 import { createParser } from "./lib/parse.js";
-import { pathOf, send } from "./api.js";
-import { redraw } from "./store.js";
+import { html, useLayoutEffect } from "./lib/preact.js";
+import { send } from "./api.js";
+import { decoded, textOf } from "./bytes.js";
+import { clock, sentence } from "./format.js";
+import { useSlice } from "./hooks.js";
+import { KeyLink, Pager } from "./parts.js";
+import { keysHash, pathOf } from "./routes.js";
+import { redrawSoon, state } from "./store.js";
 
-const SHOWN = 30;
-/** More than this in a second is a flood: the stream pauses, so that it costs the node little. */
+const KEPT = 200;
+const PAGE = 8;
+/** With more events than this in a second, the watch pauses, so that it costs the node little. */
 const FLOOD = 50;
 const PAUSE_MS = 5_000;
 const RETRY_MS = 2_000;
 
-/**
- * `isFlood`: there are too many to tell them all.
- *
- * @type {{ list: Record<string, string>[], isFlood: boolean, problem: string | null }}
- */
-export const changes = { list: [], isFlood: false, problem: null };
+/** `count` increases with each event and each new stream. `hasGaps`: some events were missed. */
+export const changes = { list: [], count: 0, hasGaps: false, problem: null };
 
-let target = null;
-let stream = null;
-let timer = null;
-let onEvent = () => {};
-
-/** Watches `{ key }` or `{ prefix }`, and nothing else any more. Null: nothing at all. */
-export function watch(wanted, callback = () => {}) {
-  target = wanted;
-  onEvent = callback;
-  Object.assign(changes, { list: [], isFlood: false, problem: null });
-  restart();
+/** Watches `{ key }` or `{ prefix }` while the component is shown and the page is visible. */
+export function useWatch(target) {
+  const id = JSON.stringify(target);
+  useLayoutEffect(() => {
+    Object.assign(changes, { list: [], hasGaps: false, problem: null });
+    redrawSoon();
+    if (target === null) return undefined;
+    const stop = new AbortController();
+    void keepWatching(target, stop.signal);
+    return () => stop.abort();
+  }, [id]);
 }
 
-function restart() {
-  clearTimeout(timer);
-  stream?.abort();
-  stream = null;
-  if (target !== null && !document.hidden) void follow(target);
+async function keepWatching(target, signal) {
+  while (!signal.aborted) {
+    const pauseMs = document.hidden ? RETRY_MS : await follow(target, signal);
+    if (pauseMs === null) return;
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    if (!signal.aborted) changes.hasGaps = true;
+  }
 }
 
-document.addEventListener("visibilitychange", restart);
+/** The API watches only text, so a binary name is watched through its longest text prefix. */
+function queryOf({ key, prefix }) {
+  if (key !== undefined && textOf(key) !== null) return { key: textOf(key) };
+  let start = key ?? prefix;
+  while (textOf(start) === null) start = start.slice(0, -1);
+  return { prefix: textOf(start) };
+}
 
-async function follow(wanted) {
-  const current = new AbortController();
-  stream = current;
-  const { signal } = current;
+/** Reads one stream. Returns how long to wait before the next, or null if it would be refused. */
+async function follow(target, stopped) {
+  const stream = new AbortController();
+  const signal = AbortSignal.any([stopped, stream.signal]);
+  document.addEventListener("visibilitychange", () => stream.abort(), { signal });
   try {
-    const query = pathOf("/v1/watch", { ...wanted, consistency: "stale" });
-    const response = await send(query, { signal });
-    if (!response.ok) {
-      changes.problem = (await response.json()).error;
-      redraw();
-      // What is refused now will be refused again.
-      if (response.status < 500) return;
-      throw new Error(changes.problem);
-    }
+    const path = pathOf("/v1/watch", { ...queryOf(target), consistency: "stale" });
+    const response = await send(path, { signal });
     changes.problem = null;
-    const parser = createParser({ onEvent: counted(current) });
+    changes.count += 1;
+    redrawSoon();
+    const isFlooded = floodMeter();
+    const onEvent = ({ event, data }) => {
+      if (signal.aborted || event === "progress") return;
+      take(target, event, JSON.parse(data));
+      if (isFlooded()) stream.abort("flood");
+    };
+    const parser = createParser({ onEvent });
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (let part = await reader.read(); !part.done; part = await reader.read()) {
       parser.feed(part.value);
     }
   } catch (error) {
-    if (signal.aborted) return;
-    changes.problem = error.message;
-    redraw();
+    if (signal.aborted) return signal.reason === "flood" ? PAUSE_MS : 0;
+    changes.problem = error.status > 0 ? sentence(error.message) : "Reconnecting…";
+    redrawSoon();
+    if (error.status >= 400 && error.status < 500 && error.status !== 429) return null;
+  } finally {
+    stream.abort();
   }
-  if (!signal.aborted) timer = setTimeout(restart, RETRY_MS);
+  return RETRY_MS;
 }
 
-/** Takes events until there are too many in a second. */
-function counted(current) {
-  let second = null;
-  let count = 0;
-  return ({ event, data }) => {
-    if (current.signal.aborted || event === "progress") return;
+function floodMeter() {
+  let [second, count] = [null, 0];
+  return () => {
     const now = Math.floor(performance.now() / 1_000);
-    if (now !== second) {
-      if (second !== null) changes.isFlood = false;
-      second = now;
-      count = 0;
-    }
-    count += 1;
-    take(event, JSON.parse(data));
-    if (count > FLOOD) {
-      changes.isFlood = true;
-      current.abort();
-      timer = setTimeout(restart, PAUSE_MS);
-    }
+    [second, count] = [now, now === second ? count + 1 : 1];
+    return count > FLOOD;
   };
 }
 
-function take(event, about) {
+function take(target, event, about) {
   if (event === "error") {
-    changes.problem = about.error;
+    changes.problem = sentence(about.error ?? "the watch has failed");
   } else {
-    changes.list = [{ ...about, event, at: Date.now() }, ...changes.list.slice(0, SHOWN - 1)];
-    onEvent(about, event);
+    const key = decoded(about.key, about.key_encoding);
+    if (target.key === undefined ? !key.startsWith(target.prefix) : key !== target.key) return;
+    const { version, mod_revision: revision } = about;
+    const what = event === "put" ? (version === 1 ? "created" : "updated") : `${event}d`;
+    if (changes.list.length === KEPT) changes.hasGaps = true;
+    changes.list = [{ key, what, revision, at: Date.now() }, ...changes.list.slice(0, KEPT - 1)];
+    changes.count += 1;
   }
-  redraw();
+  redrawSoon();
+}
+
+export function Changes() {
+  const { list, hasGaps, problem } = changes;
+  const { key, prefix } = state.route;
+  const { shown, pager } = useSlice(list, PAGE);
+  return html`
+    <section class="changes" aria-label="Live changes">
+      <h3>Live changes <small>${hasGaps && "some changes are not listed"}</small></h3>
+      ${problem && html`<p class="hint">${problem}</p>`}
+      ${
+        list.length === 0 && !problem && html`<p class="empty">None since you opened this view.</p>`
+      }
+      <ol>
+        ${shown.map(({ key: name, what, revision, at }) => {
+          return html`
+            <li key=${`${revision} ${name}`}>
+              <time>${clock(at)}</time>
+              <span>
+                ${key === null && html`<${KeyLink} name=${name} from=${prefix} /> `}${what}
+              </span>
+              <a href=${keysHash({ key, prefix, revision })}>revision ${revision}</a>
+            </li>
+          `;
+        })}
+      </ol>
+      <${Pager} label="changes" ...${pager} />
+    </section>
+  `;
 }

@@ -208,7 +208,7 @@ describe("the pages", () => {
     expect(headers["x-content-type-options"]).toBe("nosniff");
   });
 
-  const styles = ["lib/uplot", "style", "cluster", "keys", "dialog", "narrow"];
+  const styles = ["lib/uplot", "style", "parts", "cluster", "keys", "dialog", "narrow"];
   test.each([
     ["/docs", docs.slice(1)],
     ["/ui", ["/ui/main.js", ...styles.map((name) => `/ui/${name}.css`)]],

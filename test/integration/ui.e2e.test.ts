@@ -1,36 +1,46 @@
-/** The live page in a real browser, at a follower of a real cluster. */
+/** Each view of the console in a real browser. The tests share one node and one tab. */
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { must } from "../../src/lib/assert.ts";
+import { POD } from "../ui/pod.ts";
 import { browserPath, launchBrowser } from "./browser.ts";
-import { call, put } from "./client.ts";
+import { basic, call, get, put } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";
+import { ConsolePage } from "./console-page.ts";
+import { PROGRAM } from "./node-process.ts";
 
-const PATIENT = 60_000;
-
-describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the page", () => {
+describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the console", () => {
   let browser: Browser;
   let cluster: Cluster;
+  let node: Member;
+  let ui: ConsolePage;
   let page: Page;
-  let member: Member;
-  /** Whatever the page has asked, and what has gone wrong in it. */
-  const asked: string[] = [];
-  const errors: string[] = [];
+
+  const api = async (method, path: string, body?: unknown, headers = {}) => {
+    return (await call(node.url + path, { method, body, headers })).body;
+  };
+  /** Writes byte strings in one transaction, and returns its revision. */
+  const putAll = async (pairs: [string, string][], terms = {}) => {
+    const encodings = { key_encoding: "base64", encoding: "base64" };
+    const success = pairs.map(([key, value]) => ({
+      put: { key: btoa(key), value: btoa(value), ...encodings, ...terms },
+    }));
+    return Number((await api("POST", "/v1/txn", { success })).revision);
+  };
+  const numbered = (prefix: string, count: number, value = "v"): [string, string][] => {
+    return Array.from({ length: count }, (_, at) => [`${prefix}${100 + at}`, value]);
+  };
 
   beforeAll(async () => {
-    cluster = await Cluster.start();
-    browser = await launchBrowser(must(browserPath, "skipped without"));
-    const leader = await cluster.leader();
-    member = must(
-      cluster.members.find((each) => each !== leader),
-      "there are three",
-    );
-    await put(member, "app/eu/west/host-7", "ten");
-    page = await browser.newPage();
-    page.setDefaultTimeout(PATIENT);
-    page.on("request", (request) => asked.push(request.url()));
-    page.on("pageerror", (error) => errors.push(String(error)));
-    await page.goto(`${member.url}/`);
+    [cluster, browser] = await Promise.all([
+      Cluster.start({ size: 1 }),
+      launchBrowser(browserPath),
+    ]);
+    node = cluster.member("n1");
+    await put(node, "app/eu/host-7", "ten");
+    ui = await ConsolePage.open(browser, `${node.url}/`);
+    page = ui.page;
   });
 
   afterAll(async () => {
@@ -38,125 +48,260 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await cluster[Symbol.asyncDispose]();
   });
 
-  const says = (text: string | RegExp) => page.getByText(text).first().waitFor();
-
-  test("opens at the address of a node, and says that all is well", async () => {
-    expect(page.url()).toBe(`${member.url}/ui`);
-    await says("All is well");
-    await says(/1 may fail/);
-    expect(await page.locator(".ring .node").count()).toBe(3);
+  test("opens at the address of a node, and shows the cluster", async () => {
+    await ui.shows("The cluster is healthy");
+    await ui.shows("n1", ".ring .node.leader");
+    expect(page.url()).toBe(`${node.url}/ui`);
   });
 
-  test("has no horizontal scroll at 390 pixels", async () => {
-    await page.setViewportSize({ width: 390, height: 844 });
-    await page.locator("button[data-folder='app/']").click();
-    const width = "document.documentElement.scrollWidth";
-    expect(await page.evaluate(width)).toBe(390);
-    await page.setViewportSize({ width: 1240, height: 900 });
-  });
-
-  test("finds a key by any part of it, and shows it as it changes", async () => {
+  test("finds a key with the keyboard, and follows its changes", async () => {
     await page.keyboard.press("/");
-    await page.keyboard.type("st/HOST");
-    await page.locator("button[title='app/eu/west/host-7']").waitFor();
+    await page.keyboard.type("u/HOST");
+    await ui.shows("app/eu/host-7", ".tree .row");
     await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Enter");
-    await page.locator("pre.value", { hasText: "ten" }).waitFor();
-    await put(member, "app/eu/west/host-7", "eleven");
-    await page.locator("pre.value", { hasText: "eleven" }).waitFor();
+    await ui.shows("ten", "pre.value");
+    await put(node, "app/eu/host-7", "eleven");
+    await ui.shows("eleven", "pre.value");
+    await ui.fill("Search keys", "");
   });
 
-  test("is read-only until unlocked, and writes over no version it has not seen", async () => {
-    const edit = page.getByRole("button", { name: "Edit", exact: true });
-    expect(await edit.count()).toBe(0);
-    await page.getByRole("button", { name: "unlock" }).click();
-    await edit.click();
-    await page.locator("textarea").fill("mine");
-    await put(member, "app/eu/west/host-7", "theirs");
-    await page.getByRole("button", { name: "Save over version 2" }).click();
-    await says(/Not written: somebody has changed this key/);
-    await page.getByRole("button", { name: "Show what is there now" }).click();
-    await page.locator("pre.value", { hasText: "theirs" }).waitFor();
-    await edit.click();
-    await page.locator("textarea").fill("mine");
-    await page.getByRole("button", { name: "Save over version 3" }).click();
-    await page.locator("pre.value", { hasText: "mine" }).waitFor();
+  test("has a URL for each view, which back, forward and reload keep", async () => {
+    await page.getByRole("link", { name: "Hex" }).click();
+    expect(ui.hash).toBe("#/keys?key=app/eu/host-7&view=hex");
+    await page.goBack();
+    await page.locator("pre.hex").waitFor({ state: "detached" });
+    await page.goForward();
+    await page.reload();
+    await ui.shows("65 6c 65 76 65 6e", "pre.hex");
   });
 
-  test("shows large numbers exactly, and keeps CRLF in the editor", async () => {
-    const key = "app/eu/west/host-7";
-    await put(member, key, '{"id":\r\n1234567890123456789}');
-    await page.locator(".json .number", { hasText: "1234567890123456789" }).waitFor();
-    await page.getByRole("button", { name: "Edit", exact: true }).click();
-    await page.locator("textarea").fill('{"id":\n1234567890123456788}\n');
-    await page.getByRole("button", { name: "Save over version 5" }).click();
-    await page.locator(".json .number", { hasText: "1234567890123456788" }).waitFor();
-    const { body } = await call(`${member.url}/v1/kv/${key}`);
-    expect(body).toMatchObject({ value: '{"id":\r\n1234567890123456788}\r\n' });
-    await page.getByRole("button", { name: "5", exact: true }).click();
-    await page.locator(".row.gone", { hasText: "1234567890123456789" }).waitFor();
+  test("is read-only at first, and loads the editor only when editing is enabled", async () => {
+    expect(ui.requests.filter((url) => url.includes("codemirror"))).toEqual([]);
+    await ui.click("Edit");
+    await ui.confirm("Enable editing");
+    await ui.shows("eleven", ".cm-content");
   });
 
-  test("deletes only what was typed", async () => {
-    await page.getByRole("button", { name: "Delete…" }).click();
-    const confirm = page.getByRole("button", { name: "Delete", exact: true });
-    await page.getByLabel("Key", { exact: true }).fill("app/eu/west/host-");
-    expect(await confirm.isDisabled()).toBe(true);
-    await page.getByLabel("Key", { exact: true }).fill("app/eu/west/host-7");
-    await confirm.click();
-    await says("1 key is deleted");
+  test("asks before a draft is lost", async () => {
+    await ui.type("mine");
+    const { hash } = ui;
+    await page.getByRole("link", { name: "Users" }).click();
+    await ui.confirm("Keep editing");
+    await page.waitForURL((url) => url.hash === hash);
+    await page.goBack();
+    await ui.confirm("Keep editing");
+    await page.waitForURL((url) => url.hash === hash);
+    await ui.shows("mine", ".cm-content");
+    const unload = 'dispatchEvent(new Event("beforeunload", { cancelable: true }))';
+    expect(await page.evaluate(unload)).toBe(false);
   });
 
-  test("asks for a user where the cluster has users", async () => {
-    await put(member, "team/color", "blue");
-    await put(member, "greeting", "hello");
-    const permissions = [{ prefix: "team/", right: "read" }];
-    await change("/v1/roles/team", { permissions });
-    await change("/v1/users/ann", { password: "hers", roles: ["team"] });
-    await change("/v1/auth", { enabled: true, password: "a long one" });
-    await signIn("ann", "not hers");
+  test("does not overwrite a change that arrives just before its own", async () => {
+    const interfere = async (route) => {
+      await put(node, "app/eu/host-7", "theirs");
+      await route.continue();
+    };
+    await page.route("**/v1/txn", interfere, { times: 1 });
+    await ui.click("Save");
+    await ui.shows("theirs", ".comparison .removed");
+    expect(await get(node, "app/eu/host-7")).toBe("theirs");
+    await ui.click("Keep my draft");
+    await ui.save();
+    expect(await get(node, "app/eu/host-7")).toBe("mine");
+  });
+
+  test("validates JSON, and keeps large numbers, CRLF and the expiry", async () => {
+    await putAll([["app/json", '{"id":\r\n1234567890123456789}']], { ttl: 600 });
+    await ui.go("#/keys?key=app/json");
+    await ui.shows("1234567890123456789", ".json .numeral");
+    await ui.click("Edit");
+    await ui.shows("1234567890123456789", ".cm-line span");
+    await ui.type('{"id":\n1234567890123456788');
+    await ui.shows("Invalid JSON", ".problem");
+    expect(await ui.button("Save").isDisabled()).toBe(true);
+    await page.keyboard.insertText("}\n");
+    await ui.save();
+    expect(await api("GET", "/v1/kv/app/json")).toMatchObject({
+      value: '{"id":\r\n1234567890123456788}\r\n',
+      ttl_ms: expect.any(Number),
+    });
+    await page.getByRole("link", { name: "History" }).click();
+    await page.locator("tr", { hasText: "Version 1" }).getByText("Compare").click();
+    await ui.shows("1234567890123456789", ".comparison .removed");
+  });
+
+  test("creates, opens and deletes a binary key with a TTL", async () => {
+    await ui.go("#/keys?prefix=bin%FF/");
+    await ui.click("New key");
+    await page.keyboard.type("\\x00k");
+    await ui.click("Hex");
+    await ui.type("00 fe ff");
+    await ui.fill("TTL in seconds", "600");
+    await ui.save();
+    await ui.shows("00 fe ff", "pre.hex");
+    await ui.shows("\\x00k", ".tree .row[aria-current]");
+    const read = () => api("GET", "/v1/kv?prefix=bin");
+    expect((await read()).items).toMatchObject([
+      { key: btoa("bin\xff/\0k"), value: btoa("\0\xfe\xff"), ttl_ms: expect.any(Number) },
+    ]);
+    await ui.click("Delete…");
+    expect(await ui.button("Delete").isDisabled()).toBe(true);
+    await ui.fill("Type the key to confirm", "bin\\xff/\\x00k");
+    await ui.confirm("Delete");
+    expect((await read()).items).toEqual([]);
+  });
+
+  test("decodes a Kubernetes object, and shows markup as text", async () => {
+    const markup = "<img src=x onerror=alert(1)>";
+    await putAll([
+      ["/registry/pod", POD],
+      [`/registry/${markup}`, markup],
+    ]);
+    await ui.go("#/keys?prefix=/registry/");
+    await ui.shows(markup, "td.preview");
+    expect(await page.locator("img").count()).toBe(0);
+    await page.locator(".listing").getByRole("link", { name: "pod" }).click();
+    await ui.shows(/Pod.*web-7d9f.*shop.*frontend/, ".kubernetes");
+  });
+
+  test("browses an earlier revision, and restores it in one guarded transaction", async () => {
+    const revision = await putAll(["a", "b", "same"].map((key) => [`cfg/${key}`, "old"]));
+    await putAll([
+      ["cfg/a", "new"],
+      ["cfg/c", "new"],
+      ["cfg/same", "old"],
+    ]);
+    await api("DELETE", "/v1/kv/cfg/b");
+    await ui.go("#/keys?prefix=cfg/");
+    await ui.fill("Revision", String(revision));
+    await page.keyboard.press("Enter");
+    await ui.shows(`3 keys at revision ${revision}`);
+    await page.getByRole("link", { name: "Compare with current" }).click();
+    await ui.shows(/cfg\/achanged.*cfg\/bdeleted.*cfg\/ccreated/, ".differences");
+    await ui.shows("3 of 3 keys selected");
+    await ui.click("Restore…");
+    const latest = await putAll([["cfg/c", "newer"]]);
+    await ui.click("Restore");
+    await ui.shows("Nothing was restored", "dialog");
+    await ui.confirm("Cancel");
+    await ui.click("Restore…");
+    await ui.confirm("Restore");
+    expect((await api("GET", "/v1/kv?prefix=cfg/")).items).toMatchObject([
+      { key: "cfg/a", value: "old", mod_revision: latest + 1 },
+      { key: "cfg/b", value: "old", mod_revision: latest + 1 },
+      { key: "cfg/same", value: "old" },
+    ]);
+  });
+
+  test("refuses to restore more keys than a transaction holds, and pages the tree", async () => {
+    const first = await putAll(numbered("many/a", 100));
+    await putAll(numbered("many/b", 29));
+    await ui.go(`#/keys?prefix=many/&revision=${first - 1}&view=compare`);
+    await ui.shows("129 keys are selected, but one transaction can change at most 128");
+    expect(await ui.button("Restore…").isDisabled()).toBe(true);
+    await ui.click("Back to current");
+    await ui.click("Next", "[aria-label='Pages of many/']");
+    await ui.shows("a150", ".tree .row");
+    await ui.click("Delete all…");
+    await ui.fill("Type the prefix to confirm", "many/");
+    await ui.confirm("Delete");
+    await ui.shows("Deleted 129 keys");
+  });
+
+  test("pages leases, their keys and locks, and revokes and releases them", async () => {
+    await api("POST", "/v1/leases", { id: 7, ttl: 600 });
+    await putAll(numbered("svc/", 21), { lease: 7 });
+    await Promise.all(
+      numbered("job-", 12).map(([name]) => api("POST", `/v1/locks/${name}`, { ttl: 600 })),
+    );
+    await ui.go("#/leases");
+    await ui.click("Next", "[aria-label=Locks]");
+    await ui.click("Release…", "[aria-label=Locks] tr:has-text('job-111')");
+    await ui.confirm("Release");
+    expect((await api("GET", "/v1/locks/job-111")).holder).toBeNull();
+    await page.getByRole("link", { name: "and more" }).click();
+    await ui.click("Next", ".lease");
+    await ui.shows("svc/120", ".lease");
+    await ui.click("Revoke…");
+    await ui.confirm("Revoke");
+    await ui.shows("Revoked lease 7 and deleted 21 keys");
+  });
+
+  test("manages roles, users, authentication and tokens", async () => {
+    await ui.go("#/users");
+    await ui.click("New role");
+    await ui.fill("Name", "team");
+    await ui.click("Add permission");
+    await ui.fill("Prefix", "cfg/");
+    await ui.confirm("Create");
+    await ui.shows("Read prefix cfg/");
+    await ui.click("New user");
+    await ui.fill("Name", "reader");
+    await ui.fill("Password", "its own");
+    await page.getByLabel("team").check();
+    await ui.confirm("Create");
+    await ui.click("Enable…");
+    await ui.fill("New password for root", "a long one");
+    await ui.fill("Repeat the password", "a long one");
+    await ui.confirm("Enable");
+    await ui.shows("this session");
+    await ui.click("New token");
+    await page.getByLabel("User", { exact: true }).selectOption("reader");
+    await ui.fill("Your password", "a long one");
+    await ui.confirm("Create");
+    const token = await page.getByLabel("Token", { exact: true }).inputValue();
+    const whoAmI = () => api("GET", "/v1/auth", undefined, { authorization: `Bearer ${token}` });
+    expect((await whoAmI()).user).toBe("reader");
+    await ui.confirm("Done");
+    await ui.click("Revoke…", "[aria-label=Tokens] tr:has-text('reader')");
+    await ui.confirm("Revoke");
+    expect((await whoAmI()).code).toBe("INVALID_TOKEN");
+  });
+
+  test("downloads a backup with the user's token, which restores", async () => {
+    await ui.go("#/cluster");
+    const [download] = await Promise.all([
+      page.waitForEvent("download"),
+      ui.click("Download backup"),
+    ]);
+    const file = join(cluster.folder, download.suggestedFilename());
+    await download.saveAs(file);
+    const target = ["--name", "r", "--data-dir", join(cluster.folder, "restored")];
+    const output = execFileSync(process.execPath, [PROGRAM, "restore", file, ...target]);
+    const { keys } = await api("GET", "/v1/status", undefined, basic("root", "a long one"));
+    expect(String(output)).toContain(`${keys} keys`);
+  });
+
+  test("has no horizontal scrolling at 390 pixels", async () => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    for (const hash of ["#/keys", "#/leases", "#/users", "#/cluster"]) {
+      await ui.go(hash);
+      await page.locator("main table").first().waitFor();
+      expect([hash, await page.evaluate("document.documentElement.scrollWidth")]).toEqual([
+        hash,
+        390,
+      ]);
+    }
+    await page.setViewportSize({ width: 1366, height: 768 });
+  });
+
+  test("shows a user only the keys that the user can read", async () => {
+    await ui.click("Sign out");
+    await ui.go("#/keys");
+    await ui.signIn("reader", "a wrong one");
     await page.getByRole("alert").waitFor();
-    await signIn("ann", "hers");
-    await says("All is well");
-    await page.locator("button[data-folder='team/']").click();
-    await page.locator("button[title='team/color']").waitFor();
-    await page.getByRole("button", { name: "Sign out" }).click();
-    await signIn("root", "a long one");
-    await page.locator("button[title='greeting']").waitFor();
+    await ui.signIn("reader", "its own");
+    await ui.shows("cfg/", ".tree .row");
+    expect(await page.locator(".tree .row", { hasText: "app/" }).count()).toBe(0);
+    await ui.fill("Search keys", "sam");
+    await ui.shows("1 result in 3 keys");
+    await ui.go("#/users");
+    await ui.shows("You can see your own account");
   });
 
-  async function change(path: string, body: unknown): Promise<void> {
-    const { status } = await call(`${member.url}${path}`, { method: "PUT", body });
-    expect(status).toBe(200);
-  }
-
-  async function signIn(name: string, password: string): Promise<void> {
-    await page.getByLabel("Name").fill(name);
-    await page.getByLabel("Password").fill(password);
-    await page.getByRole("button", { name: "Sign in" }).click();
-  }
-
-  test("tells when the leader is killed, and when there is no majority, and no node", async () => {
-    const leads = page.locator(".ring .node.leader .name");
-    const first = must(await leads.textContent(), "there is a leader");
-    await cluster.member(first).kill();
-    await page.locator(".ring .node.silent", { hasText: first }).waitFor();
-    await page.getByText(/heard \d+ s ago/).waitFor();
-    await says("Not all is well");
-    await leads.filter({ hasNotText: first }).waitFor();
-    const second = must(await leads.textContent(), "there is a new leader");
-    await says(new RegExp(`${second} leads`));
-    const other = cluster.running.find((each) => each !== member);
-    await must(other, "one more runs").kill();
-    await page.locator(".health.grey", { hasText: "No majority" }).waitFor();
-    await member.kill();
-    await says(`${member.name} does not answer`);
-    await says(/Last heard .* ago/);
-  });
-
-  test("has asked nobody but its node, and had no error", () => {
-    expect(asked.length).toBeGreaterThan(20);
-    expect(asked.filter((url) => !url.startsWith(`${member.url}/`))).toEqual([]);
-    expect(errors).toEqual([]);
+  test("has requested nothing from elsewhere, and has had no error", () => {
+    expect(ui.requests.filter((url) => new URL(url).origin !== node.url)).toEqual([]);
+    expect(ui.errors).toEqual([]);
   });
 });

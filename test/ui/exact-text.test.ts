@@ -1,10 +1,6 @@
-/** The page `/ui` shows and edits values without changing them. */
+/** The console shows and edits values without changing them. */
 import { expect, test } from "vitest";
-
-const { editable, indented, jsonTree, visible, withEdit } = (await import(
-  import.meta.resolve("../../src/ui/exact-text.js")
-)) as Record<"editable" | "indented" | "jsonTree" | "visible" | "withEdit", Text>;
-type Text = (...texts: string[]) => string;
+import { editable, indented, jsonTree, visible, withEdit } from "../../src/ui/exact-text.js";
 
 test("JSON keeps its digits, escapes, order and repeated names", () => {
   const json = '{"b":1234567890123456789,"1":[1.0,{}],"b":"\\u00e4\\",]"}';

@@ -1,0 +1,73 @@
+/** The Cluster tab, with the size of the store and the download of a backup. */
+import { html } from "./lib/preact.js";
+import { send } from "./api.js";
+import { Charts } from "./charts.js";
+import { Events } from "./events.js";
+import { bytes, count, span } from "./format.js";
+import { Health } from "./health.js";
+import { Members } from "./members.js";
+import { Card, Facts, saveFile } from "./parts.js";
+import { Ring } from "./ring.js";
+import { change, notify, redrawSoon, state } from "./store.js";
+
+export function Cluster() {
+  return html`
+    <${Health} />
+    <${Charts} />
+    <div class="panels"><${Ring} /><${Events} /><${Storage} /></div>
+    <${Members} />
+  `;
+}
+
+/** The bytes of the backup that have arrived, or null if none is being downloaded. */
+let received = null;
+
+function Storage() {
+  const store = state.overview?.store;
+  if (store === undefined) return null;
+  const { last_backup: last } = store;
+  const facts = [
+    ["Keys", count(store.keys)],
+    ["Revision", String(store.revision)],
+    ["Data", bytes(store.key_bytes)],
+    ["History", bytes(store.history_bytes)],
+    ["Watches", count(store.watchers)],
+    ["Scheduled backup", last === null ? "None" : `${span(Date.now() - new Date(last))} ago`],
+  ];
+  return html`
+    <${Card} title="Storage" kind="storage">
+      <${Facts} facts=${facts} kind="rows" />
+      <button aria-disabled=${received !== null} onClick=${downloadBackup}>
+        ${received === null ? "Download backup" : `Downloading… ${bytes(received)}`}
+      </button>
+    <//>
+  `;
+}
+
+/**
+ * A link cannot carry the token, so the response is streamed into a Blob. The browser keeps that
+ * outside the page's heap. A response that is cut off fails, so no partial file is saved.
+ */
+async function downloadBackup() {
+  if (received !== null) return;
+  received = 0;
+  change();
+  try {
+    const response = await send("/v1/admin/backup");
+    const counter = new TransformStream({
+      transform(chunk, output) {
+        received += chunk.length;
+        redrawSoon();
+        output.enqueue(chunk);
+      },
+    });
+    const blob = await new Response(response.body.pipeThrough(counter)).blob();
+    const name = `quorate-${response.headers.get("quorate-revision")}.backup`;
+    saveFile(name, blob);
+    notify(`Downloaded ${name} (${bytes(blob.size)})`);
+  } catch (error) {
+    notify(`The backup failed: ${error.message}`, true);
+  }
+  received = null;
+  change();
+}

@@ -1,0 +1,89 @@
+/** A key that is being edited. Saving an untouched draft writes exactly the original bytes. */
+import { bytesOfHex, bytesOfText, hexOf, isPlain, labelOf, textOf, unescaped } from "./bytes.js";
+import { editable, jsonTree, withEdit } from "./exact-text.js";
+
+export const FORMATS = { text: "Text", json: "JSON", yaml: "YAML", hex: "Hex" };
+
+/** A draft of an existing key. `revision` is the mod revision that saving may overwrite. */
+export function draftOf({ key, value, revision, expiresAt }) {
+  const expiry = { keepsExpiry: expiresAt !== null, ttl: "" };
+  const draft = { key, name: "", hasEscapes: false, revision, ...contentOf(key, value), ...expiry };
+  return { ...draft, initial: { ...draft, value } };
+}
+
+/** A draft of a new key below a prefix. Its `key` is null, and the user types its `name`. */
+export function newDraft(prefix) {
+  const empty = draftOf({ key: null, value: "", revision: 0, expiresAt: null });
+  const name = { name: labelOf(prefix), hasEscapes: !isPlain(prefix) };
+  return { ...empty, ...name, initial: { ...empty.initial, ...name } };
+}
+
+/** The text for a value, in the format that suits it. */
+export function contentOf(key, value) {
+  const text = textOf(value);
+  if (text === null) return { format: "hex", text: hexOf(value) };
+  if (jsonTree(text) !== undefined) return { format: "json", text };
+  return { format: /\.ya?ml$/.test(key ?? "") ? "yaml" : "text", text };
+}
+
+export function keyOf({ key, name, hasEscapes }) {
+  return key ?? (hasEscapes ? unescaped(name) : bytesOfText(name));
+}
+
+/** Returns null if the draft has invalid hex digits. */
+export function valueOf({ format, text }) {
+  return format === "hex" ? bytesOfHex(text) : bytesOfText(text);
+}
+
+/** Whether discarding the draft would lose anything. */
+export function isModified(draft) {
+  if (draft === null) return false;
+  const { initial } = draft;
+  if (["name", "ttl", "keepsExpiry"].some((field) => draft[field] !== initial[field])) return true;
+  return valueOf(draft) !== initial.value;
+}
+
+/** The exact text after an edit. The editor reports all line endings as LF. */
+export function textAfter({ text, initial }, edited) {
+  // Undo must also bring back mixed line endings.
+  if (text !== initial.text && edited === editable(initial.text)) return initial.text;
+  return withEdit(text, edited);
+}
+
+/** The same bytes in another format, or null if they cannot be shown in it. */
+export function inFormat(draft, format) {
+  if ((format === "hex") === (draft.format === "hex")) return { format, text: draft.text };
+  const value = valueOf(draft);
+  const text = value === null ? null : format === "hex" ? hexOf(value) : textOf(value);
+  return text === null ? null : { format, text };
+}
+
+/** Why the value cannot be saved, or null. */
+export function valueProblem({ format, text }) {
+  if (format === "hex") {
+    return bytesOfHex(text) === null ? "Invalid hex: use two digits for each byte." : null;
+  }
+  if (!text.isWellFormed()) return "The text contains half of a surrogate pair.";
+  if (format !== "json") return null;
+  try {
+    JSON.parse(text.replace(/^\ufeff/, ""));
+    return null;
+  } catch (error) {
+    return `Invalid JSON: ${error.message}`;
+  }
+}
+
+/** Why the TTL cannot be saved, or null. */
+export function ttlProblem({ keepsExpiry, ttl }) {
+  const text = ttl.trim();
+  if (keepsExpiry || text === "" || (/^\d+(\.\d+)?$/.test(text) && Number(text) >= 0.1))
+    return null;
+  return "The TTL must be a number of seconds, at least 0.1.";
+}
+
+/** The change that saves a valid draft: see `guarded` in transactions.js. */
+export function changeOf(draft) {
+  const seconds = draft.ttl.trim() === "" ? undefined : Number(draft.ttl);
+  const ttl = draft.keepsExpiry ? "keep" : seconds;
+  return { key: keyOf(draft), revision: draft.revision, value: valueOf(draft), ttl };
+}

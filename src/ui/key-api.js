@@ -1,0 +1,129 @@
+/**
+ * Reads and writes keys, as byte strings. Reads come from the node's own state, so they also work
+ * without a quorum.
+ */
+import { namePath, request, write } from "./api.js";
+import { afterFolder, decoded, decodedName } from "./bytes.js";
+import { pathOf } from "./routes.js";
+import { state } from "./store.js";
+
+const SCAN_PAGE = 1_000;
+const BATCH_KEYS = 200;
+
+/** `revision` is null for the current state. */
+function readAt(revision = null) {
+  return { consistency: "stale", revision, min_revision: revision ? null : state.minRevision };
+}
+
+function itemOf(item) {
+  if (item === null) return null;
+  const { key, key_encoding: keyEncoding, value, encoding, ttl_ms: ttlMs } = item;
+  return {
+    key: decoded(key, keyEncoding),
+    value: value === undefined ? null : decoded(value, encoding),
+    version: item.version,
+    createRevision: item.create_revision,
+    revision: item.mod_revision,
+    lease: item.lease ?? null,
+    expiresAt: ttlMs === undefined ? null : Date.now() + ttlMs,
+  };
+}
+
+function listPath(prefix, parameters) {
+  return pathOf("/v1/kv", { key_encoding: "base64", prefix: btoa(prefix), ...parameters });
+}
+
+/**
+ * Reads one page of the keys below a prefix. With `isGrouped`, keys in subfolders are entries with
+ * `isFolder`. `next` is the `from` of the next page, or null on the last one.
+ */
+export async function listKeys({ prefix, from, revision, limit, isGrouped, withValues }, signal) {
+  const path = listPath(prefix, {
+    ...readAt(revision),
+    from: from ? btoa(from) : null,
+    delimiter: isGrouped ? btoa("/") : null,
+    keys_only: !withValues,
+    limit,
+  });
+  const page = await request(path, { signal });
+  const folders = page.prefixes.map((name) => ({ key: decodedName(name), isFolder: true }));
+  const items = [...folders, ...page.items.map(itemOf)].sort((a, b) => (a.key < b.key ? -1 : 1));
+  const next = page.cursor === null ? null : after(items.at(-1));
+  return { items, next, revision: page.revision };
+}
+
+/** No key is longer, and the API refuses a longer `from`. */
+const KEY_BYTES_MAX = 4_096;
+
+/** The first possible key after an entry of a list. */
+function after({ key, isFolder }) {
+  if (isFolder) return afterFolder(key);
+  if (key.length < KEY_BYTES_MAX) return `${key}\0`;
+  const stem = key.replace(/\xff+$/, "");
+  return stem.slice(0, -1) + String.fromCharCode(stem.charCodeAt(stem.length - 1) + 1);
+}
+
+/** Yields all keys below a prefix, without values, in order. */
+export async function* scanKeys({ prefix, revision }, signal) {
+  let from = prefix;
+  while (from !== null) {
+    const page = await listKeys({ prefix, from, revision, limit: SCAN_PAGE }, signal);
+    yield* page.items;
+    from = page.next;
+  }
+}
+
+export async function countKeys({ prefix, revision }, signal) {
+  const path = listPath(prefix, { ...readAt(revision), count_only: true });
+  return (await request(path, { signal })).count;
+}
+
+/** Reads keys with their values. A key that does not exist is null. */
+export async function readKeys(keys, revision, signal) {
+  if (keys.length === 0) return [];
+  if (keys.length <= BATCH_KEYS) {
+    const body = { keys: keys.map((key) => ({ key: btoa(key), encoding: "base64" })) };
+    const path = pathOf("/v1/batch/get", readAt(revision));
+    try {
+      return (await request(path, { method: "POST", body, signal })).items.map(itemOf);
+    } catch (error) {
+      // The values may be too large for one response.
+      if (keys.length === 1 || error.code !== "VALUE_TOO_LARGE") throw error;
+    }
+  }
+  const half = Math.ceil(keys.length / 2);
+  const first = await readKeys(keys.slice(0, half), revision, signal);
+  return [...first, ...(await readKeys(keys.slice(half), revision, signal))];
+}
+
+export async function readKey(key, revision, signal) {
+  return (await readKeys([key], revision, signal))[0];
+}
+
+/** Runs a transaction from transactions.js. Returns whether its guards held. */
+export async function commit(body) {
+  return (await write("POST", "/v1/txn", { body })).succeeded;
+}
+
+/** Returns the number of deleted keys. */
+export async function deletePrefix(prefix) {
+  return (await write("DELETE", listPath(prefix, {}))).deleted;
+}
+
+/** What the user's roles permit reading: prefixes and single keys, and the number of ranges. */
+export async function readableKeys(signal) {
+  const { user } = await request("/v1/auth", { signal });
+  const { roles } = await request(namePath("users", user), { signal });
+  const found = await Promise.all(
+    roles.map((role) => request(namePath("roles", role), { signal })),
+  );
+  const readable = found.flatMap((role) => role.permissions).filter((p) => p.right !== "write");
+  const entries = new Map();
+  for (const { key, prefix, key_encoding: encoding } of readable) {
+    if ((key ?? prefix) === undefined) continue;
+    const entry = { key: decoded(key ?? prefix, encoding), isFolder: prefix !== undefined };
+    entries.set(JSON.stringify(entry), entry);
+  }
+  const items = [...entries.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
+  return { items, rangeCount: readable.filter(({ start }) => start !== undefined).length };
+}

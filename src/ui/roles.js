@@ -1,0 +1,129 @@
+/** Roles and their permissions. */
+import { html } from "./lib/preact.js";
+import { namePath, write } from "./api.js";
+import { decoded, labelOf } from "./bytes.js";
+import { openDialog } from "./dialog.js";
+import { visible } from "./exact-text.js";
+import { useSlice } from "./hooks.js";
+import { askToDelete, ListCard, mustBeNew, ROOT } from "./list-card.js";
+import { EditButton, Pager } from "./parts.js";
+import { notify } from "./store.js";
+
+const RIGHTS = { read: "Read", write: "Write", readwrite: "Read and write" };
+/** By the field of the API that holds the first key. */
+const SCOPES = { prefix: "Prefix", key: "Key", start: "Range" };
+const PAGE = 5;
+
+export function Roles({ roles, isAdmin }) {
+  const remove = ({ name }) => askToDelete("role", name, "Its users will lose its permissions.");
+  const actions = (role) => {
+    if (role.name === ROOT) return null;
+    return html`<span class="actions">
+      <${EditButton} onClick=${() => editRole(role, roles)}>Edit<//>
+      <${EditButton} class="danger" onClick=${() => remove(role)}>Delete…<//>
+    </span>`;
+  };
+  const columns = [
+    ["Name", ({ name }) => visible(name)],
+    ["Permissions", (role) => html`<${Permissions} ...${role} />`, "wrap"],
+    ...(isAdmin ? [["", actions, "action"]] : []),
+  ];
+  const create = isAdmin && (() => editRole(null, roles));
+  return html`<${ListCard} noun="role" columns=${columns} rows=${roles} onCreate=${create} />`;
+}
+
+function Permissions({ name, permissions, operator }) {
+  const { shown, pager } = useSlice(permissions, PAGE);
+  if (name === ROOT) return "Full access";
+  return html`<div>
+    ${operator && html`<p>Operate the cluster</p>`}
+    ${!operator && permissions.length === 0 && html`<p class="hint">None</p>`}
+    ${shown.map((one) => html`<p>${RIGHTS[one.right]} ${scopeOf(one)}</p>`)}
+    <${Pager} label="permissions" ...${pager} />
+  </div>`;
+}
+
+function scopeOf({ key, prefix, start, end, key_encoding: encoding }) {
+  const code = (text) => html`<code>${labelOf(decoded(text, encoding))}</code>`;
+  if (key !== undefined) return html`key ${code(key)}`;
+  if (prefix !== undefined) return prefix === "" ? "all keys" : html`prefix ${code(prefix)}`;
+  return html`from ${code(start)}${end !== undefined && html` up to ${code(end)}`}`;
+}
+
+/** A row of the form keeps `key_encoding`, so that binary keys are written back unchanged. */
+function rowOf({ right, end = "", key_encoding: encoding, ...keys }) {
+  const scope = Object.keys(SCOPES).find((name) => name in keys);
+  return { right, scope, text: keys[scope], end, encoding };
+}
+
+function permissionOf({ right, scope, text, end, encoding }) {
+  const last = scope === "start" && end !== "" && { end };
+  return { right, [scope]: text, ...last, key_encoding: encoding };
+}
+
+const NEW_ROW = { right: "read", scope: "prefix", text: "", end: "" };
+
+/** `role` is null for a new one. */
+function editRole(role, roles) {
+  const operates = "Operator: can change members and leadership, compact, and take backups";
+  openDialog({
+    title: role ? `Edit role ${visible(role.name)}` : "New role",
+    isWide: true,
+    fields: [
+      ...(role ? [] : [{ name: "name", label: "Name", isRequired: true }]),
+      { name: "rows", Input: PermissionRows, value: role?.permissions.map(rowOf) ?? [] },
+      { name: "operator", type: "checkbox", label: operates, value: role?.operator ?? false },
+    ],
+    action: role ? "Save" : "Create",
+    async run({ name = role.name, rows, operator }) {
+      if (role === null) mustBeNew(name, roles);
+      const body = { permissions: rows.map(permissionOf), operator };
+      await write("PUT", namePath("roles", name), { body });
+      notify(`Saved role ${visible(name)}`);
+    },
+  });
+}
+
+function PermissionRows({ value: rows, set }) {
+  return html`
+    <fieldset>
+      <legend>Permissions</legend>
+      ${rows.map((row, at) => {
+        const setRow = (next) => set(next === null ? rows.toSpliced(at, 1) : rows.with(at, next));
+        return html`<${PermissionRow} row=${row} set=${setRow} />`;
+      })}
+      <button type="button" onClick=${() => set([...rows, NEW_ROW])}>Add permission</button>
+    </fieldset>
+  `;
+}
+
+function PermissionRow({ row, set }) {
+  const bind = (field, label) => ({
+    "aria-label": label,
+    value: row[field],
+    onInput: ({ target }) => set({ ...row, [field]: target.value }),
+  });
+  const options = (all) => {
+    return Object.entries(all).map(
+      ([value, title]) => html`<option value=${value}>${title}</option>`,
+    );
+  };
+  const [label, placeholder] = {
+    prefix: ["Prefix", "Empty: all keys"],
+    key: ["Key", ""],
+    start: ["First key", "First key"],
+  }[row.scope];
+  return html`
+    <div class="permission">
+      <select ...${bind("right", "Access")}>${options(RIGHTS)}</select>
+      <select ...${bind("scope", "Scope")}>${options(SCOPES)}</select>
+      <input class="mono" placeholder=${placeholder} ...${bind("text", label)} />
+      ${
+        row.scope === "start" &&
+        html`<input class="mono" placeholder="End (excluded)" ...${bind("end", "End")} />`
+      }
+      ${row.encoding && html`<span class="badge">base64</span>`}
+      <button type="button" class="danger" onClick=${() => set(null)}>Remove</button>
+    </div>
+  `;
+}

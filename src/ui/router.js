@@ -1,0 +1,61 @@
+/** Follows the browser's history, and asks before a navigation discards a draft. */
+import { openDialog } from "./dialog.js";
+import { isModified } from "./draft.js";
+import { hashOf, routeOf } from "./routes.js";
+import { change, state } from "./store.js";
+
+/** The position of the current view in the history. Each entry stores its own. */
+let position = 0;
+
+export function startRouter() {
+  position = history.state?.position ?? 0;
+  history.replaceState({ position }, "");
+  change({ route: routeOf(location.hash) });
+  addEventListener("popstate", follow);
+  addEventListener("beforeunload", (event) => {
+    if (isModified(state.draft)) event.preventDefault();
+  });
+}
+
+export function navigate(hash) {
+  location.hash = hash;
+}
+
+function follow() {
+  const route = routeOf(location.hash);
+  const isSame = hashOf(route) === hashOf(state.route);
+  if (history.state === null) history.replaceState({ position: position + (isSame ? 0 : 1) }, "");
+  const target = history.state.position;
+  if (isSame) {
+    position = target;
+    return;
+  }
+  discardDraft(
+    () => {
+      position = target;
+      change({ route });
+    },
+    () => {
+      const steps = position - history.state.position;
+      if (steps !== 0) history.go(steps);
+    },
+  );
+}
+
+/** Drops the draft and calls `proceed`. Asks first if the draft has unsaved changes. */
+export function discardDraft(proceed = () => {}, onCancel = () => {}) {
+  const run = () => {
+    change({ draft: null });
+    return proceed();
+  };
+  if (!isModified(state.draft)) return void run();
+  openDialog({
+    title: "Discard unsaved changes?",
+    text: "Your changes to this key have not been saved.",
+    action: "Discard changes",
+    cancel: "Keep editing",
+    isDanger: true,
+    run,
+    onCancel,
+  });
+}

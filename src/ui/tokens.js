@@ -1,0 +1,82 @@
+/** Tokens, with which programs sign in. */
+import { html } from "./lib/preact.js";
+import { basic, hasSession, isOwnToken, namePath, write } from "./api.js";
+import { openDialog } from "./dialog.js";
+import { visible } from "./exact-text.js";
+import { NONE, span } from "./format.js";
+import { ListCard } from "./list-card.js";
+import { EditButton } from "./parts.js";
+import { notify } from "./store.js";
+
+const DAY_SECONDS = 86_400;
+
+const COLUMNS = [
+  [
+    "ID",
+    ({ id }) => html`<code>${id}</code>${isOwnToken(id) && html`<small>this session</small>`}`,
+  ],
+  ["User", ({ user }) => visible(user), "wrap"],
+  ["Purpose", ({ purpose }) => visible(purpose) || NONE, "wrap"],
+  ["Expires in", ({ expires_in_ms: ms }) => span(ms), "number"],
+  [
+    "",
+    (token) => html`<${EditButton} class="danger" onClick=${() => askToRevoke(token)}>Revoke…<//>`,
+    "action",
+  ],
+];
+
+export function Tokens({ auth, tokens, users }) {
+  const create = users.length > 0 && (() => askToCreate(auth, users));
+  return html`<${ListCard} noun="token" columns=${COLUMNS} rows=${tokens} onCreate=${create} />`;
+}
+
+function askToRevoke({ id, user }) {
+  openDialog({
+    title: `Revoke this token of ${visible(user)}?`,
+    text: isOwnToken(id) ? "You will be signed out." : "Programs that use it will be refused.",
+    action: "Revoke",
+    isDanger: true,
+    async run() {
+      await write("DELETE", namePath("tokens", id));
+      notify("Revoked the token");
+    },
+  });
+}
+
+function askToCreate(auth, users) {
+  // A token cannot create other tokens, and the console's session is one.
+  const needsPassword = auth.enabled && hasSession();
+  const password = { type: "password", autocomplete: "current-password", isRequired: true };
+  openDialog({
+    title: "New token",
+    fields: [
+      { name: "user", Input: UserChoice, users, value: auth.user ?? users[0].name },
+      { name: "purpose", label: "Purpose" },
+      { name: "days", label: "Valid for (days)", value: "90", isRequired: true },
+      ...(needsPassword ? [{ ...password, name: "password", label: "Your password" }] : []),
+    ],
+    action: "Create",
+    async run({ user, purpose, days, password: given }) {
+      if (!(Number(days) > 0)) throw new Error("Enter a positive number of days.");
+      const body = { user, purpose, ttl: Number(days) * DAY_SECONDS };
+      const authorization = needsPassword ? basic(auth.user, given) : undefined;
+      const { token } = await write("POST", "/v1/tokens", { body, authorization });
+      openDialog({
+        title: "Token created",
+        text: "Copy it now. It cannot be shown again.",
+        body: html`<input class="mono" aria-label="Token" readonly value=${token}
+          onFocus=${({ target }) => target.select()} />`,
+        cancel: "Done",
+      });
+    },
+  });
+}
+
+function UserChoice({ users, value, set }) {
+  return html`
+    <label for="field-user">User</label>
+    <select id="field-user" value=${value} onInput=${({ target }) => set(target.value)}>
+      ${users.map(({ name }) => html`<option value=${name}>${visible(name)}</option>`)}
+    </select>
+  `;
+}

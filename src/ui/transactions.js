@@ -1,0 +1,69 @@
+/** The console's writes as transactions. Each fails if a key has changed since it was read. */
+import { bytes, count } from "./format.js";
+
+/** The limits of `POST /v1/txn`. */
+export const OPERATIONS_MAX = 128;
+export const BODY_BYTES_MAX = 8 * 1024 * 1024;
+
+function named(key) {
+  return { key: btoa(key), key_encoding: "base64" };
+}
+
+/**
+ * Each change is `{ key, revision, value, ttl }`. The key must have that mod revision, or must not
+ * exist if it is 0. A version would not do, as it starts again when a key is deleted and created.
+ * A value of null deletes the key.
+ */
+export function guarded(changes) {
+  return {
+    compare: changes.map(({ key, revision }) => ({ ...named(key), mod_revision: revision })),
+    success: changes.map(({ key, value, ttl }) => {
+      if (value === null) return { delete: named(key) };
+      return { put: { ...named(key), value: btoa(value), encoding: "base64", ttl } };
+    }),
+  };
+}
+
+/**
+ * Puts back the old side of differences: `{ key, old, current }`, where null is a missing key. A
+ * key that exists keeps its current expiry.
+ */
+export function restoring(differences) {
+  return guarded(
+    differences.map(({ key, old, current }) => {
+      const value = old === null ? null : old.value;
+      return { key, revision: current?.revision ?? 0, value, ttl: current ? "keep" : undefined };
+    }),
+  );
+}
+
+/** Why so many keys cannot be restored at once, or null if they can. */
+export function countRefusal(keyCount) {
+  if (keyCount <= OPERATIONS_MAX) return null;
+  const limit = `one transaction can change at most ${OPERATIONS_MAX}`;
+  const advice = "Select fewer keys, or use a longer prefix.";
+  return `${count(keyCount)} keys are selected, but ${limit}. ${advice}`;
+}
+
+/** Why this transaction is too large, or null if it is not. */
+export function sizeRefusal(transaction) {
+  const size = JSON.stringify(transaction).length;
+  if (size <= BODY_BYTES_MAX) return null;
+  const limit = `the limit is ${bytes(BODY_BYTES_MAX)}`;
+  return `The transaction would have ${bytes(size)}, but ${limit}. Nothing was changed.`;
+}
+
+/** Merges two ordered streams of keys, and yields those that were written or deleted in between. */
+export async function* differing(olds, currents) {
+  const next = async (stream) => (await stream.next()).value ?? null;
+  let [old, current] = await Promise.all([next(olds), next(currents)]);
+  while (old !== null || current !== null) {
+    const key = current === null || (old !== null && old.key < current.key) ? old.key : current.key;
+    const [isOld, isCurrent] = [old?.key === key, current?.key === key];
+    if (!isOld || !isCurrent || old.revision !== current.revision) {
+      yield { key, old: isOld ? old : null, current: isCurrent ? current : null };
+    }
+    if (isOld) old = await next(olds);
+    if (isCurrent) current = await next(currents);
+  }
+}

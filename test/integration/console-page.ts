@@ -1,0 +1,76 @@
+/** The console in a browser tab, with a record of its requests and errors. */
+import type { Browser, Locator, Page } from "playwright-core";
+
+export class ConsolePage {
+  readonly page: Page;
+  readonly requests: string[] = [];
+  /** Uncaught exceptions, and violations of the Content-Security-Policy. */
+  readonly errors: string[] = [];
+
+  private constructor(page: Page) {
+    this.page = page;
+    page.setDefaultTimeout(Number(process.env["BROWSER_TIMEOUT_MS"] ?? 60_000));
+    page.on("request", (request) => this.requests.push(request.url()));
+    page.on("pageerror", (error) => this.errors.push(String(error)));
+    page.on("console", (message) => {
+      if (/Content.Security.Policy/.test(message.text())) this.errors.push(message.text());
+    });
+  }
+
+  static async open(browser: Browser, url: string): Promise<ConsolePage> {
+    const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
+    const opened = new ConsolePage(page);
+    await page.goto(url);
+    return opened;
+  }
+
+  get hash(): string {
+    return new URL(this.page.url()).hash;
+  }
+
+  async go(hash: string): Promise<void> {
+    await this.page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
+  }
+
+  /** Waits for an element with this text. */
+  async shows(text: string | RegExp, selector = "body"): Promise<void> {
+    await this.page.locator(selector, { hasText: text }).first().waitFor();
+  }
+
+  button(name: string, within = "body"): Locator {
+    return this.page.locator(within).getByRole("button", { name, exact: true });
+  }
+
+  click(name: string, within = "body"): Promise<void> {
+    return this.button(name, within).click();
+  }
+
+  fill(label: string, text: string): Promise<void> {
+    return this.page.getByLabel(label, { exact: true }).fill(text);
+  }
+
+  /** Submits the dialog, and waits until it has closed. */
+  async confirm(action: string): Promise<void> {
+    await this.click(action, "dialog");
+    await this.button(action, "dialog").waitFor({ state: "detached" });
+  }
+
+  /** Replaces the text in the editor. */
+  async type(text: string): Promise<void> {
+    await this.page.locator(".cm-content").focus();
+    await this.page.keyboard.press("ControlOrMeta+a");
+    await this.page.keyboard.insertText(text);
+  }
+
+  /** Saves the draft, and waits until the editor has closed. */
+  async save(): Promise<void> {
+    await this.click("Save");
+    await this.page.locator(".editor").waitFor({ state: "detached" });
+  }
+
+  async signIn(name: string, password: string): Promise<void> {
+    await this.fill("User name", name);
+    await this.fill("Password", password);
+    await this.click("Sign in");
+  }
+}

@@ -1,0 +1,145 @@
+/** The console's logic that needs no browser: URLs, bytes, drafts, decoding and transactions. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
+import { keyFromPath } from "../../src/http/request.ts";
+import { txnBody, txnFrom } from "../../src/http/routes/txn-body.ts";
+import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
+import { bytesOfText, escaped, hexDump, labelOf, unescaped } from "../../src/ui/bytes.js";
+import { curlOf } from "../../src/ui/curl.js";
+import * as drafts from "../../src/ui/draft.js";
+import { kubernetesObject } from "../../src/ui/kubernetes.js";
+import { keysHash, routeOf } from "../../src/ui/routes.js";
+import * as transactions from "../../src/ui/transactions.js";
+import { POD } from "./pod.ts";
+
+const anyBytes = fc.oneof(
+  fc.uint8Array({ minLength: 1 }).map((array) => Buffer.from(array).toString("latin1")),
+  fc.string({ unit: "binary", minLength: 1 }).map(bytesOfText),
+  fc.constantFrom("a/../b", "a&b=c#d%2F+", "\\x41", "\xef\xbb\xbf{}\r\n"),
+);
+const draftOf = (value: string) =>
+  drafts.draftOf({ key: "k", value, revision: 3, expiresAt: null });
+
+describe("URLs", () => {
+  test("name any key exactly, also after a browser has parsed them", () => {
+    fc.assert(
+      fc.property(anyBytes, (key) => {
+        const { hash } = new URL(`http://n1/ui${keysHash({ key, revision: 7 })}`);
+        expect(routeOf(hash)).toMatchObject({ tab: "keys", key, prefix: null, revision: 7 });
+      }),
+    );
+  });
+
+  test("ignore what is invalid", () => {
+    expect(routeOf("#/nowhere").tab).toBe("cluster");
+    expect(routeOf("#/keys?revision=-1&lease=../x&prefix=%zz")).toMatchObject({
+      revision: null,
+      lease: null,
+      prefix: "%zz",
+    });
+  });
+
+  test.each(["x/../victim", "victim/", "victim//", "a b?c#d%2F"])("curl reads %s", (key) => {
+    const route = { key, prefix: null, revision: null };
+    const [, url] = curlOf({ route, user: null, origin: "http://n1" }).split("'");
+    expect(keyFromPath(new URL(url).pathname, "/v1/kv/")).toBe(key);
+  });
+});
+
+describe("bytes", () => {
+  test("survive escaping", () => {
+    fc.assert(fc.property(anyBytes, (bytes) => unescaped(escaped(bytes)) === bytes));
+  });
+
+  test("are shown as text only if all of it is visible", () => {
+    const names = [bytesOfText("ü/x"), "a\xff", "a\nb", bytesOfText("\u202e")];
+    expect(names.map(labelOf)).toEqual(["ü/x", "a\\xff", "a\\x0ab", "\\xe2\\x80\\xae"]);
+    expect(hexDump("A\0", 16)).toEqual([`000010  ${"41 00".padEnd(47)}  A.`]);
+  });
+});
+
+describe("a draft", () => {
+  test("saves the same bytes if it is untouched, also after a change of format", () => {
+    fc.assert(
+      fc.property(anyBytes, (value) => {
+        const draft = draftOf(value);
+        const hex = { ...draft, ...drafts.inFormat(draft, "hex") };
+        const back = { ...hex, ...drafts.inFormat(hex, "text") };
+        for (const each of [draft, hex, back]) {
+          expect([drafts.changeOf(each).value, drafts.isModified(each)]).toEqual([value, false]);
+        }
+      }),
+    );
+  });
+
+  test("gets its mixed line endings back by undo", () => {
+    const draft = draftOf("a\r\nb\nc");
+    const cut = { ...draft, text: drafts.textAfter(draft, "") };
+    expect(drafts.isModified(cut)).toBe(true);
+    expect(drafts.textAfter(cut, "a\nb\nc")).toBe("a\r\nb\nc");
+  });
+
+  test("reports invalid JSON, hex and TTLs", () => {
+    expect(drafts.valueProblem({ format: "json", text: "{" })).toMatch(/^Invalid JSON/);
+    expect(drafts.valueProblem({ format: "json", text: "\ufeff{}" })).toBeNull();
+    expect(drafts.valueProblem({ format: "hex", text: "0a f" })).toMatch(/^Invalid hex/);
+    const isValid = (ttl: string) => drafts.ttlProblem({ ttl, keepsExpiry: false }) === null;
+    expect(["", " 60 ", "0.5", "0", "-1", "5m"].filter(isValid)).toEqual(["", " 60 ", "0.5"]);
+  });
+});
+
+describe("a Kubernetes object", () => {
+  test("is decoded from Protocol Buffers", () => {
+    const { kind, fields, labels } = kubernetesObject(POD);
+    expect([kind, Object.fromEntries(labels)]).toEqual(["Pod", { app: "web", tier: "frontend" }]);
+    expect(Object.fromEntries(fields)).toMatchObject({
+      Name: "web-7d9f",
+      Namespace: "shop",
+      Created: "2026-01-01T00:00:00Z",
+      Owners: "ReplicaSet/web",
+    });
+  });
+
+  test("is decoded from JSON, or recognized as encrypted", () => {
+    const json = '{"apiVersion":"a.io/v1","kind":"Widget","metadata":{"name":"w"}}';
+    expect(kubernetesObject(json).fields).toContainEqual(["Name", "w"]);
+    expect(kubernetesObject("k8s:enc:aescbc:v1:key1:\xff").kind).toBe("Encrypted object");
+  });
+
+  test("is not found in damaged or other values", () => {
+    const values = [POD.slice(0, -3), "k8s\0\xff", '{"apiVersion":"v1","kind":"A"}', "{}", ""];
+    expect(values.map(kubernetesObject)).toEqual(values.map(() => null));
+  });
+});
+
+describe("a restore", () => {
+  async function* stream(revisions: Record<string, number>) {
+    for (const [key, revision] of Object.entries(revisions)) yield { key, revision, value: "old" };
+  }
+
+  test("guards every key that it changes, as the server reads it", async () => {
+    const [olds, currents] = [stream({ a: 1, b: 2, "\xff": 3 }), stream({ a: 1, b: 7, c: 8 })];
+    const differences = await Array.fromAsync(transactions.differing(olds, currents));
+    const body = JSON.parse(JSON.stringify(transactions.restoring(differences)));
+    expect(txnFrom(txnBody.parse(body))).toMatchObject({
+      compares: [
+        { key: "b", target: "modRevision", relation: "=", number: 7 },
+        { key: "c", target: "modRevision", relation: "=", number: 8 },
+        { key: "\xff", target: "modRevision", relation: "=", number: 0 },
+      ],
+      success: [
+        { type: "put", key: "b", lease: { kind: "keep" } },
+        { type: "delete", key: "c" },
+        { type: "put", key: "\xff", lease: { kind: "none" } },
+      ],
+    });
+  });
+
+  test("is refused beyond the limits of the server", () => {
+    expect(transactions.countRefusal(TXN_LENGTH_MAX)).toBeNull();
+    expect(transactions.countRefusal(TXN_LENGTH_MAX + 1)).toMatch(/at most 128/);
+    expect(transactions.sizeRefusal("x".repeat(JSON_BODY_BYTES_MAX - 2))).toBeNull();
+    expect(transactions.sizeRefusal("x".repeat(JSON_BODY_BYTES_MAX))).toMatch(/the limit is/);
+  });
+});
