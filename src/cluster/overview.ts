@@ -178,16 +178,16 @@ function healthOf(configuration: Configuration, { answers, leader }: Known): Hea
   const count = voters.filter((name) => counting.has(name)).length;
   const mayFail = Math.max(0, left);
   if (left < 0) {
-    const text = `this node sees ${count} of ${voters.length} voters, which is no majority`;
+    const text = `this node can reach only ${count} of ${voters.length} voters`;
     return { state: "no_majority", text, mayFail };
   }
-  const fail = mayFail === 0 ? "none may fail" : `${mayFail} may fail`;
-  const text = `${count} of ${voters.length} vote, ${fail}`;
+  const fail = mayFail === 0 ? "no more can fail" : `${mayFail} can fail`;
+  const text = `${count} of ${voters.length} voters are available, ${fail}`;
   const troubles = answers.flatMap(({ name, isReachable, report }) => {
-    if (!isReachable) return `${name} is silent`;
+    if (!isReachable) return `${name} is unreachable`;
     return report?.trouble ? `${name}: ${report.trouble}` : [];
   });
-  if (leader === null) troubles.unshift("no leader: an election is under way");
+  if (leader === null) troubles.unshift("no leader: an election is in progress");
   if (troubles.length === 0) return { state: "healthy", text, mayFail };
   return { state: "degraded", text: `${text}; ${troubles.join("; ")}`, mayFail };
 }

@@ -73,8 +73,8 @@ export class SelfReport {
     const { service } = this.#deps;
     const { consistencyCheck } = service;
     if (consistencyCheck.isWrong) return "its state differs from the majority's";
-    if (isRecovering) return "it has lost data, and gets that from the others";
-    if (diskHangs) return "its disk hangs";
+    if (isRecovering) return "it is recovering lost data from the other members";
+    if (diskHangs) return "its disk is not responding";
     const { bytes, isDiskLow } = consistencyCheck.capacity;
     if (isDiskLow) return "its disk is nearly full";
     const usage = service.storeStatus();

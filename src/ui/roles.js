@@ -65,7 +65,7 @@ const NEW_ROW = { right: "read", scope: "prefix", text: "", end: "" };
 
 /** `role` is null for a new one. */
 function editRole(role, roles) {
-  const operates = "Operator: can change members and leadership, compact, and take backups";
+  const operates = "Operator: can change members and leadership, compact, and save snapshots";
   openDialog({
     title: role ? `Edit role ${visible(role.name)}` : "New role",
     isWide: true,

@@ -102,7 +102,7 @@ test("goes on at another node when the one that it asks is killed", async () => 
   const running = new Running(["top", "--endpoints", asked?.url ?? ""], { terminal: true });
   await running.printed("from n1");
   await asked?.kill();
-  await running.printed("n1 is silent");
+  await running.printed("n1 is unreachable");
   expect(running.stdout).toMatch(/from n[23]/);
   running.signal("SIGINT");
   expect((await running.ended).code).toBe(130);

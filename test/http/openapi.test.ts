@@ -194,19 +194,22 @@ describe("the pages", () => {
   const libraries = [...PACKAGE_FILES.keys()].filter((name) => name.startsWith("lib/"));
   const files = [...docs, ...ui, ...libraries.map((name) => `/ui/${name}`)];
 
-  test.each(files)("%s is served, and lets the browser load from this server only", async (path) => {
-    const { status, headers, text } = await site.ask(path);
-    expect(status).toBe(200);
-    expect(text.length).toBeGreaterThan(50);
-    expect(headers["content-security-policy"]).toMatch(
-      /^default-src 'self'; img-src 'self' data:;/,
-    );
-    // The console may also send requests to other members: console-api.test.ts.
-    const policy = headers["content-security-policy"];
-    const loading = path === "/ui" ? policy.replace(/; connect-src [^;]*/, "") : policy;
-    expect(loading).not.toMatch(/https?:|\*|unsafe/);
-    expect(headers["x-content-type-options"]).toBe("nosniff");
-  });
+  test.each(files)(
+    "%s is served, and lets the browser load from this server only",
+    async (path) => {
+      const { status, headers, text } = await site.ask(path);
+      expect(status).toBe(200);
+      expect(text.length).toBeGreaterThan(50);
+      expect(headers["content-security-policy"]).toMatch(
+        /^default-src 'self'; img-src 'self' data:;/,
+      );
+      // The console may also send requests to other members: console-api.test.ts.
+      const policy = headers["content-security-policy"];
+      const loading = path === "/ui" ? policy.replace(/; connect-src [^;]*/, "") : policy;
+      expect(loading).not.toMatch(/https?:|\*|unsafe/);
+      expect(headers["x-content-type-options"]).toBe("nosniff");
+    },
+  );
 
   const styles = ["lib/uplot", "style", "parts", "cluster", "keys", "dialog", "narrow"];
   test.each([

@@ -84,16 +84,17 @@ test("the overview shows writes, and who leads after the leader was killed", asy
   });
   expect(after.health).toEqual({
     state: "degraded",
-    text: `2 of 3 vote, none may fail; ${leader.name} is silent`,
+    text: `2 of 3 voters are available, no more can fail; ${leader.name} is unreachable`,
     may_fail: 0,
   });
-  const isSilent = ({ text }: { readonly text: string }) => text === `${leader.name} is silent`;
+  const isSilent = ({ text }: { readonly text: string }) =>
+    text === `${leader.name} is unreachable`;
   await until("the silence is told", async () => (await look(witness)).events.some(isSilent));
   expect(after.members.filter(({ reachable }) => !reachable).map(({ name }) => name)).toEqual([
     leader.name,
   ]);
   const texts = after.events.map(({ text }) => text);
-  expect(texts).toContainEqual(expect.stringMatching(/^n\d leads, after \d\.\d\d s$/));
+  expect(texts).toContainEqual(expect.stringMatching(/^n\d became the leader after \d\.\d\d s$/));
   leader.start();
   await cluster.ready();
   await until("all is well", async () => (await look(witness)).health.state === "healthy");

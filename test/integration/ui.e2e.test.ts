@@ -269,8 +269,13 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await download.saveAs(file);
     const target = ["--name", "r", "--data-dir", join(cluster.folder, "restored")];
     const output = execFileSync(process.execPath, [PROGRAM, "restore", file, ...target]);
-    const { keys } = await api("GET", "/v1/status", undefined, basic("root", "a long one"));
-    expect(String(output)).toContain(`${keys} keys`);
+    const { keys, revision } = await api(
+      "GET",
+      "/v1/status",
+      undefined,
+      basic("root", "a long one"),
+    );
+    expect(JSON.parse(String(output))).toMatchObject({ keys, revision });
   });
 
   test("has no horizontal scrolling at 390 pixels", async () => {

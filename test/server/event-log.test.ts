@@ -30,7 +30,7 @@ test("changes of the members are told once, by the leader, when they are complet
   eventLog.onConfiguration(committed([n1, n2], { learners: [n3] }), n1);
   eventLog.onConfiguration(committed([n1, n3], { outgoing: [n1, n2] }), n1);
   eventLog.onConfiguration(committed([n1, n3]), n1);
-  expect(texts()).toEqual([`${n3} votes now`, `${n2} was removed`, `${n3} is a learner now`]);
+  expect(texts()).toEqual([`${n3} became a voter`, `${n2} was removed`, `${n3} became a learner`]);
   eventLog.onConfiguration(committed([n1]), n3);
   expect(texts()).toHaveLength(3);
 });

@@ -47,7 +47,7 @@ describe("a healthy cluster", () => {
       const overview = await look(node);
       expect(overview.health).toEqual({
         state: "healthy",
-        text: "3 of 3 vote, 1 may fail",
+        text: "3 of 3 voters are available, 1 can fail",
         mayFail: 1,
       });
       expect(overview).toMatchObject({ answeredBy: node.id, leader: leader.id, isChanging: false });
@@ -78,7 +78,7 @@ describe("where voters are silent", () => {
     const { health, members } = await look(leader);
     expect(health).toEqual({
       state: "degraded",
-      text: `2 of 3 vote, none may fail; ${follower} is silent`,
+      text: `2 of 3 voters are available, no more can fail; ${follower} is unreachable`,
       mayFail: 0,
     });
     expect(members.find(({ name }) => name === follower)).toMatchObject({
@@ -104,7 +104,7 @@ describe("where voters are silent", () => {
     silent = lab.nodes.map(({ id }) => id).filter((id) => id !== follower?.id);
     const { health } = await look(follower as LabNode);
     expect(health.state).toBe("no_majority");
-    expect(health.text).toBe("this node sees 1 of 3 voters, which is no majority");
+    expect(health.text).toBe("this node can reach only 1 of 3 voters");
   });
 });
 
@@ -116,7 +116,7 @@ test("the member is named whose quota is nearly used up", async () => {
   const { health } = await look(leader);
   expect(health).toMatchObject({
     state: "degraded",
-    text: "3 of 3 vote, 1 may fail; n2: its quota for keys is nearly used up",
+    text: "3 of 3 voters are available, 1 can fail; n2: its quota for keys is nearly used up",
   });
 });
 

@@ -61,8 +61,8 @@ export function watchMembers(
     const { members } = service.members.view();
     for (const member of silent.look(members).silent) log.warn(silentLine(member));
     const news = quiet.look(members);
-    for (const { name } of news.silent) eventLog.add(`${name} is silent`);
-    for (const name of news.back) eventLog.add(`${name} is back`);
+    for (const { name } of news.silent) eventLog.add(`${name} is unreachable`);
+    for (const name of news.back) eventLog.add(`${name} is reachable again`);
   });
 }
 

@@ -41,8 +41,8 @@ export class EventLog {
     if (hasLost) this.#leaderHeardAt = at - (now.lastContactMs ?? 0);
     if (now.role !== "leader" || before.role === "leader") return;
     const seconds = this.#leaderHeardAt === null ? null : (at - this.#leaderHeardAt) / 1_000;
-    const after = seconds === null ? "" : `, after ${seconds.toFixed(2)} s`;
-    this.add(`${now.id} leads${after}`);
+    const after = seconds === null ? "" : ` after ${seconds.toFixed(2)} s`;
+    this.add(`${now.id} became the leader${after}`);
   }
 
   onConfiguration({ configuration, isCommitted }: CurrentConfiguration, leader: NodeId | null) {
@@ -55,7 +55,7 @@ export class EventLog {
 
   onSnapshot(event: SnapshotEvent): void {
     if (event.type === "sent" && event.ok) this.add(`a snapshot was sent to ${event.to}`);
-    if (event.type === "damaged") this.add(`${event.file} is damaged on disk, and written anew`);
+    if (event.type === "damaged") this.add(`${event.file} is damaged and is being rewritten`);
     if (event.type === "no space") this.add("the disk has no room for a snapshot");
   }
 }
@@ -64,8 +64,8 @@ function changesOf(before: Configuration, now: Configuration): readonly string[]
   const names = new Set([...before.members, ...now.members].map(({ id }) => id));
   return [...names].flatMap((name) => {
     const [was, is] = [before, now].map(({ voters, learners }) => {
-      if (voters.includes(name)) return "votes now";
-      return learners.includes(name) ? "is a learner now" : "was removed";
+      if (voters.includes(name)) return "became a voter";
+      return learners.includes(name) ? "became a learner" : "was removed";
     });
     return was === is ? [] : `${name} ${is}`;
   });
