@@ -16,8 +16,8 @@ const allowed = {
   cluster: ["lib", "kv", "raft", "node", "transport", "request", "service"],
   service: ["lib", "kv", "raft", "node", "transport", "watch", "request", "cluster"],
   http: ["lib", "kv", "watch", "request", "net", "cluster", "service"],
-  grpc: ["lib", "http2", "request", "service", "etcd"],
-  etcd: ["lib", "kv", "raft", "watch", "request", "cluster", "service", "grpc"],
+  grpc: ["lib", "http2", "request", "net"],
+  etcd: ["lib", "kv", "raft", "watch", "request", "net", "cluster", "service", "grpc"],
   certs: ["lib"],
   // A backup is a snapshot file, which the command checks.
   cli: ["lib", "client", "storage", "certs"],
@@ -53,6 +53,20 @@ export default {
       severity: "error",
       from: { path: "^src/[^/]+/", pathNot: [`^src/(${Object.keys(allowed).join("|")})/`, top] },
       to: {},
+    },
+    {
+      name: "only-request-reserves-memory",
+      comment: "Other folders use the scope of their request, which releases what it holds.",
+      severity: "error",
+      from: { path: "^src/", pathNot: "^src/request/" },
+      to: { path: "^src/request/memory\\.ts$" },
+    },
+    {
+      name: "no-protocol-stops-the-process",
+      comment: "Only the replicated core and the disk may. test/tidy.test.ts bans process.exit.",
+      severity: "error",
+      from: { path: "^src/(etcd|grpc|http|http2|net|request|transport)/" },
+      to: { path: "^src/(server/|lib/guard\\.ts$)|^(node:)?process$" },
     },
     {
       name: "no-cycles",

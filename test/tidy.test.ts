@@ -129,6 +129,14 @@ test("the core is synchronous and deterministic", () => {
   expect(violations(inKv, bannedInKv)).toEqual([]);
 });
 
+test("no protocol can stop the process", () => {
+  const protocols = inSrc.filter(({ path }) =>
+    /^src\/(etcd|grpc|http2?|net|request|transport)\//.test(path),
+  );
+  const ban = { word: /\bprocess\.(exit|abort|kill)\b|\bfailStop\b/, why: "fail the request" };
+  expect(violations(protocols, [ban])).toEqual([]);
+});
+
 test("tests bear a busy machine", () => {
   const others = inTests.filter(({ path }) => path !== "test/eventually.ts");
   expect(violations(others, bannedInTests)).toEqual([]);

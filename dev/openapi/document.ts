@@ -14,6 +14,7 @@ import { routesOf } from "../../src/http/server.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { bodyOf, curlOf, headerParameters, type Operation, parametersOf } from "./requests.ts";
 import { answerHeaders, responsesOf } from "./responses.ts";
+import { Histogram } from "../../src/lib/histogram.ts";
 
 const { ofService, ofNode } = routesOf(new Gate(), {
   name: "",
@@ -22,6 +23,7 @@ const { ofService, ofNode } = routesOf(new Gate(), {
   cluster: () => null,
   etcdVersion: "",
   longTurn: () => null,
+  loopDelay: new Histogram(1),
   overview: () => null,
 });
 /** All operations, in the order in which the document tells them. */

@@ -7,7 +7,7 @@ import { digestOfPage } from "../kv/digest.ts";
 import type { Key } from "../kv/key.ts";
 import type { Page, IncrementalRead } from "../kv/range.ts";
 import type { KvStore } from "../kv/store.ts";
-import type { Clock, Millis } from "../lib/clock.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
 import type { Term } from "../raft/types.ts";
 import type {
   DigestQuestion,
@@ -16,11 +16,12 @@ import type {
   MajorityDigests,
 } from "../transport/call-schemas.ts";
 import { ServiceError } from "../request/errors.ts";
-import { SlicedReads } from "../service/sliced-reads.ts";
+import { callWithin } from "../request/call.ts";
+import { inSlices, takeTurn } from "../request/slices.ts";
 
 export interface ConsistencyCheckDeps {
   readonly store: Pick<KvStore, "checkRevision" | "digestAt" | "readPage">;
-  readonly clock: Clock;
+  readonly scheduler: Scheduler;
   term(): Term;
   capacity(): Capacity;
 }
@@ -44,7 +45,6 @@ const NOTHING: Answer = { chain: null, page: null, next: null, capacity: null };
 
 export class ConsistencyCheck {
   readonly #deps: ConsistencyCheckDeps;
-  readonly #reads: SlicedReads;
   #last: Answered | null = null;
   #agreed: number | null = null;
   #isWrong = false;
@@ -52,7 +52,6 @@ export class ConsistencyCheck {
 
   constructor(deps: ConsistencyCheckDeps) {
     this.#deps = deps;
-    this.#reads = new SlicedReads(deps.clock);
   }
 
   /** The last number of commands at which this node agreed with a majority; null: none yet. */
@@ -119,10 +118,11 @@ export class ConsistencyCheck {
 
   /** Null: this node does not have the revision yet, has compacted it, or is too busy. */
   async #page({ start, revision }: DigestQuestion): Promise<Page | null> {
-    const { store, clock } = this.#deps;
-    const deadline = (clock.now() + PAGE_TIMEOUT_MS) as Millis;
+    const { store, scheduler } = this.#deps;
+    const call = callWithin(PAGE_TIMEOUT_MS, scheduler.clock);
     try {
-      return await this.#reads.run(slicesOf(store, byteString(start) as Key, revision), deadline);
+      await takeTurn(scheduler, call);
+      return await inSlices(scheduler, call, slicesOf(store, byteString(start) as Key, revision));
     } catch (error) {
       if (error instanceof ServiceError) return null;
       throw error;

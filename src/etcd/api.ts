@@ -3,7 +3,7 @@ import type { Backend } from "./backend.ts";
 import { authHandlers } from "./auth.ts";
 import { clusterHandlers } from "./cluster.ts";
 import { electionHandlers } from "./election.ts";
-import { type Served, served } from "../grpc/exchange.ts";
+import { type Served, served } from "./exchange.ts";
 import { healthHandlers } from "./health.ts";
 import { kvHandlers } from "./kv.ts";
 import { leaseHandlers } from "./lease.ts";

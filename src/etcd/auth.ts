@@ -1,23 +1,26 @@
 /** The service Auth: users, roles and tokens. Quorate's own API has the same ones. */
 import type { AuthChange } from "../kv/auth/change.ts";
 import { type Permission, RIGHTS, ROOT } from "../kv/auth/users.ts";
-import { byteName, textOfName } from "../service/auth/names.ts";
+import { byteName } from "../service/auth/names.ts";
 import { newToken } from "../service/auth/node-secrets.ts";
 import type { Call } from "../request/call.ts";
 import type { Backend } from "./backend.ts";
-import type { Handlers } from "../grpc/exchange.ts";
-import { bytesOfKey, keyRangeOf } from "./messages.ts";
+import type { Handlers } from "./exchange.ts";
+import { keyRangeOf } from "./messages.ts";
 import {
   type Auth,
   type Permission as PermissionMessage,
   Permission_Type as Type,
 } from "./proto/etcd_pb.ts";
-import { Code, failure, RpcError } from "../grpc/status.ts";
+import { Code, RpcError } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
+import { type FieldWriter, listResponse } from "./encoding.ts";
+import { FIRST_KEY } from "../kv/key.ts";
 
 /** Stands for all keys that follow. */
 const OPEN_END = Uint8Array.of(0);
 const TYPES = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE } as const;
-const EVERYTHING = [{ permType: TYPES.readwrite, rangeEnd: OPEN_END }];
+const EVERYTHING: readonly Permission[] = [{ right: "readwrite", key: FIRST_KEY, end: null }];
 
 type Change = (
   change: AuthChange,
@@ -65,12 +68,12 @@ function userHandlers(backend: Backend, change: Change) {
 
     async userGet({ name }, { call }) {
       const user = await backend.service.users.user(name, call);
-      return { header: backend.header(), roles: user.roles.map(textOfName) };
+      return listResponse(backend.header(), user.roles, (out, role) => out.bytes(2, role));
     },
 
     async userList(_request, { call }) {
       const found = await backend.service.users.list(call, ({ users }) => users);
-      return { header: backend.header(), users: found.map(({ name }) => textOfName(name)) };
+      return listResponse(backend.header(), found, (out, { name }) => out.bytes(2, name));
     },
 
     userDelete: ({ name }, { call }) => change({ type: "deleteUser", user: byteName(name) }, call),
@@ -99,13 +102,15 @@ function roleHandlers(backend: Backend, change: Change) {
 
     async roleGet({ role: name }, { call }) {
       const { permissions } = await backend.service.users.role(name, call);
-      const perm = name === ROOT ? EVERYTHING : permissions.map(messageOf);
-      return { header: backend.header(), perm };
+      const perm = name === ROOT ? EVERYTHING : permissions;
+      return listResponse(backend.header(), perm, (out, each) =>
+        out.message(2, permissionFields, each),
+      );
     },
 
     async roleList(_request, { call }) {
       const found = await backend.service.users.list(call, ({ roles }) => roles);
-      return { header: backend.header(), roles: found.map(({ name }) => textOfName(name)) };
+      return listResponse(backend.header(), found, (out, { name }) => out.bytes(2, name));
     },
 
     roleDelete: ({ role }, { call }) => change({ type: "deleteRole", role: byteName(role) }, call),
@@ -138,7 +143,8 @@ function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Permissio
   return { right, ...range };
 }
 
-function messageOf({ right, key, end }: Permission) {
-  const rangeEnd = end === undefined ? {} : { rangeEnd: end === null ? OPEN_END : bytesOfKey(end) };
-  return { permType: TYPES[right], key: bytesOfKey(key), ...rangeEnd };
+function permissionFields(out: FieldWriter, { right, key, end }: Permission): void {
+  out.number(1, TYPES[right]);
+  out.bytes(2, key);
+  if (end !== undefined) out.bytes(3, end ?? OPEN_END);
 }

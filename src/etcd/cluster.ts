@@ -2,8 +2,9 @@
 import { addChange, moveChange, namedChange } from "../cluster/member-changes.ts";
 import { distinctNodeId, nodeIdAt } from "../cluster/member-names.ts";
 import { newMemberId } from "../cluster/node-member-ids.ts";
-import type { Handlers } from "../grpc/exchange.ts";
-import { failure, type RpcError } from "../grpc/status.ts";
+import type { Handlers } from "./exchange.ts";
+import { failure } from "./errors.ts";
+import { type RpcError } from "../grpc/status.ts";
 import { originIn, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isAnnounced, type MemberChange, peerUrlsOf } from "../raft/change.ts";
 import { memberOf } from "../raft/membership.ts";

@@ -2,22 +2,17 @@
 import { keyOf } from "../kv/key.ts";
 import type { Operation } from "../kv/operation.ts";
 import { prefixRange } from "../kv/query.ts";
-import type { KeyValue } from "../kv/version.ts";
 import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
-import { removalOf } from "../service/lock-queues.ts";
+import { removalOf } from "../service/locks/layout.ts";
 import { EVENT_KINDS } from "../watch/selection.ts";
 import type { Backend } from "./backend.ts";
-import type { Exchange, Handlers } from "../grpc/exchange.ts";
-import { bytesOfKey, countOf, encoded, int64Of, keyValueOf } from "./messages.ts";
-import {
-  type Election,
-  type LeaderKey,
-  type LeaderRequestSchema,
-  LeaderResponseSchema,
-} from "./proto/election_pb.ts";
-import { enter, oldestFirst, prefixOf, waitForTurn, watchChanges } from "./queue.ts";
+import type { Exchange, Handlers } from "./exchange.ts";
+import { bytesOfKey, countOf, int64Of } from "./messages.ts";
+import { type Election, type LeaderKey, type LeaderRequestSchema } from "./proto/election_pb.ts";
+import { enter, oldestIn, prefixOf, waitForTurn, watchChanges } from "./queue.ts";
 import { Code, RpcError } from "../grpc/status.ts";
+import { entryElement, listResponse } from "./encoding.ts";
 
 const noLeader = () => new RpcError(Code.unknown, "election: no leader");
 const noLeaderKey = () => new RpcError(Code.unknown, '"leader" field must be provided');
@@ -56,13 +51,13 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
     },
 
     async leader({ name }, { call }) {
-      const [kv] = (await oldestFirst(backend, name, call)).keys;
-      if (kv === undefined) throw noLeader();
-      return { header: backend.header(), kv: keyValueOf(kv) };
+      const leader = await oldestIn(backend, name, call);
+      if (leader === null) throw noLeader();
+      return listResponse(backend.header(), [leader], entryElement);
     },
 
     observe: (exchange) => {
-      exchange.receive(({ name }) => new Observer(backend, exchange, name).begin());
+      exchange.receive(({ name }) => observe(backend, exchange, name));
     },
 
     /** Succeeds also if the client leads no more, as in etcd. */
@@ -81,51 +76,27 @@ function putOf({ key }: Leader, value: Uint8Array): Operation {
   return { type: "put", key: keyOf(key), value, lease, returnPrevious: false };
 }
 
-/** Tells a client who leads, and each time that this changes, or the value of the leader does. */
-class Observer {
-  readonly #backend: Backend;
-  readonly #exchange: Exchange<typeof LeaderRequestSchema>;
-  readonly #name: Uint8Array;
-  #last: KeyValue | null = null;
-  #isLooking = false;
-  #isOutdated = false;
-
-  constructor(backend: Backend, exchange: Exchange<typeof LeaderRequestSchema>, name: Uint8Array) {
-    this.#backend = backend;
-    this.#exchange = exchange;
-    this.#name = name;
-  }
-
-  begin(): void {
-    const range = prefixRange(prefixOf(this.#name));
-    watchChanges(this.#backend, this.#exchange, {
-      selection: { ...range, kinds: new Set(EVENT_KINDS), withPrevious: false },
-      since: this.#backend.service.revision,
-      onChange: () => this.#look(),
-      onEnd: (error) => this.#exchange.end(error),
-    });
-    this.#look();
-  }
-
-  #look(): void {
-    this.#isOutdated = true;
-    if (this.#isLooking) return;
-    this.#isLooking = true;
-    this.#tell().catch((error: unknown) => this.#exchange.fail(error));
-  }
-
-  async #tell(): Promise<void> {
-    while (this.#isOutdated) {
-      this.#isOutdated = false;
-      const { keys } = await oldestFirst(this.#backend, this.#name, this.#exchange.call);
-      const [leader] = keys;
-      if (leader === undefined || leader.modRevision === this.#last?.modRevision) continue;
-      this.#last = leader;
-      const response = { header: this.#backend.header(), kv: keyValueOf(leader) };
-      const takesMore = this.#exchange.send(encoded(LeaderResponseSchema, response));
+/** Sends the leader, and again each time that the leader or its value changes. */
+async function observe(
+  backend: Backend,
+  exchange: Exchange<typeof LeaderRequestSchema>,
+  name: Uint8Array,
+): Promise<void> {
+  let changed = Promise.withResolvers<void>();
+  watchChanges(backend, exchange, {
+    selection: { ...prefixRange(prefixOf(name)), kinds: new Set(EVENT_KINDS), withPrevious: false },
+    onChange: () => changed.resolve(),
+    onEnd: (error) => exchange.end(error),
+  });
+  exchange.onClose(() => changed.resolve());
+  for (let sentRevision = 0; !exchange.isOver; changed = Promise.withResolvers()) {
+    const leader = await oldestIn(backend, name, exchange.call);
+    if (leader !== null && leader.modRevision !== sentRevision) {
+      sentRevision = leader.modRevision;
       // A slow client gets the latest value afterwards, as all of them would fill the memory.
-      if (!takesMore) await this.#exchange.unread.drained();
+      await exchange.sendInSlices(listResponse(backend.header(), [leader], entryElement));
+      exchange.scope.settle();
     }
-    this.#isLooking = false;
+    await changed.promise;
   }
 }

@@ -2,39 +2,33 @@
  * The JSON gateway of etcd: `POST /v3/…` with the messages as JSON (the rules of protobuf's JSON
  * mapping, and of grpc-gateway). Streams answer a line of JSON for each message.
  */
-import {
-  create,
-  type DescMessage,
-  fromBinary,
-  fromJson,
-  type JsonValue,
-  type MessageShape,
-  toJson,
-  toJsonString,
-} from "@bufbuild/protobuf";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import { type DescMessage, fromJson, type JsonValue } from "@bufbuild/protobuf";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
+import type { RpcTransport } from "../grpc/rpc.ts";
+import { Code, RpcError } from "../grpc/status.ts";
 import { endOfString, excessOf, QUOTE } from "../lib/json-outline.ts";
-import { addressOf, networkOf } from "../lib/node-network.ts";
 import { toUtf8 } from "../lib/node-text.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
-import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
-import { callWithin, TIMEOUT_DEFAULT_MS } from "../request/call.ts";
-import { type ClientMemory, UNCOUNTED_BYTES } from "../request/memory.ts";
+import { abortResponse, Client, onResponseClosed } from "../net/client.ts";
+import { UNCOUNTED_BYTES, WINDOW_BYTES, workBytes } from "../request/limits.ts";
+import type { RequestScope } from "../request/scope.ts";
 import type { Gate } from "../service/gate.ts";
-import type { CallAccess } from "./access.ts";
-import type { CallContext, Exchange, Served } from "../grpc/exchange.ts";
-import { encoded } from "./messages.ts";
-import { asRpcError, Code, RpcError } from "../grpc/status.ts";
-import { checkRoom, Unread } from "../grpc/unread.ts";
+import { type CallDeps, type CallTarget, EtcdCall, type MessageFormat } from "./call.ts";
+import { failure } from "./errors.ts";
+import type { Served } from "./exchange.ts";
+import { JsonEncoder } from "./json.ts";
 
-export interface GatewayOptions {
+export interface GatewayOptions extends CallDeps {
   readonly methods: ReadonlyMap<string, Served>;
-  readonly access: CallAccess;
   readonly gate: Gate;
   /** The text for Prometheus. */
   readonly metrics: () => Promise<Uint8Array>;
-  /** Counts responses that were not read. */
-  readonly memory: ClientMemory;
+  /** Resolves to the body, or to the reason why it was not received. */
+  readonly receiveBody: (
+    request: IncomingMessage,
+    scope: RequestScope,
+  ) => Promise<Buffer | (Error & { readonly code: string })>;
 }
 
 type PathsOfMethods = Readonly<Record<string, readonly string[]>>;
@@ -124,22 +118,33 @@ const STATUSES: Readonly<Record<Code, number>> = {
 /** Of a stream, whose requests all come with the body. */
 const MESSAGES_MAX = 100;
 
-/**
- * Of one response, as protobuf. Its JSON is one string, which can be six times as long, and a
- * string has less than 512 MiB.
- */
-const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
+/** Up to about this size, a response is encoded only once, and a line is sent as one chunk. */
+const WHOLE_BYTES = 4 * 1024 * 1024;
 
-const NAMES = { useProtoFieldName: true } as const;
+const JSON_FORMAT: MessageFormat = {
+  decode: messagesIn,
+  convert: (schema, body) => ({
+    length: null,
+    memoryBytes:
+      body.memoryBytes + workBytes(Math.min(body.length ?? 0, WHOLE_BYTES)) + WINDOW_BYTES,
+    *pieces() {
+      const json = new JsonEncoder(schema, body.length ?? 0);
+      for (const piece of body.pieces()) yield json.push(piece as Uint8Array);
+    },
+  }),
+};
 
-/** Adds the routes to the HTTP server, whose hooks have received and checked the requests. */
+/** Adds the routes to the HTTP server, whose hooks have checked the requests. */
 export function addGateway(app: FastifyInstance, options: GatewayOptions): void {
   for (const [service, methods] of Object.entries(GATEWAY_PATHS)) {
     for (const [name, paths] of Object.entries(methods)) {
       const served = options.methods.get(`/${service}/${name}`);
       if (served === undefined) throw new Error(`there is no ${service}.${name}`);
+      const target = { ...options, served, format: JSON_FORMAT };
       for (const path of paths) {
-        app.post(`/v3/${path}`, (request, reply) => handle(request, reply, { served, options }));
+        app.post(`/v3/${path}`, { config: { needs: "rpc" } }, (request, reply) =>
+          handle(request, reply, target),
+        );
       }
     }
   }
@@ -157,94 +162,37 @@ export function addGateway(app: FastifyInstance, options: GatewayOptions): void 
   });
 }
 
-interface Target {
-  readonly served: Served;
-  readonly options: GatewayOptions;
-}
-
-async function handle(
-  request: FastifyRequest,
+function handle(
+  { raw: request }: FastifyRequest,
   reply: FastifyReply,
-  { served, options }: Target,
-): Promise<FastifyReply> {
-  const { method, unary, stream } = served;
-  const { memory } = options;
-  const { socket } = request.raw;
-  const credentials = credentialsIn(request.headers.authorization, commonNameOf(socket));
-  const client = networkOf(addressOf(socket));
-  const context = contextOf(reply, { credentials, client }, { served, options });
-  try {
-    await options.access.admit(method, { credentials, client });
-    const bytes = Buffer.isBuffer(request.body) ? request.body.length : 0;
-    options.access.take(method, { credentials, client, bytes }, context);
-    const all = messagesIn(request.body, method.input);
-    const messages = method.methodKind === "bidi_streaming" ? all : all.slice(0, 1);
-    // Each message is a request, as in gRPC. The first one was counted with all bytes.
-    for (let at = 1; at < messages.length; at++) {
-      options.access.take(method, { credentials, client, bytes: 0 }, context);
+  target: CallTarget & GatewayOptions,
+): void {
+  const { call } = new JsonTransport(request, reply.hijack().raw, target);
+  const { scope } = call.start();
+  onResponseClosed(reply.raw, () => call.close());
+  scope.run(async () => {
+    const body = await target.receiveBody(request, scope);
+    if (body instanceof Error) {
+      throw body.code === "OVERLOADED"
+        ? failure("tooManyRequests")
+        : new RpcError(Code.invalidArgument, body.message);
     }
-    if (unary !== null) {
-      const response = (await unary(messages[0], context)) as Record<string, unknown>;
-      const message = create(method.output, response);
-      if (encoded(method.output, message).length > RESPONSE_BYTES_MAX) throw tooLarge();
-      const text = toJsonString(method.output, message, NAMES);
-      if (text.length <= UNCOUNTED_BYTES) return reply.type("application/json").send(text);
-      const { raw } = reply.hijack();
-      const giveUp = () => raw.destroy();
-      const body = Buffer.from(text);
-      raw.writeHead(200, { "content-type": "application/json", "content-length": body.length });
-      new Unread(raw, { memory, client, giveUp }).write(body);
-      raw.end();
-      return reply;
-    }
-    stream?.(new JsonExchange(reply, context, { messages, output: method.output, memory, client }));
-    return reply;
-  } catch (error) {
-    const known = asRpcError(error);
-    if (known === null) throw error;
-    const { code, message } = known;
-    void reply.code(STATUSES[code]).type("application/json");
-    return reply.send(bodyOf(code, message));
-  }
-}
-
-function tooLarge(): RpcError {
-  const text = `the response is too large for JSON, at more than ${RESPONSE_BYTES_MAX} bytes`;
-  return new RpcError(Code.resourceExhausted, `${text}: ask for less at once, or use gRPC`);
+    call.message(body);
+    call.endOfRequests();
+  });
 }
 
 function bodyOf(code: Code, message: string): string {
   return JSON.stringify({ code, message });
 }
 
-function contextOf(
-  reply: FastifyReply,
-  { credentials, client }: AuthRequest,
-  { served, options: { memory, access } }: Target,
-): CallContext {
-  return {
-    get call() {
-      const author = access.authorOf(served.method, { credentials, client });
-      return { ...callWithin(TIMEOUT_DEFAULT_MS), author, client };
-    },
-    needsLeader: false,
-    checkRoom: (bytes) => checkRoom(memory, client, bytes),
-    onClose(run) {
-      // The client may have gone while its request waited.
-      if (reply.raw.destroyed) queueMicrotask(run);
-      else reply.raw.once("close", run);
-    },
-  };
-}
-
 /**
  * The messages of a body: one, or several of a stream, one after the other. Limited, as anybody may
  * send them, and they are all handled at once.
  */
-function messagesIn(body: unknown, schema: DescMessage): MessageShape<DescMessage>[] {
-  if (body instanceof Error) throw new RpcError(Code.invalidArgument, body.message);
+function messagesIn(schema: DescMessage, body: Uint8Array): unknown[] {
   try {
-    const bytes = Buffer.isBuffer(body) ? toUtf8(body, "the body") : Buffer.alloc(0);
+    const bytes = toUtf8(Buffer.from(body.buffer, body.byteOffset, body.length), "the body");
     const excess = excessOf(bytes);
     if (excess !== null) throw new Error(excess);
     const values = isBlank(bytes) ? [{}] : documentsIn(bytes);
@@ -278,93 +226,111 @@ function documentsIn(bytes: Buffer): JsonValue[] {
   return documents;
 }
 
-interface JsonStream {
-  readonly messages: readonly unknown[];
-  readonly output: DescMessage;
-  readonly memory: ClientMemory;
-  readonly client: string;
-}
+/** Sends the responses of a call as JSON. Those of a stream are converted here, in their order. */
+class JsonTransport implements RpcTransport {
+  readonly call: EtcdCall;
+  readonly #response: ServerResponse;
+  readonly #served: Served;
+  /** What a stream has to do after the large part that is being converted or sent. */
+  readonly #steps: (() => void)[] = [];
+  #isBusy = false;
+  #json: JsonEncoder | null = null;
+  #line = "";
 
-/** A stream whose requests have all come with the body. */
-class JsonExchange implements Exchange<DescMessage> {
-  readonly #reply: FastifyReply;
-  readonly #context: CallContext;
-  readonly #about: JsonStream;
-  readonly unread: Unread;
-  #hasBegun = false;
-
-  constructor(reply: FastifyReply, context: CallContext, about: JsonStream) {
-    const { memory, client } = about;
-    this.#reply = reply.hijack();
-    this.#context = context;
-    this.#about = about;
-    this.unread = new Unread(reply.raw, { memory, client, giveUp: () => this.abort() });
+  constructor({ socket, headers }: IncomingMessage, response: ServerResponse, target: CallTarget) {
+    const caller = {
+      client: Client.of(socket).address,
+      certificate: commonNameOf(socket),
+      token: undefined,
+      authorization: headers.authorization,
+      timeoutMs: null,
+      needsLeader: false,
+    };
+    this.call = new EtcdCall(target, caller, this);
+    this.#response = response;
+    this.#served = target.served;
   }
 
-  get call() {
-    return this.#context.call;
+  respond(message: Uint8Array): void {
+    this.#send(200, new JsonEncoder(this.#served.method.output, message.length).push(message));
   }
 
-  get needsLeader(): boolean {
-    return false;
+  beginMessage(length: number): void {
+    if (this.#served.unary !== null) return this.#begin(200, length);
+    this.#inOrder(() => {
+      this.#json = new JsonEncoder(this.#served.method.output, length);
+      this.#line = '{"result":';
+      if (length === 0) this.#convert(new Uint8Array(0), () => {});
+    });
   }
 
-  receive(onMessage: (message: never) => unknown, onEnd = () => {}): void {
-    try {
-      for (const message of this.#about.messages) onMessage(message as never);
-      onEnd();
-    } catch (error) {
-      // Nobody else can answer any more.
-      this.fail(error);
-    }
-  }
-
-  send(...parts: readonly Uint8Array[]): boolean {
-    if (parts.reduce((sum, { length }) => sum + length, 0) > RESPONSE_BYTES_MAX) {
-      this.end(tooLarge());
-      return true;
-    }
-    const { output } = this.#about;
-    const response = fromBinary(output, Buffer.concat(parts));
-    return this.#write({ result: toJson(output, response, NAMES) });
-  }
-
-  checkRoom(bytes: number): void {
-    this.#context.checkRoom(bytes);
-  }
-
-  onClose(run: () => void): void {
-    this.#context.onClose(run);
-  }
-
-  get isOver(): boolean {
-    return this.#reply.raw.writableEnded || this.#reply.raw.destroyed;
+  write(bytes: Uint8Array): void {
+    const { scope } = this.call;
+    const sent = () => this.call.sent(bytes.length);
+    if (this.#served.unary !== null) return void this.#response.write(bytes, sent);
+    this.#inOrder(() => {
+      if (bytes.length <= UNCOUNTED_BYTES) return this.#convert(bytes, sent);
+      this.#isBusy = true;
+      scope.run(async () => {
+        await scope.nextSlice("a large response");
+        this.#convert(bytes, () => {
+          sent();
+          this.#isBusy = false;
+          scope.run(() => this.#goOn());
+        });
+      });
+    });
   }
 
   end(error: RpcError | null): void {
-    if (error !== null) {
+    // A bug in a step leaves a part of a line, after which the client cannot read an error.
+    if (error?.code === Code.internal && this.#json?.isComplete === false) return this.abort();
+    this.#inOrder(() => {
+      if (error === null) return void this.#response.end();
       const { code, message } = error;
-      this.#write({ error: { code, message } }, STATUSES[code]);
-    }
-    this.#reply.raw.end();
-  }
-
-  fail(error: unknown): void {
-    const known = asRpcError(error);
-    if (known === null) throw error;
-    this.end(known);
+      const isStream = this.#served.unary === null && this.call.isServing;
+      if (!isStream) return this.#send(STATUSES[code], bodyOf(code, message));
+      this.#begin(STATUSES[code]);
+      this.#response.end(`${JSON.stringify({ error: { code, message } })}\n`);
+    });
   }
 
   abort(): void {
-    this.#reply.raw.destroy();
+    abortResponse(this.#response);
   }
 
-  #write(line: JsonValue, status = 200): boolean {
-    // Other requests of the stream may be answered after one has ended it.
-    if (this.isOver) return true;
-    const { raw } = this.#reply;
-    if (!this.#hasBegun) raw.writeHead(status, { "content-type": "application/json" });
-    this.#hasBegun = true;
-    return this.unread.write(Buffer.from(`${JSON.stringify(line)}\n`));
+  /** All requests have come with the body. */
+  pause(): void {}
+
+  resume(): void {}
+
+  #inOrder(step: () => void): void {
+    this.#steps.push(step);
+    this.#goOn();
+  }
+
+  #goOn(): void {
+    while (!this.#isBusy && this.#steps.length > 0) this.#steps.shift()?.();
+  }
+
+  /** Some clients take each chunk for a line. */
+  #convert(bytes: Uint8Array, onSent: () => void): void {
+    this.#line += this.#json?.push(bytes);
+    const isComplete = this.#json?.isComplete === true;
+    if (!isComplete && this.#line.length < WHOLE_BYTES) return queueMicrotask(onSent);
+    this.#begin(200);
+    this.#response.write(Buffer.from(isComplete ? `${this.#line}}\n` : this.#line), onSent);
+    this.#line = "";
+  }
+
+  #send(status: number, body: string): void {
+    this.#begin(status, Buffer.byteLength(body), "application/json; charset=utf-8");
+    this.#response.end(body);
+  }
+
+  #begin(status: number, length?: number, type = "application/json"): void {
+    if (this.#response.headersSent) return;
+    const sized = length === undefined ? {} : { "content-length": length };
+    this.#response.writeHead(status, { "content-type": type, ...sized });
   }
 }

@@ -1,6 +1,6 @@
 /** The standard health service: whether this node can serve clients. */
 import type { Backend } from "./backend.ts";
-import type { Handlers } from "../grpc/exchange.ts";
+import type { Handlers } from "./exchange.ts";
 import { encoded } from "./messages.ts";
 import {
   type Health,
@@ -24,7 +24,7 @@ export function healthHandlers({ gate }: Backend): Handlers<typeof Health> {
         last = status;
         exchange.send(encoded(HealthCheckResponseSchema, { status }));
       };
-      const timer = setInterval(tell, LOOK_MS);
+      const timer = setInterval(() => exchange.scope.run(tell), LOOK_MS);
       exchange.onClose(() => clearInterval(timer));
       exchange.receive(tell);
     },

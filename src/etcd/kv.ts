@@ -1,76 +1,81 @@
 /** The service KV: keys, transactions and compaction. */
-import type { RangeResult } from "../kv/answer.ts";
-import { FIRST_KEY, keyAfter } from "../kv/key.ts";
-import type { Query } from "../kv/query.ts";
-import { isReadOnly } from "../kv/txn.ts";
-import type { Done } from "../kv/result.ts";
-import type { Call, ReadCall } from "../request/call.ts";
+import { type Call, type ReadCall, readCallWith } from "../request/call.ts";
+import { PIECE_BYTES } from "../request/limits.ts";
 import { must } from "../lib/assert.ts";
 import type { Backend } from "./backend.ts";
-import type { Exchange, Handlers } from "../grpc/exchange.ts";
-import { countOf, deleteOf, encoded, keyValueOf, putOf, queryOf } from "./messages.ts";
+import {
+  type Encoding,
+  entryElement,
+  listResponse,
+  MessageWriter,
+  withHeader,
+} from "./encoding.ts";
+import type { Exchange, Handlers } from "./exchange.ts";
+import { countOf, deleteOf, putOf, queryOf } from "./messages.ts";
 import {
   type KV,
   type RangeRequest,
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
   type RangeRequestSchema,
-  RangeStreamResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { Code, failure, RpcError } from "../grpc/status.ts";
-import { responsesOf, Revisions, txnOf } from "./txn.ts";
+import { Code, RpcError } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
+import { txnResponse, writeDeleted, writeRange } from "./results.ts";
+import { txnOf } from "./txn.ts";
 
 /** Keys and values of one answer. etcd has no limit of its own: 2 GiB is that of gRPC. */
 const RANGE_BYTES_MAX = 256 * 1024 * 1024;
-/** Keys and values of one message of a stream. */
-const CHUNK_BYTES = 256 * 1024;
+/** The keys in one message of a stream. */
+const CHUNK_KEYS = 1_000;
 
 /** etcd reads from the leader's state, or from this node's own. */
 export function readCallOf(call: Call, isSerializable: boolean): ReadCall {
   const consistency = isSerializable ? "stale" : "linearizable";
-  return { ...call, consistency, maxStaleMs: null, minRevision: null };
+  return readCallWith(call, { consistency, maxStaleMs: null, minRevision: null });
 }
 
 export function kvHandlers(backend: Backend): Handlers<typeof KV> {
-  /** All changes of several keys are transactions. */
-  const txn = async (command: Parameters<typeof isReadOnly>[0], call: Call): Promise<Done> => {
-    const { service } = backend;
-    if (isReadOnly(command)) return service.reads.txn(command, call);
-    return service.write({ type: "txn", ...command }, call);
-  };
   return {
-    async range(request, context) {
+    async range(request, { call }) {
       const query = queryOf(request);
-      const { reads } = backend.service;
-      const readCall = readCallOf(context.call, request.serializable);
-      const { found, storeRevision } = await reads.query(query, RANGE_BYTES_MAX, readCall);
-      context.checkRoom(found.items.reduce((sum, { value }) => sum + value.length, 0));
-      return { header: backend.header(storeRevision), ...answerOf(found) };
+      const readCall = readCallOf(call, request.serializable);
+      const listing = await backend.service.reads.query(query, RANGE_BYTES_MAX, readCall);
+      const { versions: items, count, more } = listing.found;
+      const out = withHeader(backend.header(listing.storeRevision));
+      return finished(out, writeRange(out, { items, count, more }, query.keysOnly));
     },
 
-    rangeStream: (exchange) => new RangeStream(backend, exchange).begin(),
+    rangeStream: (exchange) =>
+      exchange.receive((request) => streamRange(backend, exchange, request)),
 
     async put(request, { call }) {
-      const put = putOf(request);
-      const done = await backend.service.write({ ...put, conditions: [] }, call);
-      const previous = done.previous === null ? {} : { prevKv: keyValueOf(done.previous) };
-      return { header: backend.header(done.revision), ...previous };
+      const { key, value, lease, returnPrevious } = putOf(request);
+      const put = { type: "put", key, value, lease, conditions: [], returnPrevious } as const;
+      const { revision, previous } = await backend.service.write(put, call);
+      return listResponse(
+        backend.header(revision),
+        previous === null ? [] : [previous],
+        entryElement,
+      );
     },
 
     async deleteRange(request, { call }) {
-      const operation = deleteOf(request);
-      const done = await txn({ compares: [], success: [operation], failure: [] }, call);
+      const txn = { compares: [], success: [deleteOf(request)], failure: [] };
+      const done = await backend.service.txn(txn, call);
       const result = must(done.txn?.results[0], "a result for the delete");
       if (result.type !== "delete") throw new Error("not the result of a delete");
-      const prevKvs = result.previous.map(keyValueOf);
-      return { header: backend.header(done.revision), deleted: BigInt(result.deleted), prevKvs };
+      const out = withHeader(backend.header(done.revision));
+      return finished(out, writeDeleted(out, result));
     },
 
     async txn(request, { call }) {
-      const done = await txn(txnOf(request), call);
-      const result = must(done.txn, "a transaction has a result");
-      const responses = responsesOf(result, new Revisions(done.revision, result));
-      return { header: backend.header(done.revision), succeeded: result.succeeded, responses };
+      const { revision, txn } = await backend.service.txn(txnOf(request), call);
+      return txnResponse(
+        backend.header(revision),
+        revision,
+        must(txn, "a transaction has a result"),
+      );
     },
 
     async compact({ revision, physical }, { call }) {
@@ -83,73 +88,42 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
   };
 }
 
-function answerOf({ items, more, count }: RangeResult) {
-  return { kvs: items.map(keyValueOf), more, count: BigInt(count) };
+function* finished(out: MessageWriter, fields: Generator<undefined, void>): Encoding {
+  yield* fields;
+  return out.finish();
 }
 
-/** Answers a range in messages of bounded size, and reads the next when the client has room. */
-class RangeStream {
-  readonly #backend: Backend;
-  readonly #exchange: Exchange<typeof RangeRequestSchema>;
-
-  constructor(backend: Backend, exchange: Exchange<typeof RangeRequestSchema>) {
-    this.#backend = backend;
-    this.#exchange = exchange;
-  }
-
-  begin(): void {
-    this.#exchange.receive((request) => {
-      this.#run(request).then(
-        () => this.#exchange.end(null),
-        (error: unknown) => this.#exchange.fail(error),
-      );
+/** Sends a range in messages of bounded size. Only the last has the header and the count. */
+async function streamRange(
+  backend: Backend,
+  exchange: Exchange<typeof RangeRequestSchema>,
+  request: RangeRequest,
+): Promise<void> {
+  const query = queryOf(request);
+  checkStreamed(request);
+  const call = readCallOf(exchange.call, request.serializable);
+  const { reads } = backend.service;
+  const { found, storeRevision } = await reads.query(query, Number.POSITIVE_INFINITY, call);
+  const { versions } = found;
+  for (let from = 0, isLast = false; !isLast; ) {
+    let bytes = 0;
+    const items = versions.slice(from, from + CHUNK_KEYS).filter(({ key, stored }, at) => {
+      bytes += key.length + (query.keysOnly ? 0 : stored.length);
+      return at === 0 || bytes <= PIECE_BYTES;
     });
+    from += items.length;
+    isLast = from === versions.length;
+    const range = isLast ? withHeader(backend.header(storeRevision)) : new MessageWriter();
+    const total = isLast ? found : { count: 0, more: false };
+    const out = new MessageWriter();
+    const fields = function* () {
+      yield* writeRange(range, { items, count: total.count, more: total.more }, query.keysOnly);
+      out.nested(1, range);
+    };
+    await exchange.sendInSlices(finished(out, fields()));
   }
-
-  async #run(request: RangeRequest): Promise<void> {
-    const query = queryOf(request);
-    checkStreamed(request);
-    const { reads } = this.#backend.service;
-    const readCall = readCallOf(this.#exchange.call, request.serializable);
-    if (query.countOnly || query.end === undefined || query.order !== undefined) {
-      const { found, storeRevision } = await reads.query(query, RANGE_BYTES_MAX, readCall);
-      this.#send({ header: this.#backend.header(storeRevision), ...answerOf(found) });
-      return;
-    }
-    await this.#sendPages(query, readCall);
-  }
-
-  async #sendPages(query: Query, readCall: ReadCall): Promise<void> {
-    const { reads } = this.#backend.service;
-    const { unread } = this.#exchange;
-    const { end = null, revision = null, keysOnly } = query;
-    const counted = await reads.query({ ...query, countOnly: true, limit: 0 }, 0, readCall);
-    const at = revision ?? counted.revision;
-    const { count } = counted.found;
-    let left = query.limit === 0 ? Number.POSITIVE_INFINITY : query.limit;
-    for (let start = query.key ?? FIRST_KEY; ; ) {
-      const range = { start, end, isReverse: false, since: 0, grouping: null };
-      const limits = { entries: Math.min(left, 1_000), bytes: CHUNK_BYTES, isKeysOnly: keysOnly };
-      const { found } = await reads.list({ range, revision: at, limits }, readCall);
-      left -= found.items.length;
-      const last = found.items.at(-1);
-      const isLast = found.next === null || left === 0 || last === undefined;
-      const kvs = found.items.map((item) => keyValueOf({ ...item, value: item.value ?? EMPTY }));
-      const total = { more: found.next !== null, count: BigInt(count) };
-      const about = isLast ? { header: this.#backend.header(counted.storeRevision), ...total } : {};
-      const takesMore = this.#send({ kvs, ...about });
-      if (isLast || this.#exchange.isOver) return;
-      start = keyAfter(last.key);
-      if (!takesMore || !unread.hasRoom()) await unread.drained();
-    }
-  }
-
-  #send(rangeResponse: object): boolean {
-    return this.#exchange.send(encoded(RangeStreamResponseSchema, { rangeResponse }));
-  }
+  exchange.end(null);
 }
-
-const EMPTY = new Uint8Array(0);
 
 /** As in etcd, which sorts by other things than keys only if no order is given. */
 function checkStreamed(request: RangeRequest): void {

@@ -1,26 +1,28 @@
 /** The service Lease. */
 import { randomInt } from "node:crypto";
-import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Key } from "../kv/key.ts";
 import type { LeaseId } from "../kv/version.ts";
 import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
 import type { Backend } from "./backend.ts";
-import type { Exchange, Handlers } from "../grpc/exchange.ts";
-import { bytesOfKey, encoded, int64Of, leaseIdOf } from "./messages.ts";
+import type { Exchange, Handlers } from "./exchange.ts";
+import { encoded, int64Of, leaseIdOf } from "./messages.ts";
 import {
   type Lease,
   type LeaseKeepAliveRequestSchema,
   LeaseKeepAliveResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { failure } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
+import { listBytes } from "../request/limits.ts";
+import { type Encoding, type FieldWriter, listResponse, withHeader } from "./encoding.ts";
 
 /** etcd has the same bounds, with its default settings. */
 const TTL_MIN = 2;
 const TTL_MAX = 9_000_000_000;
 /** Those that the server chooses have 48 bits. Quorate's own API counts from 1 on. */
 const ID_MIN = 2 ** 47;
-const PAGE = { entries: 10_000, bytes: 1024 * 1024 } as const;
+/** The keys of a lease in one slice. The first page is small enough to need no reservation. */
+const PAGE_KEYS = { first: 500, later: 10_000 } as const;
 
 export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
   return {
@@ -51,18 +53,19 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
       const { ttlMs, deadline } = found.lease;
       const leftMs = Math.max(0, deadline - service.clusterTime);
       const names = keys ? await keysOf(backend, id, call) : [];
-      return {
-        header,
-        ID,
-        TTL: BigInt(Math.floor(leftMs / 1_000)),
-        grantedTTL: BigInt(Math.floor(ttlMs / 1_000)),
-        keys: names.map(bytesOfKey),
-      };
+      const out = withHeader(header);
+      out.number(2, id);
+      out.number(3, Math.floor(leftMs / 1_000));
+      out.number(4, Math.floor(ttlMs / 1_000));
+      return (function* (): Encoding {
+        yield* out.list(names, (to, key) => to.bytes(5, key));
+        return out.finish();
+      })();
     },
 
     async leaseLeases(_request, { call }) {
       const found = await backend.service.reads.leases(1, Number.POSITIVE_INFINITY, call);
-      return { header: backend.header(), leases: found.map(({ id }) => ({ ID: int64Of(id) })) };
+      return listResponse(backend.header(), found, (out, { id }) => out.message(2, idFields, id));
     },
   };
 }
@@ -72,10 +75,20 @@ export function freeId(): number {
   return ID_MIN + randomInt(ID_MIN);
 }
 
+function idFields(out: FieldWriter, id: LeaseId): void {
+  out.number(1, id);
+}
+
 async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readonly Key[]> {
   const keys: Key[] = [];
   for (let after: Key | null = null; ; ) {
-    const page = await backend.service.reads.lease(id, { after, ...PAGE }, call);
+    const entries = after === null ? PAGE_KEYS.first : PAGE_KEYS.later;
+    await call.scope?.reserve(listBytes(keys.length + entries));
+    const page = await backend.service.reads.lease(
+      id,
+      { after, entries, bytes: Number.POSITIVE_INFINITY },
+      call,
+    );
     if (page === null) return keys;
     keys.push(...page.keys);
     after = page.keys.at(-1) ?? null;
@@ -92,18 +105,16 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
     const TTL = lease === null ? 0n : BigInt(Math.floor(lease.ttlMs / 1_000));
     return { header, ID, TTL };
   };
-  const send = (response: MessageInitShape<typeof LeaseKeepAliveResponseSchema>) => {
-    exchange.send(encoded(LeaseKeepAliveResponseSchema, response));
-  };
-  const fail = (error: unknown) => exchange.fail(error);
   exchange.receive(
     ({ ID }) => {
       const renewed = renew(ID);
+      const send = async () =>
+        void exchange.send(encoded(LeaseKeepAliveResponseSchema, await renewed));
       // Its error is handled when its turn comes.
       renewed.catch(() => {});
-      last = last.then(() => renewed.then(send, fail));
+      last = last.then(send, send);
       return last;
     },
-    () => void last.then(() => exchange.end(null)),
+    () => last.then(() => exchange.end(null)),
   );
 }

@@ -1,8 +1,8 @@
 /** The service Lock of etcd. Those of Quorate's own API are others. */
 import { keyOf } from "../kv/key.ts";
-import { removalOf } from "../service/lock-queues.ts";
+import { removalOf } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
-import type { Handlers } from "../grpc/exchange.ts";
+import type { Handlers } from "./exchange.ts";
 import { bytesOfKey } from "./messages.ts";
 import type { Lock } from "./proto/lock_pb.ts";
 import { enter, waitForTurn } from "./queue.ts";

@@ -1,8 +1,7 @@
 /** The service Maintenance. */
 import { createHash } from "node:crypto";
-import type { Backup } from "../service/backups.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
-import type { Exchange, Handlers } from "../grpc/exchange.ts";
+import type { Exchange, Handlers } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
 import { countOf, encoded } from "./messages.ts";
 import {
@@ -14,7 +13,7 @@ import {
   type SnapshotRequestSchema,
   SnapshotResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { failure } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
 
 /** The compaction revision that etcd names before the first compaction. */
 const NEVER = -1n;
@@ -119,9 +118,6 @@ function hash32(hash: string): number {
   return Number.parseInt(hash.slice(0, 8), 16);
 }
 
-/** How often the memory that a backup keeps is looked at. */
-const LOOK_MS = 1_000;
-
 /**
  * Sends a backup of Quorate, for `quorate restore`. As in etcd, a SHA-256 checksum follows, and the
  * bytes before it fill blocks of 512.
@@ -130,47 +126,23 @@ async function sendSnapshot(
   backend: Backend,
   exchange: Exchange<typeof SnapshotRequestSchema>,
 ): Promise<void> {
-  let backup: Backup | null = null;
-  exchange.onClose(() => backup?.release());
-  const look = () => exchange.unread.keep(backup?.replacedBytes() ?? 0);
-  const timer = setInterval(look, LOOK_MS);
-  try {
-    const call = readCallOf(exchange.call, true);
-    backup = await backend.service.backups.begin(call);
-    await sendChunks(backup, exchange);
-    exchange.end(null);
-  } catch (error) {
-    exchange.fail(error);
-  } finally {
-    clearInterval(timer);
-    backup?.release();
-  }
-}
-
-const BLOCK_BYTES = 512;
-
-async function sendChunks(
-  backup: Backup,
-  exchange: Exchange<typeof SnapshotRequestSchema>,
-): Promise<void> {
+  const backup = await backend.service.backups.begin(readCallOf(exchange.call, true));
   const hash = createHash("sha256");
   let bytes = 0;
   const send = async (blob: Uint8Array) => {
     const response = encoded(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
-    const takesMore = exchange.send(response);
-    if (!takesMore || !exchange.unread.hasRoom()) await exchange.unread.drained();
+    if (!exchange.send(response)) await exchange.scope.response.drained();
   };
-  const chunks = backup.chunks();
-  for (;;) {
-    // The end of the call releases the backup, which must not be read after that.
-    if (exchange.isOver) return;
-    const next = chunks.next();
-    if (next.done === true) break;
-    hash.update(next.value);
-    bytes += next.value.length;
-    await send(next.value);
+  for await (const piece of backup.pieces()) {
+    hash.update(piece);
+    bytes += piece.length;
+    await send(piece);
   }
+  backup.release();
   const rest = new Uint8Array((BLOCK_BYTES - (bytes % BLOCK_BYTES)) % BLOCK_BYTES);
   hash.update(rest);
   await send(Buffer.concat([rest, hash.digest()]));
+  exchange.end(null);
 }
+
+const BLOCK_BYTES = 512;

@@ -4,16 +4,14 @@ import type { Uint64 } from "../lib/bytes.ts";
 import { type Key, keyOf } from "../kv/key.ts";
 import type { LeaseChoice, ValueChoice } from "../kv/operation.ts";
 import type { KeyRange, Order, Query } from "../kv/query.ts";
-import type { KeyValue } from "../kv/version.ts";
 import {
   type DeleteRangeRequest,
-  type KeyValueSchema,
   type PutRequest,
   type RangeRequest,
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
 } from "./proto/etcd_pb.ts";
-import { failure } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
 
 const TARGETS: Readonly<Record<number, Order["by"]>> = {
   [SortTarget.KEY]: "key",
@@ -102,16 +100,4 @@ export function putOf(request: PutRequest) {
 export function deleteOf({ key, rangeEnd, prevKv }: DeleteRangeRequest) {
   if (key.length === 0) throw failure("emptyKey");
   return { type: "delete" as const, ...keyRangeOf(key, rangeEnd), returnPrevious: prevKv };
-}
-
-export function keyValueOf(found: KeyValue): MessageInitShape<typeof KeyValueSchema> {
-  const { key, value, version, createRevision, modRevision, lease = 0 } = found;
-  return {
-    key: bytesOfKey(key),
-    value,
-    version: BigInt(version),
-    createRevision: BigInt(createRevision),
-    modRevision: BigInt(modRevision),
-    lease: int64Of(lease),
-  };
 }

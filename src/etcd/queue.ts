@@ -5,19 +5,24 @@
 import type { Key } from "../kv/key.ts";
 import { keyOf } from "../kv/key.ts";
 import { prefixRange } from "../kv/query.ts";
-import type { KeyValue, LeaseId } from "../kv/version.ts";
+import { oldestQuery } from "../service/locks/queues.ts";
+import type { Entry } from "./encoding.ts";
+import type { LeaseId } from "../kv/version.ts";
 import type { Watch } from "../watch/hub.ts";
 import type { Selection } from "../watch/selection.ts";
 import type { WatchFailure } from "../watch/watcher.ts";
 import { must } from "../lib/assert.ts";
-import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../request/call.ts";
-import { removalOf } from "../service/lock-queues.ts";
+import { type Call, callWithin } from "../request/call.ts";
+import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
+import { removalOf } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
-import type { CallContext } from "../grpc/exchange.ts";
+import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
 import { freeId } from "./lease.ts";
 import { int64Of, leaseIdOf } from "./messages.ts";
-import { Code, failure, RpcError } from "../grpc/status.ts";
+import { Code, RpcError } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
+import { takeTurn } from "../request/slices.ts";
 
 /** The life of a lease that the server grants, as the client has brought none. */
 const TTL_MS = 60_000;
@@ -94,32 +99,58 @@ async function untilOldest(
   { name, key, createRevision }: Place,
   context: CallContext,
 ): Promise<void> {
-  for (;;) {
-    const { keys, revision } = await oldestFirst(backend, name, context.call);
-    if (!keys.some((each) => each.key === key)) throw failure("leaseNotFound");
-    const before = keys.findLast((each) => each.createRevision < createRevision);
-    if (before === undefined) return;
-    await whenGone(backend, { key: before.key, since: revision }, context);
+  const { service } = backend;
+  let turn = Promise.withResolvers<void>();
+  let problem: RpcError | null = null;
+  const onEnd = (error: RpcError) => {
+    problem = error;
+    turn.resolve();
+  };
+  const cancel = context.scope.onClose(() =>
+    onEnd(new RpcError(Code.canceled, "context canceled")),
+  );
+  const stopWaiting = service.locks.queues.whenTurn(prefixOf(name), key, () => turn.resolve());
+  let watch: Watch | null = null;
+  try {
+    for (;;) {
+      const oldest = await oldestIn(backend, name, context.call);
+      if (problem !== null) throw problem as RpcError;
+      if (!service.locks.queues.has(key)) throw failure("leaseNotFound");
+      if (oldest === null || oldest.createRevision >= createRevision) return;
+      // The watch ends the wait if the client loses its rights, or this node its leader.
+      const selection = { key, kinds: ANY_END, withPrevious: false };
+      watch ??= watchChanges(backend, context, {
+        selection,
+        onChange: () => turn.resolve(),
+        onEnd,
+      });
+      await turn.promise;
+      turn = Promise.withResolvers();
+      if (problem !== null) throw problem as RpcError;
+    }
+  } finally {
+    cancel();
+    stopWaiting();
+    watch?.close();
   }
 }
 
-/** The keys in the queue at this revision. The first one holds. */
-export async function oldestFirst(
+/** The key that holds the lock, or leads. Null: the queue is empty. */
+export async function oldestIn(
   backend: Backend,
   name: Uint8Array,
   call: Call,
-): Promise<{ readonly keys: readonly KeyValue[]; readonly revision: number }> {
-  const query = {
-    ...prefixRange(prefixOf(name)),
-    limit: 0,
-    keysOnly: false,
-    countOnly: false,
-    order: { by: "createRevision", isReverse: false },
-  } as const;
-  const { reads } = backend.service;
+): Promise<Entry | null> {
+  const { reads, locks, permissions, scheduler } = backend.service;
+  const prefix = prefixOf(name);
   const wanted = readCallOf(call, false);
-  const { found, revision } = await reads.query(query, Number.POSITIVE_INFINITY, wanted);
-  return { keys: found.items, revision };
+  await reads.reached(wanted);
+  await takeTurn(scheduler, call);
+  permissions.authorize(call, { ...prefixRange(prefix), right: "read" });
+  const queue = locks.queues.at(prefix);
+  if (queue !== null) return queue.oldest;
+  const { found } = await reads.query(oldestQuery(prefix), Number.POSITIVE_INFINITY, wanted);
+  return found.versions[0] ?? null;
 }
 
 export function prefixOf(name: Uint8Array): Key {
@@ -131,29 +162,8 @@ async function grant(backend: Backend, call: Call): Promise<LeaseId> {
   return must(done.leases?.[0], "a lease that was granted").id;
 }
 
-/** Resolves when the key is deleted. The history since its own revision may be compacted. */
-function whenGone(
-  backend: Backend,
-  { key, since }: { readonly key: Key; readonly since: number },
-  context: CallContext,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const watch = watchChanges(backend, context, {
-      selection: { key, kinds: ANY_END, withPrevious: false },
-      since,
-      onChange: () => {
-        resolve();
-        watch.close();
-      },
-      onEnd: reject,
-    });
-    context.onClose(() => reject(new RpcError(Code.canceled, "context canceled")));
-  });
-}
-
 interface Changes {
   readonly selection: Selection;
-  readonly since: number;
   readonly onChange: () => void;
   /** This node can tell of no more changes, or the client may not know of them any more. */
   readonly onEnd: (error: RpcError) => void;
@@ -163,7 +173,7 @@ interface Changes {
 export function watchChanges(
   backend: Backend,
   context: CallContext,
-  { selection, since, onChange, onEnd }: Changes,
+  { selection, onChange, onEnd }: Changes,
 ): Watch {
   const sink = {
     hasRoom: () => true,
@@ -179,7 +189,6 @@ export function watchChanges(
     abort: () => onEnd(failure("stopped")),
   };
   const progressMs = Number.POSITIVE_INFINITY;
-  const watch = backend.service.watch({ selection, since, progressMs, sink }, context.call);
-  context.onClose(() => watch.close());
-  return watch;
+  const { service } = backend;
+  return service.watch({ selection, since: service.revision, progressMs, sink }, context.call);
 }

@@ -1,20 +1,17 @@
-/** Transactions: etcd's rules for what a client may send, and its form of the results. */
-import type { MessageInitShape } from "@bufbuild/protobuf";
+/** Transactions: etcd's rules for what a client may send. */
 import type { Compare, CompareTarget, Relation } from "../kv/compare.ts";
 import { validateTxn, WRITTEN_TWICE } from "../kv/txn-shape.ts";
 import type { Operation, Txn } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
-import type { OperationResult, TxnResult } from "../kv/result.ts";
-import { deleteOf, keyRangeOf, keyValueOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
+import { deleteOf, keyRangeOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
 import {
   type Compare as CompareMessage,
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
   type RequestOp,
-  type ResponseOpSchema,
   type TxnRequest,
 } from "./proto/etcd_pb.ts";
-import { failure } from "../grpc/status.ts";
+import { failure } from "./errors.ts";
 
 /** In each list. A transaction within another one may have what the longest list there leaves. */
 const OPERATIONS_MAX = 128;
@@ -100,68 +97,5 @@ function operationOf({ request }: RequestOp): Operation {
       return { type: "txn", ...convert(request.value) };
     case undefined:
       throw failure("keyNotFound");
-  }
-}
-
-/** The revisions that the headers of the results have. */
-export class Revisions {
-  readonly #after: number;
-  #now: number;
-
-  /** `after`: that of the store when the transaction was done. */
-  constructor(after: number, result: TxnResult) {
-    this.#after = after;
-    this.#now = hasWritten(result) ? after - 1 : after;
-  }
-
-  /** A read before the first write has the revision from before. */
-  get header() {
-    return { revision: BigInt(this.#now) };
-  }
-
-  written(): void {
-    this.#now = this.#after;
-  }
-}
-
-function hasWritten({ results }: TxnResult): boolean {
-  return results.some((result) => {
-    if (result.type === "txn") return hasWritten(result);
-    return result.type === "delete" ? result.deleted > 0 : result.type !== "get";
-  });
-}
-
-type Response = MessageInitShape<typeof ResponseOpSchema>;
-
-export function responsesOf({ results }: TxnResult, revisions: Revisions): Response[] {
-  return results.map((result) => responseOf(result, revisions));
-}
-
-function responseOf(result: OperationResult, revisions: Revisions): Response {
-  switch (result.type) {
-    case "get": {
-      const { items, more, count } = result;
-      const found = { kvs: items.map(keyValueOf), more, count: BigInt(count) };
-      return { response: { case: "responseRange", value: { header: revisions.header, ...found } } };
-    }
-    case "put":
-    case "increment": {
-      revisions.written();
-      const previous = result.type === "put" ? result.previous : null;
-      const prevKv = previous === null ? {} : { prevKv: keyValueOf(previous) };
-      return { response: { case: "responsePut", value: { header: revisions.header, ...prevKv } } };
-    }
-    case "delete": {
-      if (result.deleted > 0) revisions.written();
-      const deleted = BigInt(result.deleted);
-      const prevKvs = result.previous.map(keyValueOf);
-      const value = { header: revisions.header, deleted, prevKvs };
-      return { response: { case: "responseDeleteRange", value } };
-    }
-    case "txn": {
-      const { succeeded } = result;
-      const value = { header: {}, succeeded, responses: responsesOf(result, revisions) };
-      return { response: { case: "responseTxn", value } };
-    }
   }
 }

@@ -2,17 +2,16 @@
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { BOUND_BYTES_MAX } from "../kv/key.ts";
-import { keyValueOf as found, isLive } from "../kv/version.ts";
-import type { Fragment } from "../watch/batch.ts";
+import { isLive } from "../kv/version.ts";
+import { bytesOfEvent, type Fragment } from "../watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";
 import { EVENT_KINDS, type EventKind, type WatchEvent } from "../watch/selection.ts";
 import type { Sink, WatchFailure } from "../watch/watcher.ts";
 import type { Backend } from "./backend.ts";
-import type { Exchange, Handlers } from "../grpc/exchange.ts";
-import { bytesOfKey, encoded, keyRangeOf, keyValueOf } from "./messages.ts";
+import type { Exchange, Handlers } from "./exchange.ts";
+import { encoded, keyRangeOf } from "./messages.ts";
 import {
   Event_EventType as EventType,
-  type EventSchema,
   type Watch,
   type WatchCreateRequest,
   WatchCreateRequest_FilterType as Filter,
@@ -20,7 +19,9 @@ import {
   type WatchRequestSchema,
   WatchResponseSchema,
 } from "./proto/etcd_pb.ts";
-import { asRpcError, failure, RpcError, textOf } from "../grpc/status.ts";
+import { asRpcError, failure, textOf } from "./errors.ts";
+import { RpcError } from "../grpc/status.ts";
+import { entryFields, type FieldWriter, MessageWriter } from "./encoding.ts";
 
 type Response = MessageInitShape<typeof WatchResponseSchema>;
 
@@ -28,6 +29,7 @@ type Response = MessageInitShape<typeof WatchResponseSchema>;
 const NO_WATCH = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 const IS_PART = encoded(WatchResponseSchema, { fragment: true });
+const EVENTS_FIELD = 11;
 const MIB = 1024 * 1024;
 /** Many clients refuse messages above 4 MiB. */
 const MESSAGE_BYTES = 3 * MIB;
@@ -35,9 +37,18 @@ const MESSAGE_BYTES = 3 * MIB;
 const FRAGMENT_BYTES = 2 * MIB;
 
 export function watchHandlers(backend: Backend, progressMs: number): Handlers<typeof Watch> {
-  return {
-    watch: (exchange) => new WatchStream(backend, exchange, progressMs).begin(),
-  };
+  const shared = { backend, progressMs, assembling: new Set<StreamWatch>() };
+  return { watch: (exchange) => new WatchStream(shared, exchange).begin() };
+}
+
+interface Shared {
+  readonly backend: Backend;
+  readonly progressMs: number;
+  /**
+   * The watches that hold parts of a revision that is larger than a message, until their clients
+   * have read it. The first may go on without room, or they could all wait for each other's memory.
+   */
+  readonly assembling: Set<StreamWatch>;
 }
 
 interface Progress {
@@ -51,6 +62,7 @@ class WatchStream {
   readonly backend: Backend;
   readonly #exchange: Exchange<typeof WatchRequestSchema>;
   readonly #progressMs: number;
+  readonly #assembling: Set<StreamWatch>;
   readonly #watches = new Map<bigint, StreamWatch>();
   /** A progress that was requested. Null: none was. */
   #progress: Progress | null = null;
@@ -58,7 +70,11 @@ class WatchStream {
   #header: { readonly revision: number; readonly bytes: Uint8Array } | null = null;
   #isFull = false;
 
-  constructor(backend: Backend, exchange: Exchange<typeof WatchRequestSchema>, progressMs: number) {
+  constructor(
+    { backend, progressMs, assembling }: Shared,
+    exchange: Exchange<typeof WatchRequestSchema>,
+  ) {
+    this.#assembling = assembling;
     this.backend = backend;
     this.#exchange = exchange;
     this.#progressMs = progressMs;
@@ -79,7 +95,7 @@ class WatchStream {
 
   sendEncoded(...parts: readonly Uint8Array[]): boolean {
     const takesMore = this.#exchange.send(...parts);
-    if (!takesMore) void this.#pause();
+    if (!takesMore) this.#pause();
     return takesMore;
   }
 
@@ -93,9 +109,22 @@ class WatchStream {
   }
 
   /** Whether there is memory for events, and the client reads them. */
-  hasRoom(): boolean {
-    if (!this.#isFull && !this.#exchange.unread.hasRoom()) void this.#pause();
+  hasRoom(watch: StreamWatch): boolean {
+    if (watch.isAssembling && this.#assembling.values().next().value === watch) return true;
+    if (!this.#isFull && !this.#exchange.scope.response.hasRoom()) this.#pause();
     return !this.#isFull;
+  }
+
+  /** Counts a part of a revision until the returned function is called. */
+  hold(watch: StreamWatch, part: Uint8Array): () => void {
+    this.#assembling.add(watch);
+    return this.#exchange.scope.response.hold(part);
+  }
+
+  /** Lets the next watch assemble its revision, unless this stream has yet to drain. */
+  endAssembly(watch: StreamWatch, { isSent }: { readonly isSent: boolean }): void {
+    if ((isSent && this.#isFull) || !this.#assembling.delete(watch)) return;
+    this.#assembling.values().next().value?.drained();
   }
 
   /** All events of this watch up to `revision` were sent. */
@@ -119,12 +148,18 @@ class WatchStream {
     this.#exchange.abort();
   }
 
-  async #pause(): Promise<void> {
+  #pause(): void {
     if (this.#isFull) return;
     this.#isFull = true;
-    await this.#exchange.unread.drained();
-    this.#isFull = false;
-    for (const watch of this.#watches.values()) watch.drained();
+    const { scope } = this.#exchange;
+    scope.run(async () => {
+      await scope.response.drained();
+      this.#isFull = false;
+      for (const watch of this.#watches.values()) {
+        if (!watch.isAssembling) this.endAssembly(watch, { isSent: true });
+        watch.drained();
+      }
+    });
   }
 
   #onRequest({ requestUnion }: WatchRequest): void {
@@ -134,7 +169,6 @@ class WatchStream {
       case "cancelRequest": {
         const watch = this.#watches.get(requestUnion.value.watchId);
         if (watch === undefined) return;
-        watch.close();
         this.#remove(watch);
         this.send({ header: this.backend.header(), watchId: watch.id, canceled: true });
         return;
@@ -221,6 +255,7 @@ class WatchStream {
   }
 
   #remove(watch: StreamWatch): void {
+    watch.close();
     this.#watches.delete(watch.id);
     this.#progress?.unconfirmed.delete(watch);
     this.#tellProgress();
@@ -244,6 +279,7 @@ class StreamWatch implements Sink {
   readonly #wantsFragments: boolean;
   /** The events so far of a revision that is larger than a message. */
   #parts: Uint8Array[] = [];
+  readonly #releases: (() => void)[] = [];
   /** The first progress only says that the watch has begun. */
   #hasBegun = false;
   opened: OpenWatch | null = null;
@@ -265,17 +301,38 @@ class StreamWatch implements Sink {
 
   close(): void {
     this.opened?.close();
+    this.#dropParts();
+    this.#stream.endAssembly(this, { isSent: false });
+  }
+
+  get isAssembling(): boolean {
+    return this.#parts.length > 0;
   }
 
   hasRoom(): boolean {
-    return this.#stream.hasRoom();
+    return this.#stream.hasRoom(this);
   }
 
   events(fragment: Fragment): boolean {
-    this.#parts.push(fragment.encoded(encodeEvents));
-    if (!fragment.endsRevision) return true;
-    const parts = this.#parts;
+    const part = fragment.encoded(encodeEvents);
+    if (!fragment.endsRevision) {
+      this.#parts.push(part);
+      this.#releases.push(this.#stream.hold(this, part));
+      return true;
+    }
+    if (!this.isAssembling) return this.#send(fragment, [part]);
+    const takesMore = this.#send(fragment, [...this.#parts, part]);
+    this.#dropParts();
+    this.#stream.endAssembly(this, { isSent: true });
+    return takesMore;
+  }
+
+  #dropParts(): void {
     this.#parts = [];
+    for (const release of this.#releases.splice(0)) release();
+  }
+
+  #send(fragment: Fragment, parts: readonly Uint8Array[]): boolean {
     const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
     // Encoded messages, one after the other, are the message with the fields of all.
     const about = Buffer.concat([header, this.#encodedId]);
@@ -327,7 +384,9 @@ function kindsOf(filters: readonly Filter[]): ReadonlySet<EventKind> {
 
 /** A response that has the events only. All watches that get the fragment share it. */
 function encodeEvents({ events }: Fragment): Uint8Array {
-  return encoded(WatchResponseSchema, { events: events.map(eventOf) });
+  const out = new MessageWriter(events.reduce((sum, event) => sum + bytesOfEvent(event), 0));
+  for (const event of events) out.message(EVENTS_FIELD, eventFields, event);
+  return out.whole();
 }
 
 /** Cuts encoded events, without a copy. */
@@ -347,9 +406,16 @@ function fragmentsOf(events: Uint8Array): readonly Uint8Array[] {
   return [...fragments, events.subarray(from)];
 }
 
-function eventOf({ version, previous }: WatchEvent): MessageInitShape<typeof EventSchema> {
-  const prevKv = previous === null ? {} : { prevKv: keyValueOf(found(previous)) };
-  if (isLive(version)) return { kv: keyValueOf(found(version)), ...prevKv };
-  const kv = { key: bytesOfKey(version.key), modRevision: BigInt(version.modRevision) };
-  return { type: EventType.DELETE, kv, ...prevKv };
+function eventFields(out: FieldWriter, { version, previous }: WatchEvent): void {
+  if (isLive(version)) out.message(2, entryFields, version);
+  else {
+    out.number(1, EventType.DELETE);
+    out.message(2, deletedFields, version);
+  }
+  if (previous !== null) out.message(3, entryFields, previous);
+}
+
+function deletedFields(out: FieldWriter, { key, modRevision }: WatchEvent["version"]): void {
+  out.bytes(1, key);
+  out.number(3, modRevision);
 }

@@ -1,7 +1,8 @@
 /** Decompresses requests. Two kilobytes can become two megabytes, which take long to decode. */
 import { gunzipSync } from "node:zlib";
 import { RateLimit } from "../lib/rate-limit.ts";
-import { Code, failure, RpcError } from "./status.ts";
+import { Code, RpcError } from "./status.ts";
+import { failure } from "../etcd/errors.ts";
 
 const MIB = 1024 * 1024;
 /** A message may always grow by this factor, which is more than usual data does. */

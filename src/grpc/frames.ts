@@ -12,7 +12,7 @@ export function frameOf(...parts: readonly Uint8Array[]): Buffer {
 }
 
 /** What comes before a message. A large one need not be copied behind it. */
-export function headOf(parts: readonly Uint8Array[]): Buffer {
+export function headOf(parts: readonly { readonly length: number }[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   const head = Buffer.alloc(HEAD_BYTES);
   head.writeUInt32BE(length, 1);

@@ -8,32 +8,17 @@ import {
   type ServerHttp2Stream,
 } from "node:http2";
 import type { Socket } from "node:net";
-import type { DescMessage } from "@bufbuild/protobuf";
 import { addressOf, networkOf } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import { Shares } from "../lib/shares.ts";
-import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
-import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../request/call.ts";
-import { type ClientMemory, Holding, UNCOUNTED_BYTES } from "../request/memory.ts";
-import type { CallAccess } from "../etcd/access.ts";
-import { countBacklog } from "./backlog.ts";
+import { SMALL_BYTES } from "../request/limits.ts";
 import { Decompressor } from "./decompressor.ts";
-import type { Exchange, Served } from "./exchange.ts";
-import { type Decompress, frameOf, headOf } from "./frames.ts";
-import { encoded } from "../etcd/messages.ts";
-import { Requests } from "./requests.ts";
-import { asRpcError, Code, failure, RpcError } from "./status.ts";
-import { checkRoom, Unread, type UnreadOptions } from "./unread.ts";
+import { type Decompress, FrameReader, frameOf, headOf } from "./frames.ts";
+import type { RpcCall, RpcMethod, RpcTransport } from "./rpc.ts";
+import { Code, RpcError } from "./status.ts";
 
 export interface GrpcOptions {
-  readonly methods: ReadonlyMap<string, Served>;
-  readonly access: CallAccess;
-  /** Counts requests that are not complete, and responses that were not read. */
-  readonly memory: ClientMemory;
-  /** Called before the work for each message, to explain later what blocked the event loop. */
-  readonly onWork: (what: string) => void;
-  /** Called with an error that is a bug. It must end the process. */
-  readonly fatal: (error: unknown) => void;
+  readonly methods: ReadonlyMap<string, RpcMethod>;
 }
 
 const MIB = 1024 * 1024;
@@ -111,7 +96,7 @@ export class GrpcServer {
     if (!this.#calls.hasRoom(client)) return stream.close(constants.NGHTTP2_REFUSED_STREAM);
     this.#calls.take(client);
     stream.once("close", () => this.#calls.give(client));
-    new GrpcCall(stream, caller, this.#options).begin();
+    new GrpcCall(stream).begin(caller, this.#options.methods);
   }
 
   /** The bytes of all connections since the start. */
@@ -147,154 +132,100 @@ interface Caller {
   readonly decompress: Decompress;
 }
 
-class GrpcCall implements Exchange<DescMessage> {
-  readonly #client: string;
+class GrpcCall implements RpcTransport {
   readonly #stream: ServerHttp2Stream;
-  readonly #headers: IncomingHttpHeaders;
-  readonly #decompress: Decompress;
-  readonly #sender: AuthRequest;
-  readonly #options: GrpcOptions;
-  readonly #served: Served | undefined;
-  readonly #onClose: (() => void)[] = [];
-  #unread: Unread | null = null;
+  #call: RpcCall | null = null;
   #hasBegun = false;
   #hasEnded = false;
   /** What the client was told, unless it left before. */
   #code: Code = Code.canceled;
 
-  constructor(
-    stream: ServerHttp2Stream,
-    { headers, client, certificate, decompress }: Caller,
-    options: GrpcOptions,
-  ) {
-    const { token, authorization } = headers;
-    this.#client = client;
+  constructor(stream: ServerHttp2Stream) {
     this.#stream = stream;
-    this.#headers = headers;
-    this.#decompress = decompress;
-    const credentials =
-      typeof token === "string" ? { token } : credentialsIn(authorization, certificate);
-    this.#sender = { credentials, client };
-    this.#options = options;
-    this.#served = options.methods.get(String(headers[":path"]));
   }
 
-  get call(): Call {
-    const call = callWithin(timeoutOf(this.#headers["grpc-timeout"]) ?? TIMEOUT_DEFAULT_MS);
-    const { method } = this.#served as Served;
-    const author = this.#options.access.authorOf(method, this.#sender);
-    return { ...call, author, client: this.#client };
-  }
-
-  get needsLeader(): boolean {
-    return this.#headers["hasleader"] === "true";
-  }
-
-  /** Of requests. Responses are never compressed. */
-  get #encoding(): string {
-    return String(this.#headers["grpc-encoding"] ?? "identity");
-  }
-
-  get isOver(): boolean {
-    return this.#hasEnded || this.#stream.closed;
-  }
-
-  get unread(): Unread {
-    this.#unread ??= new Unread(this.#stream, this.#counting);
-    return this.#unread;
-  }
-
-  get #counting(): UnreadOptions {
-    return { memory: this.#options.memory, client: this.#client, giveUp: () => this.abort() };
-  }
-
-  begin(): void {
+  begin(
+    { headers, client, certificate, decompress }: Caller,
+    methods: GrpcOptions["methods"],
+  ): void {
+    const path = String(headers[":path"]);
+    const method = methods.get(path);
+    if (method === undefined) return this.end(unknown(path, methods));
     const startedAt = performance.now();
-    const stats = this.#served?.stats;
-    if (stats !== undefined) stats.started += 1;
+    method.stats.started += 1;
     this.#stream.once("close", () => {
-      stats?.end(this.#code, startedAt, performance.now());
-      for (const run of this.#onClose.splice(0)) run();
+      method.stats.end(this.#code, startedAt, performance.now());
+      this.#call?.close();
     });
-    const refusal = this.#refusal();
-    if (refusal !== null) return this.end(refusal);
-    const { method } = this.#served as Served;
-    const { access } = this.#options;
-    // Other calls are read at once and never paused, and to count would slow them down.
-    const mayPause = method.methodKind === "bidi_streaming" || access.mayWait(method, this.#sender);
-    if (mayPause) countBacklog(this.#stream.pause(), this.#counting);
-    const admitted = access.admit(method, this.#sender);
-    admitted.then(() => this.#handle()).catch((error: unknown) => this.fail(error));
-  }
-
-  #handle(): void {
-    const { unary, stream: handler } = this.#served as Served;
-    if (unary === null) handler?.(this);
-    else this.receive((request) => void this.#answer(unary, request));
-  }
-
-  receive(onMessage: (message: never) => unknown, onEnd = () => {}): void {
-    const { access } = this.#options;
-    const { method } = this.#served as Served;
-    const onRequest = (message: never, bytes: number) => {
-      access.take(method, { ...this.#sender, bytes }, this);
-      return onMessage(message);
+    const encoding = String(headers["grpc-encoding"] ?? "identity");
+    if (!ENCODINGS.has(encoding)) {
+      const text = `grpc: Decompressor is not installed for grpc-encoding "${encoding}"`;
+      return this.end(new RpcError(Code.unimplemented, text));
+    }
+    const { token, authorization } = headers;
+    const caller = {
+      client,
+      certificate,
+      token: typeof token === "string" ? token : undefined,
+      authorization,
+      timeoutMs: timeoutOf(headers["grpc-timeout"]),
+      needsLeader: headers["hasleader"] === "true",
     };
-    const decompress = this.#encoding === "gzip" ? this.#decompress : undefined;
-    const requests = new Requests(method, onRequest, decompress);
-    const refuse = () => this.end(failure("tooManyRequests"));
-    const waiting = new Holding(this.#options.memory, { address: this.#client }, refuse);
-    this.onClose(() => waiting.end());
-    const what = `a call of ${String(this.#headers[":path"])}`;
+    this.#call = method.open(caller, this);
+    this.#read(
+      this.#call,
+      new FrameReader({ decompress: encoding === "gzip" ? decompress : undefined }),
+    );
+  }
+
+  #read(call: RpcCall, frames: FrameReader): void {
     this.#stream.on("data", (chunk: Buffer) => {
-      this.#options.onWork(what);
-      this.#try(() => {
-        const begun = requests.read(chunk);
-        waiting.growTo(requests.waitingBytes);
-        if (begun.length > 0) void this.#pauseFor(begun);
-      });
+      if (this.#hasEnded) return;
+      try {
+        for (const message of frames.read(chunk)) call.message(message);
+        call.buffered(frames.pendingBytes);
+      } catch (error) {
+        call.fail(error);
+      }
     });
     this.#stream.on("end", () => {
-      waiting.end();
-      this.#try(() => requests.end());
-      this.#try(onEnd);
+      if (frames.pendingBytes > 0) call.fail(new RpcError(Code.internal, "grpc: unexpected EOF"));
+      else call.endOfRequests();
     });
+  }
+
+  pause(): void {
+    this.#stream.pause();
+  }
+
+  resume(): void {
     this.#stream.resume();
   }
 
-  send(...parts: readonly Uint8Array[]): boolean {
-    if (this.isOver) return true;
-    if (!this.#hasBegun) this.#stream.respond(HEADERS, { waitForTrailers: true });
-    this.#hasBegun = true;
-    const isStream = this.#served?.unary === null;
-    if (isStream) this.#gather();
-    if (parts.every(({ length }) => length <= UNCOUNTED_BYTES)) {
-      const frame = frameOf(...parts);
-      return isStream ? this.unread.writeSmall(frame) : this.#stream.write(frame);
+  respond(message: Uint8Array): void {
+    if (!this.#open()) return;
+    this.#stream.write(frameOf(message));
+    // Otherwise Node waits until this is sent before it asks for the trailers.
+    if (message.length <= SMALL_BYTES / 16) this.#stream._final(() => {});
+    this.end(null);
+  }
+
+  beginMessage(length: number): void {
+    if (!this.#open()) return;
+    // What is written in this iteration of the event loop is sent at once, such as many events.
+    if (this.#stream.writableCorked === 0) {
+      this.#stream.cork();
+      process.nextTick(() => this.#stream.uncork());
     }
-    let takesMore = this.#stream.write(headOf(parts));
-    for (const part of parts) takesMore = this.unread.write(part);
-    return takesMore;
+    this.#stream.write(headOf([{ length }]));
   }
 
-  /** Sends what is written in this iteration of the event loop at once, such as many events. */
-  #gather(): void {
-    if (this.#stream.writableCorked > 0) return;
-    this.#stream.cork();
-    process.nextTick(() => this.#stream.uncork());
-  }
-
-  checkRoom(bytes: number): void {
-    checkRoom(this.#options.memory, this.#client, bytes);
-  }
-
-  onClose(run: () => void): void {
-    if (this.isOver) queueMicrotask(run);
-    else this.#onClose.push(run);
+  write(bytes: Uint8Array): void {
+    if (this.#open()) this.#stream.write(bytes, () => this.#call?.sent(bytes.length));
   }
 
   end(error: RpcError | null): void {
-    if (this.isOver) return;
+    if (this.#hasEnded || this.#stream.closed) return;
     this.#hasEnded = true;
     this.#code = error?.code ?? Code.ok;
     const trailers = error === null ? OK : trailersOf(error);
@@ -310,32 +241,16 @@ class GrpcCall implements Exchange<DescMessage> {
     }
   }
 
-  fail(error: unknown): void {
-    const known = asRpcError(error);
-    if (known === null) this.#options.fatal(error);
-    else this.end(known);
-  }
-
   abort(): void {
     this.#stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM);
   }
 
-  /** Runs what handles requests. */
-  #try(run: () => void): void {
-    if (this.isOver) return;
-    try {
-      run();
-    } catch (error) {
-      this.fail(error);
-    }
-  }
-
-  /** Reads on when these requests are done, and the client has read the responses. */
-  async #pauseFor(begun: readonly unknown[]): Promise<void> {
-    this.#stream.pause();
-    await Promise.all(begun);
-    if (this.#stream.writableNeedDrain) await this.unread.drained();
-    this.#stream.resume();
+  /** Sends the headers if they are not sent yet. Returns whether the response takes more. */
+  #open(): boolean {
+    if (this.#hasEnded || this.#stream.closed || this.#stream.destroyed) return false;
+    if (!this.#hasBegun) this.#stream.respond(HEADERS, { waitForTrailers: true });
+    this.#hasBegun = true;
+    return true;
   }
 
   /** Drops the rest of the request. To end the stream at once could drop the response, too. */
@@ -345,41 +260,15 @@ class GrpcCall implements Exchange<DescMessage> {
     const timer = setTimeout(() => stream.close(constants.NGHTTP2_NO_ERROR), LINGER_MS);
     stream.once("close", () => clearTimeout(timer));
   }
+}
 
-  async #answer(unary: NonNullable<Served["unary"]>, request: unknown): Promise<void> {
-    const { output } = (this.#served as Served).method;
-    try {
-      const response = (await unary(request, this)) as Record<string, unknown>;
-      if (this.isOver) return;
-      const bytes = encoded(output, response);
-      const hasRoom = this.#options.memory.hasRoomFor({ address: this.#client }, bytes.length);
-      // A write is applied already, so its error must not say that it was refused.
-      if (!hasRoom) return this.end(failure("timeout"));
-      this.send(bytes);
-      // Otherwise Node waits until this is sent before it asks for the trailers.
-      if (bytes.length <= UNCOUNTED_BYTES) this.#stream._final(() => {});
-      this.end(null);
-    } catch (error) {
-      this.fail(error);
-    }
-  }
-
-  #refusal(): RpcError | null {
-    const path = String(this.#headers[":path"]);
-    if (this.#served === undefined) {
-      const [, service = "", method = ""] = path.split("/");
-      const isKnown = [...this.#options.methods.keys()].some((each) =>
-        each.startsWith(`/${service}/`),
-      );
-      const text = isKnown
-        ? `unknown method ${method} for service ${service}`
-        : `unknown service ${service}`;
-      return new RpcError(Code.unimplemented, text);
-    }
-    if (ENCODINGS.has(this.#encoding)) return null;
-    const text = `grpc: Decompressor is not installed for grpc-encoding "${this.#encoding}"`;
-    return new RpcError(Code.unimplemented, text);
-  }
+function unknown(path: string, methods: GrpcOptions["methods"]): RpcError {
+  const [, service = "", method = ""] = path.split("/");
+  const isKnown = [...methods.values()].some((each) => each.service === service);
+  const text = isKnown
+    ? `unknown method ${method} for service ${service}`
+    : `unknown service ${service}`;
+  return new RpcError(Code.unimplemented, text);
 }
 
 function bytesOf(headers: IncomingHttpHeaders): number {

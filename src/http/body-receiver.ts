@@ -1,88 +1,86 @@
 /** Receives request bodies completely or not at all, and within limits. */
 import type { IncomingMessage } from "node:http";
-import { type ClientMemory, Holding, UNCOUNTED_BYTES } from "../request/memory.ts";
 import { ServiceError } from "../request/errors.ts";
-import { Client } from "../net/client.ts";
+import { SMALL_BYTES, workBytes } from "../request/limits.ts";
+import type { RequestScope } from "../request/scope.ts";
 import { type Failure, HttpError, withHeaders } from "./errors.ts";
-import { type LargeWork, SMALL_BYTES } from "./large-work.ts";
 
 /** The tiny chunks that a body may have. To parse one costs as much as a thousand bytes. */
 const TINY_CHUNKS_MAX = 10_000;
 const TINY_BYTES = 16;
+/** What Node.js reads of a body before a pause takes effect. */
+const PAUSED_BYTES = 64 * 1024;
 
 /** A body, or the reason why it was not received. */
 export type Received = Buffer | Failure;
 
+export type ReceiveBody = (request: IncomingMessage, scope: RequestScope) => Promise<Received>;
+
 /**
- * Receives bodies while there is memory for them. Reading a large body takes long, so large ones
- * wait for their turn, and count as used memory until then.
+ * Receives bodies of at most `limit` bytes. A large body is read on when there is memory for it,
+ * and handed over in a slice, as parsing it takes long. `onRead` is called for each chunk.
  */
-export class BodyReceiver {
-  readonly #memory: ClientMemory;
-  readonly #largeWork: LargeWork;
-  readonly #onRead: () => void;
-
-  /** `onRead` is called for each part of a body. */
-  constructor(memory: ClientMemory, largeWork: LargeWork, onRead: () => void) {
-    this.#memory = memory;
-    this.#largeWork = largeWork;
-    this.#onRead = onRead;
-  }
-
-  /** Calls `done` once, with a body of at most `limit` bytes or with what is wrong with it. */
-  receive(request: IncomingMessage, limit: number, done: (body: Received) => void): void {
-    if (Number(request.headers["content-length"] ?? 0) > limit) return done(tooLarge(limit));
-    let holding: Holding | null = null;
-    const chunks: Buffer[] = [];
-    let length = 0;
-    let count = 0;
-    // The listeners stay, as to remove them takes longer than to ignore what they hear.
-    let isFinished = false;
-    let isOver = false;
-    const finish = (error: Failure | null) => {
-      isFinished = true;
-      const end = (body: Received) => {
-        // The request may have failed while the body waited for its turn.
-        if (isOver) return;
-        isOver = true;
-        holding?.end();
-        done(body);
+export function bodyReceiver(limit: number, onRead: () => void): ReceiveBody {
+  return (request, scope) => {
+    const declared = Number(request.headers["content-length"] ?? 0);
+    if (declared > limit) return Promise.resolve(tooLarge(limit));
+    return new Promise((resolve) => {
+      const chunks: Buffer[] = [];
+      let length = 0;
+      let count = 0;
+      let wanted = 0;
+      // The listeners stay, as to remove them takes longer than to ignore what they hear.
+      let isFinished = false;
+      const finish = (error: Failure | null) => {
+        if (isFinished) return;
+        isFinished = true;
+        scope.received(null);
+        // After an error, the rest of the body is dropped, so that the client can read the response.
+        if (error !== null) request.resume();
+        if (error !== null || length <= SMALL_BYTES) return resolve(error ?? joined(chunks));
+        resolve(inTurn(scope, wanted).then(() => joined(chunks), tooMuch));
       };
-      if (error === null) return this.#inTurn(length, () => end(joined(chunks)));
-      // The rest of the body is read and dropped, so that the client can read the response.
-      request.resume();
-      end(error);
-    };
-    const onData = (chunk: Buffer) => {
-      if (isFinished) return;
-      this.#onRead();
-      append(chunks, chunk);
-      length += chunk.length;
-      count += 1;
-      if (length > limit) finish(tooLarge(limit));
-      else if (count > TINY_CHUNKS_MAX && length < count * TINY_BYTES) {
-        finish(inPieces());
+      const reserve = () => {
+        wanted = workBytes(declared > 0 ? declared : Math.min(2 * length, limit));
+        const reserved = scope.reserve(wanted);
+        if (reserved === null) return;
         request.pause();
-      } else if (length > UNCOUNTED_BYTES) {
-        holding ??= new Holding(this.#memory, Client.of(request.socket), () => finish(tooMuch()));
-        holding.growTo(length);
-      }
-    };
-    const onEnd = () => isFinished || finish(null);
-    const onCut = () => isFinished || finish(cutOff());
-    const onSilence = () => isFinished || finish(silent());
-    request.on("timeout", onSilence);
-    request.on("data", onData).on("end", onEnd).on("close", onCut).on("error", onCut);
-  }
+        reserved.then(
+          () => scope.buffer(0) && request.resume(),
+          () => finish(tooMuch()),
+        );
+        if (!scope.buffer(Math.min(length, PAUSED_BYTES))) finish(tooMuch());
+      };
+      const onData = (chunk: Buffer) => {
+        if (isFinished) return;
+        onRead();
+        append(chunks, chunk);
+        length += chunk.length;
+        count += 1;
+        if (length > limit) finish(tooLarge(limit));
+        else if (count > TINY_CHUNKS_MAX && length < count * TINY_BYTES) {
+          finish(inPieces());
+          request.pause();
+        } else if (workBytes(length) > wanted) reserve();
+        else if (wanted === 0 && !scope.buffer(length)) finish(tooMuch());
+        if (!isFinished) scope.received(chunk.length);
+      };
+      const onCut = () => isFinished || finish(cutOff());
+      // A response that is sent before the end of the body may close the scope, and not the request.
+      scope.onClose(onCut);
+      request.on("timeout", () => finish(silent()));
+      request
+        .on("data", onData)
+        .on("end", () => finish(null))
+        .on("close", onCut)
+        .on("error", onCut);
+    });
+  };
+}
 
-  #inTurn(bytes: number, run: () => void): void {
-    if (bytes <= SMALL_BYTES) return run();
-    const work = function* () {
-      run();
-      yield bytes;
-    };
-    this.#largeWork.run("a large body", work());
-  }
+async function inTurn(scope: RequestScope, bytes: number): Promise<void> {
+  await scope.reserve(bytes);
+  await scope.nextSlice("a large request");
 }
 
 function joined(chunks: readonly Buffer[]): Buffer {

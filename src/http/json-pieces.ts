@@ -2,10 +2,8 @@
  * Makes the JSON of large values in pieces, as 1 MiB can become 6 MiB of JSON, each of which takes
  * some milliseconds. The pieces together equal the result of `JSON.stringify`.
  */
-import { SMALL_BYTES } from "./large-work.ts";
+import { PIECE_BYTES, SMALL_BYTES } from "../request/limits.ts";
 
-/** The least length of a piece, except the last one. */
-export const PIECE_CHARS = 256 * 1024;
 /** How much of a text is encoded at once. */
 const PART_CHARS = 16 * 1024;
 
@@ -21,17 +19,36 @@ export class LargeJson {
     this.#make = make;
   }
 
-  /** Every call yields the same pieces. */
-  *pieces(): Generator<string, void, undefined> {
+  /** Every call yields the same pieces. `end` follows the JSON. */
+  *pieces(end = ""): Generator<string, void, undefined> {
     this.#made ??= this.#make();
     let text = "";
     for (const part of partsOf(this.#made)) {
       text += part;
-      if (text.length < PIECE_CHARS) continue;
+      if (text.length < PIECE_BYTES) continue;
       yield text;
       text = "";
     }
-    if (text !== "") yield text;
+    if (text + end !== "") yield text + end;
+  }
+}
+
+/** An array whose items are described one at a time, while its JSON is made. */
+export class LazyArray<Item> {
+  readonly items: readonly Item[];
+  readonly describe: (item: Item) => unknown;
+
+  constructor(items: readonly Item[], describe: (item: Item) => unknown) {
+    this.items = items;
+    this.describe = describe;
+  }
+
+  toJSON(): unknown[] {
+    return this.items.map((item) => this.describe(item));
+  }
+
+  *entries(): Generator<[number, unknown], void> {
+    for (const item of this.items) yield [0, this.describe(item)];
   }
 }
 
@@ -45,7 +62,7 @@ function* partsOf(value: unknown): Generator<string, void, undefined> {
     yield* stringParts(value);
   } else if (typeof value !== "object" || value === null || isSmall(value)) {
     yield JSON.stringify(value);
-  } else if (Array.isArray(value)) {
+  } else if (Array.isArray(value) || value instanceof LazyArray) {
     yield* inside("[]", value.entries(), () => "");
   } else {
     const given = Object.entries(value).filter(([, each]) => each !== undefined);
@@ -58,7 +75,8 @@ function* inside<Name>(
   entries: Iterable<[Name, unknown]>,
   label: (name: Name) => string,
 ): Generator<string, void, undefined> {
-  let before = brackets.charAt(0);
+  yield brackets.charAt(0);
+  let before = "";
   for (const [name, value] of entries) {
     yield before + label(name);
     yield* partsOf(value);

@@ -9,13 +9,16 @@ import { isIdempotencyKey } from "../kv/validate.ts";
 import type { Author } from "../kv/auth/users.ts";
 import { type Key, keyOf } from "../kv/key.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
-import { type Call, callWithin, TIMEOUT_DEFAULT_MS } from "../request/call.ts";
+import type { Call } from "../request/call.ts";
 import { credentialsIn } from "../service/auth/credentials.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { Client } from "../net/client.ts";
 import { noRoute } from "./errors.ts";
 import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
+import type { Millis } from "../lib/clock.ts";
+import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
+import type { RequestScope } from "../request/scope.ts";
 
 /** The URL as it was sent: nothing is decoded, and no path is resolved. */
 export function urlOf({ raw }: FastifyRequest): string {
@@ -145,22 +148,30 @@ export async function authorOf(
  * `checksKey`, a malformed `Idempotency-Key` is ignored.
  */
 export function callOf(
-  { method, headers, raw }: FastifyRequest,
-  author: Author | null,
+  { method, headers }: FastifyRequest,
+  {
+    author,
+    client,
+    scope,
+  }: { readonly author: Author | null; readonly client: string; readonly scope: RequestScope },
   { timeout, checksKey }: { readonly timeout: number | undefined; readonly checksKey: boolean },
 ): Call {
   const forward = headers["quorate-forward"];
   if (forward !== undefined && forward !== "never") {
     throw invalid('Quorate-Forward can only be "never"');
   }
+  const deadline = (performance.now() + timeoutOf(headers, timeout)) as Millis;
+  scope.deadline = deadline;
   return {
-    ...callWithin(timeoutOf(headers, timeout)),
+    deadline,
+    signal: null,
+    scope,
     // Reads have no result to remember.
     idempotencyKey:
       method === "GET" || method === "HEAD" ? null : idempotencyKeyOf(headers, checksKey),
     mayForward: forward === undefined,
     author,
-    client: Client.of(raw.socket).address,
+    client,
   };
 }
 

@@ -3,16 +3,16 @@ import type { ServerResponse } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { Done } from "../kv/result.ts";
 import type { Metadata } from "../kv/version.ts";
-import { type ClientMemory, UNCOUNTED_BYTES } from "../request/memory.ts";
 import { NotLeaderError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Expiry, Reading, WithExpiry } from "../service/reads.ts";
-import { Client } from "../net/client.ts";
-import { CountedWrites } from "./counted-writes.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
-import { LargeJson, PIECE_CHARS } from "./json-pieces.ts";
-import type { LargeWork } from "./large-work.ts";
+import { LargeJson } from "./json-pieces.ts";
 import { fromPathOf, pathOf, urlOf } from "./request.ts";
+import { PIECE_BYTES, SMALL_BYTES, workBytes } from "../request/limits.ts";
+import type { LargeBody } from "../request/response-stream.ts";
+import type { RequestScope } from "../request/scope.ts";
+import { noMemoryForResult } from "../service/refusals.ts";
 
 /** A response. */
 export interface Answer {
@@ -27,6 +27,18 @@ export function jsonAnswer(body: unknown): Answer {
   return { status: 200, headers: {}, body: JSON.stringify(body) };
 }
 
+/** As `jsonAnswer`, for a body with a LazyArray of any size. */
+export function listAnswer(body: unknown): Answer {
+  return { status: 200, headers: {}, body: new LargeJson(PIECE_BYTES, () => body) };
+}
+
+/** A request that a route has handled. */
+export interface Handled {
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
+  readonly scope: RequestScope;
+}
+
 /** A response whose body is complete. */
 interface Made extends Answer {
   readonly body: string | Uint8Array | null;
@@ -39,44 +51,27 @@ const NO_LEADERSHIP = { leader: null, term: 0 } as const;
 
 /** Sends the responses of this node. */
 export class Responder {
-  /** Counts the data that clients have not read yet. */
-  readonly memory: ClientMemory;
   readonly #name: string;
   readonly #gate: Gate;
-  readonly #largeWork: LargeWork;
 
-  constructor(
-    about: { readonly name: string; readonly gate: Gate },
-    memory: ClientMemory,
-    largeWork: LargeWork,
-  ) {
+  constructor(about: { readonly name: string; readonly gate: Gate }) {
     this.#name = about.name;
     this.#gate = about.gate;
-    this.memory = memory;
-    this.#largeWork = largeWork;
   }
 
-  /** Sends the response, or an error if clients leave too much unread. */
-  send(request: FastifyRequest, reply: FastifyReply, answer: Answer): void {
+  /** Sends the response. Throws or rejects with a ServiceError if there is no memory for it. */
+  send(handled: Handled, answer: Answer): Promise<void> | void {
+    const { request, reply, scope } = handled;
     const { body } = answer;
-    if (body instanceof LargeJson) {
-      const what = `an answer to ${request.method} ${request.routeOptions.url ?? ""}`;
-      const pieces = this.#writePieces(request, reply.hijack(), { ...answer, body });
-      return this.#largeWork.run(what, pieces);
+    if (body instanceof LargeJson || (body instanceof Uint8Array && body.length > SMALL_BYTES)) {
+      return this.#sendLarge(handled, answer, largeBodyOf(request, body));
     }
-    const client = Client.of(request.raw.socket);
-    if (body !== null && !this.memory.hasRoomFor(client, Buffer.byteLength(body))) {
-      return this.fail(request, reply, noRoomFor(request));
-    }
-    this.#write(request, reply, { ...answer, body });
+    if (!scope.bufferResponse(body?.length ?? 0)) throw noRoomFor(request);
+    this.write(request, reply, answer as Made);
   }
 
-  /** Throws ServiceError if there is no memory for a large response. Call it before the work. */
-  checkRoom(request: FastifyRequest): void {
-    if (!this.memory.hasRoomFor(Client.of(request.raw.socket))) throw noRoom();
-  }
-
-  #write(request: FastifyRequest, reply: FastifyReply, answer: Made): void {
+  /** Sends a small response, which is not counted. */
+  write(request: FastifyRequest, reply: FastifyReply, answer: Made): void {
     const { status, headers } = answer;
     const list = this.#listWith(headers, request.id);
     const body = withLineEnd(request, answer.body);
@@ -87,8 +82,7 @@ export class Responder {
     }
     // `reply.send` would only check the body again.
     reply.hijack().raw.writeHead(status, list);
-    if (body === null || length <= UNCOUNTED_BYTES) reply.raw.end(body);
-    else this.#writeLarge(reply, body);
+    reply.raw.end(body);
   }
 
   /** Sends the status and the headers. The caller writes the body, and ends it. */
@@ -104,7 +98,7 @@ export class Responder {
     const { leader, term } = this.#gate.service?.leadership ?? NO_LEADERSHIP;
     const body = errorBody(error, { leader, term, requestId: request.id });
     const moved = error instanceof NotLeaderError ? locationOf(error, request) : null;
-    this.#write(request, reply, { ...(moved ?? statusOf(error)), body });
+    this.write(request, reply, { ...(moved ?? statusOf(error)), body });
   }
 
   /**
@@ -122,50 +116,22 @@ export class Responder {
     return { headers, body };
   }
 
-  #writeLarge(reply: FastifyReply, body: string | Uint8Array): void {
-    new CountedWrites(this.memory, reply.raw).write(body);
+  async #sendLarge(
+    { request, reply, scope }: Handled,
+    { status, headers }: Answer,
+    body: LargeBody,
+  ): Promise<void> {
+    const begin = (length: number) => {
+      const sized = { "content-type": JSON_TYPE, "content-length": String(length), ...headers };
+      this.begin(request, reply, { status, headers: sized });
+      return request.method !== "HEAD";
+    };
+    try {
+      await scope.response.send(body, begin);
+    } catch (error) {
+      throw error instanceof ServiceError ? noRoomFor(request) : error;
+    }
     reply.raw.end();
-  }
-
-  /** Makes a large response piece by piece, as fast as the client reads it. */
-  *#writePieces(
-    request: FastifyRequest,
-    reply: FastifyReply,
-    { status, headers, body }: Answer & { readonly body: LargeJson },
-  ): Generator<number | ((goOn: () => void) => void), void, undefined> {
-    const { socket } = request.raw;
-    const { raw: response } = reply;
-    const hasRoom = this.memory.hasRoomFor(Client.of(socket));
-    if (!hasRoom) return this.fail(request, reply, noRoomFor(request));
-    // The first pass measures the body. It keeps no piece, so memory stays bounded.
-    let writes: CountedWrites | null = null;
-    let length = withLineEnd(request, "")?.length ?? 0;
-    for (const text of body.pieces()) {
-      if (writes === null) {
-        const isAll = text.length < PIECE_CHARS;
-        if (isAll) {
-          this.#write(request, reply, { status, headers, body: text });
-          yield text.length;
-          return;
-        }
-        writes = new CountedWrites(this.memory, response);
-        writes.keep(body.bytes);
-      }
-      length += Buffer.byteLength(text);
-      yield text.length;
-      if (socket.destroyed) return;
-    }
-    const sized = { "content-type": JSON_TYPE, "content-length": String(length), ...headers };
-    this.begin(request, reply, { status, headers: sized });
-    if (request.method === "HEAD" || writes === null) return void response.end();
-    for (const text of body.pieces()) {
-      const isTaken = writes.write(text);
-      yield text.length;
-      // `drain` never comes if the connection closes: then this work is dropped.
-      if (!isTaken && response.writableNeedDrain) yield (goOn) => response.once("drain", goOn);
-      if (socket.destroyed) return;
-    }
-    response.end(withLineEnd(request, ""));
   }
 
   /** Adds those about the node. Node takes a list of names and values faster than an object. */
@@ -188,6 +154,16 @@ export class Responder {
       "quorate-node": this.#name,
     };
   }
+}
+
+function largeBodyOf(request: FastifyRequest, body: LargeJson | Uint8Array): LargeBody {
+  if (body instanceof Uint8Array)
+    return { length: body.length, memoryBytes: body.length, pieces: () => [body] };
+  return {
+    length: null,
+    memoryBytes: workBytes(body.bytes),
+    pieces: () => body.pieces(withLineEnd(request, "") as string),
+  };
 }
 
 function addTo(list: string[], headers: Headers): void {
@@ -221,15 +197,13 @@ function isRead(request: FastifyRequest): boolean {
   return method === "GET" || method === "HEAD" || pathOf(urlOf(request)) === "/v1/batch/get";
 }
 
-function noRoom(): ServiceError {
-  return new ServiceError("OVERLOADED", "clients leave too much unread on this node: ask another");
-}
-
 /** A write is applied already, so its error must not say that it was refused. */
 function noRoomFor(request: FastifyRequest): ServiceError {
-  if (isRead(request)) return noRoom();
-  const text = "there is no room for the answer, as clients leave too much unread on this node";
-  return new ServiceError("COMMIT_TIMEOUT", `${text}: read what became of the write`);
+  if (!isRead(request)) return noMemoryForResult();
+  return new ServiceError(
+    "OVERLOADED",
+    "this node has no memory for the response: use another node",
+  );
 }
 
 /** In whole seconds. */

@@ -19,6 +19,8 @@ import {
 import type { RequestHeader, ResponseHeader } from "./headers.ts";
 import { acceptsEvents, authorOf, callOf, invalid, pathOf, queryOf, urlOf } from "./request.ts";
 import type { Answer, Responder } from "./responses.ts";
+import type { RequestScope } from "../request/scope.ts";
+import { exchangeOf } from "./exchange.ts";
 
 export type Method = "get" | "put" | "post" | "patch" | "delete";
 
@@ -55,8 +57,6 @@ export interface Description {
   /** The response headers of some errors, besides those that all errors have. */
   readonly errorHeaders?: Readonly<Partial<Record<Code, readonly ResponseHeader[]>>>;
   readonly example: Example;
-  /** The response may have many values, though this is no GET. */
-  readonly isLarge?: true;
   /** The response is a stream, so there is no HEAD. */
   readonly isStream?: true;
 }
@@ -67,6 +67,7 @@ export interface RouteContext<Query = unknown, Body = unknown> {
   /** The id of the cluster; null: not known yet. */
   readonly clusterId: () => string | null;
   readonly call: Call;
+  readonly scope: RequestScope;
   /** The path as the client sent it, without the query. */
   readonly path: string;
   readonly query: Query;
@@ -162,6 +163,7 @@ export function addServiceRoutes(
     app.route({
       method: method.toUpperCase(),
       url,
+      config: { needs: "service" },
       exposeHeadRoute: method === "get" && first.isStream === undefined,
       handler(request, reply) {
         const path = pathOf(urlOf(request)).replace(/\/$/, "");
@@ -188,28 +190,24 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
   const isTimed = headers.includes("Quorate-Timeout-Ms");
   const checksKey = headers.includes("Idempotency-Key");
   const refusesEvents = errors.includes("NOT_ACCEPTABLE");
-  // Answers to writes of single keys and leases are small, and what a stream tells waits for room.
-  const { methods, isLarge = methods[0] === "get", isStream = false } = declared;
-  const needsRoom = isLarge && !isStream;
   return async (request, reply) => {
-    if (gate.catchingUp !== null) await gate.catchingUp();
     const service = gate.open();
-    const author = await authorOf(service, request);
+    const exchange = exchangeOf(request);
     const url = urlOf(request);
     const wantsEvents = refusesEvents && acceptsEvents(request.headers);
     const wanted = wantsEvents ? watch : declared;
     if (wanted === undefined || (wantsEvents && request.method !== "GET")) throw noEvents();
-    if (needsRoom && !wantsEvents) responder.checkRoom(request);
     const query = queryOf(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
     const timeout = query["timeout"] as number | undefined;
-    const call = callOf(request, author, { timeout, checksKey });
+    const call = callOf(request, exchange, { timeout, checksKey });
     service.requestLimit?.take(call, bytesOf(request.body));
     const { body, raw } = bodyOf(request, declared);
     const context = {
       service,
       clusterId,
       call,
+      scope: exchange.scope,
       path: pathOf(url),
       query,
       body,
@@ -219,7 +217,7 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
       responder,
     };
     const answer = await answerOf(wanted.handle, context);
-    if (answer !== SENT) responder.send(request, reply, answer);
+    if (answer !== SENT) return responder.send(context, answer);
   };
 }
 
@@ -303,13 +301,14 @@ export function nodeRoute(
 
 export function addNodeRoutes(
   app: FastifyInstance,
-  { responder, gate }: RouteDeps,
+  { responder }: RouteDeps,
   routes: readonly NodeRoute[],
 ): void {
   for (const { query, answer, isPublic = false, ...about } of routes) {
-    app.get(patternOf(about), async (request, reply) => {
-      if (!isPublic && gate.service !== null) await authorOf(gate.service, request);
-      responder.send(request, reply, await answer(request, queryOf(urlOf(request), query)));
+    const config = { needs: isPublic ? "nothing" : "user" } as const;
+    app.get(patternOf(about), { config }, async (request, reply) => {
+      const answered = await answer(request, queryOf(urlOf(request), query));
+      return responder.send({ request, reply, scope: exchangeOf(request).scope }, answered);
     });
   }
 }

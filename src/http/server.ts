@@ -5,15 +5,12 @@ import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
-import type { Turns } from "../lib/turns.ts";
 import { ServiceError } from "../request/errors.ts";
-import type { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules, memberOrigins } from "./access.ts";
-import { BodyReceiver } from "./body-receiver.ts";
+import { bodyReceiver, type ReceiveBody } from "./body-receiver.ts";
 import { answerParserError, rawAnswer, refuseExpectations, refuseRequest } from "./connections.ts";
 import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
-import { LargeWork } from "./large-work.ts";
 import {
   CHECK_MS,
   type ClientServerLimits,
@@ -51,23 +48,21 @@ import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
 import { limitPipelines, limitReading } from "../net/pipelining.ts";
+import { onResponseClosed } from "../net/client.ts";
+import { internalError, type RequestLayer, runRequest } from "../request/scope.ts";
+import { EXCHANGE, HttpExchange, type RouteTarget } from "./exchange.ts";
 
 export interface ClientServerOptions {
   readonly about: About;
   /** Gives the service to the routes. Until the node runs, their requests get NOT_READY. */
   readonly gate: Gate;
   readonly limits: ClientServerLimits;
-  /** For all that clients leave unread, on every front end. */
-  readonly memory: ClientMemory;
+  readonly requests: RequestLayer;
   readonly access: AccessRules;
   /** Gets the connections that begin as HTTP/2. */
   readonly onHttp2?: (socket: Socket) => void;
-  /** Gets the name of each request, to explain a blocked event loop. */
-  readonly turns: Turns;
   /** Returns where the requests of a route are counted. */
   readonly statsOf: (method: string, route: string) => RequestStats;
-  /** Called with an error that is a bug. It must end the process. */
-  readonly fatal: (error: unknown) => void;
 }
 
 /** Responds to a request that the access rules forbid, and returns whether it did. */
@@ -77,18 +72,18 @@ export interface ClientServer {
   readonly app: FastifyInstance;
   /** It has no address yet. */
   readonly listener: Listener;
+  /** For routes that receive their bodies themselves. */
+  readonly receiveBody: ReceiveBody;
 }
 
 export function createClientServer(options: ClientServerOptions): ClientServer {
-  const { about, gate, limits, memory, fatal } = options;
-  const largeWork = new LargeWork(options.turns);
-  const responder = new Responder({ name: about.name, gate }, memory, largeWork);
+  const { about, gate, limits, requests } = options;
+  const responder = new Responder({ name: about.name, gate });
   const nextId = requestIds();
   const answerError = (error: unknown, request: FastifyRequest, reply: FastifyReply): void => {
     const known = asFailure(error);
-    if (known === null) fatal(error);
-    const bug = new ServiceError("INTERNAL", "this node has a bug, and stops");
-    responder.fail(request, reply, known ?? bug);
+    if (known === null) requests.report(error, "an HTTP request");
+    responder.fail(request, reply, known ?? internalError());
   };
   const answerTo = (error: Failure) => responder.outsideRoutes(error, nextId());
   const access = new Access(options.access, () => memberOrigins(gate));
@@ -117,13 +112,13 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
     waitingMax: PIPELINED_WAITING_MAX,
   });
   refuseExpectations(app.server, answerTo);
-  watchHandlers(app, options);
+  const receiveBody = bodyReceiver(JSON_BODY_BYTES_MAX, limitReading(app.server));
+  runHandlers(app, options, { gate, responder, receiveBody });
   app.setErrorHandler(answerError);
   app.setNotFoundHandler(() => {
     throw noRoute();
   });
   checkRequests(app, responder, isRefused);
-  receiveBodies(app, options, largeWork);
   addRoutes(app, { gate, responder }, about);
   const limit = clientLimit(limits.connectionsMax, (why) =>
     rawAnswer(new ServiceError("OVERLOADED", why), answerTo),
@@ -131,6 +126,7 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   const { onHttp2 } = options;
   return {
     app,
+    receiveBody,
     listener: new Listener({ app, limit, onHttp2, silenceMs: limits.headersTimeoutMs }),
   };
 }
@@ -195,34 +191,6 @@ function bounds(limits: ClientServerLimits) {
   };
 }
 
-/**
- * Receives bodies instead of Fastify. Its parsers cost more than the rest of a small request, and
- * close connections while clients still send.
- */
-function receiveBodies(
-  app: FastifyInstance,
-  { memory, turns }: Pick<ClientServerOptions, "memory" | "turns">,
-  largeWork: LargeWork,
-): void {
-  const onRead = limitReading(app.server);
-  const bodies = new BodyReceiver(memory, largeWork, () => {
-    turns.begin("the body of a request");
-    onRead();
-  });
-  for (const method of ["PUT", "POST", "PATCH", "DELETE"]) {
-    app.addHttpMethod(method, { hasBody: false, overrideExisting: true });
-  }
-  app.addHook("onRequest", (request, _reply, done) => {
-    const { method, raw, headers } = request;
-    const hasBody = "content-length" in headers || "transfer-encoding" in headers;
-    if (!hasBody || method === "GET" || method === "HEAD") return done();
-    bodies.receive(raw, JSON_BODY_BYTES_MAX, (body) => {
-      request.body = body;
-      done();
-    });
-  });
-}
-
 /** For health checks, which often have no certificate. They tell nothing else. */
 const OPEN_PATHS: ReadonlySet<string> = new Set(["/livez", "/readyz", "/health"]);
 
@@ -233,23 +201,32 @@ function tlsRefusal({ socket, method, url = "" }: IncomingMessage): HttpError | 
   return new HttpError(refusal.code, refusal.text);
 }
 
-/** Records which route runs, to explain a blocked event loop, and counts its requests. */
-function watchHandlers(
+/** Runs the handler of every route in the request layer, and counts its requests. */
+function runHandlers(
   app: FastifyInstance,
-  { turns, statsOf }: Pick<ClientServerOptions, "turns" | "statsOf">,
+  { requests, statsOf }: Pick<ClientServerOptions, "requests" | "statsOf">,
+  shared: Pick<RouteTarget, "gate" | "responder" | "receiveBody">,
 ): void {
+  // Fastify's parsers cost more than the rest of a small request, and close connections while
+  // clients still send.
+  for (const method of ["PUT", "POST", "PATCH", "DELETE"]) {
+    app.addHttpMethod(method, { hasBody: false, overrideExisting: true });
+  }
+  app.decorateRequest(EXCHANGE, null);
   app.addHook("onRoute", (route) => {
-    const { handler } = route;
     const method = [route.method].flat().join();
-    const what = `${method} ${route.url}`;
+    const { needs = "nothing" } = route.config ?? {};
+    const handler = route.handler.bind(app);
+    const target = { ...shared, name: `${method} ${route.url}`, needs, handler };
     const stats = statsOf(method, route.url);
-    route.handler = function (request, reply) {
-      turns.begin(what);
+    route.handler = (request, reply) => {
       const startedAt = performance.now();
       const { raw } = reply;
       stats.started += 1;
       raw.on("close", () => stats.end(raw.statusCode, startedAt, performance.now()));
-      return handler.call(this, request, reply);
+      if (needs === "rpc") return void handler(request, reply);
+      const scope = runRequest(requests, new HttpExchange(target, request, reply));
+      onResponseClosed(raw, () => scope.close());
     };
   });
 }
@@ -275,7 +252,7 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
     if (request.method !== "OPTIONS" && allowed === null) return done(noRoute());
     if (allowed !== null) reply.raw.setHeader("allow", allowed);
     if (request.method === "OPTIONS") {
-      return responder.send(request, reply, { status: 204, headers: {}, body: null });
+      return responder.write(request, reply, { status: 204, headers: {}, body: null });
     }
     done(new HttpError("METHOD_NOT_ALLOWED", `${request.method} is not for this route`));
   });

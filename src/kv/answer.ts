@@ -21,6 +21,14 @@ export interface RangeResult {
   readonly more: boolean;
 }
 
+/** As RangeResult, but with references to the stored versions: they take 8 bytes each. */
+export interface Selection extends Omit<RangeResult, "items"> {
+  /** They have their values even if the query is `keysOnly`. */
+  readonly versions: readonly LiveVersion[];
+  /** The size of the keys and values that the query returns. */
+  readonly bytes: number;
+}
+
 const NO_VALUE = new Uint8Array();
 const BY_KEY: Order = { by: "key", isReverse: false };
 
@@ -68,11 +76,8 @@ export class Selected {
   }
 
   /** Returns the selected keys in the order of the query. */
-  *items(): Generator<KeyValue, void> {
-    for (const version of this.sorted?.keys() ?? this.named) {
-      if (this.query.keysOnly) yield { key: version.key, value: NO_VALUE, ...metadataOf(version) };
-      else yield keyValueOf(version);
-    }
+  versions(): readonly LiveVersion[] {
+    return this.sorted?.keysArray() ?? this.named;
   }
 
   private sizeOf({ key, stored }: LiveVersion): number {
@@ -86,7 +91,14 @@ export function answer(found: readonly LiveVersion[], query: Query): RangeResult
   const { by, isReverse } = query.order ?? BY_KEY;
   const ordered = by === "key" && isReverse ? found.toReversed() : found;
   if (!query.countOnly) for (const version of ordered) if (!selected.take(version)) break;
-  return { items: [...selected.items()], count: found.length, more: selected.more };
+  const items = selected.versions().map((version) => itemOf(version, query));
+  return { items, count: found.length, more: selected.more };
+}
+
+/** A copy of what the query returns of a key. */
+export function itemOf(version: LiveVersion, { keysOnly }: Pick<Query, "keysOnly">): KeyValue {
+  if (!keysOnly) return keyValueOf(version);
+  return { key: version.key, value: NO_VALUE, ...metadataOf(version) };
 }
 
 function isWithin({ modRevision, createRevision }: LiveVersion, bounds: Bounds): boolean {

@@ -1,5 +1,5 @@
 /** Reading many keys as they were at one revision, a slice of the work at a time. */
-import { type RangeResult, Selected } from "./answer.ts";
+import { Selected, type Selection } from "./answer.ts";
 import { FIRST_KEY, type Key, keyAfter, prefixEnd } from "./key.ts";
 import type { KeyIndex, Scan } from "./key-index.ts";
 import { type Query, type Span, spanOf } from "./query.ts";
@@ -205,10 +205,10 @@ export function* readKeys(
 export function* readQuery(
   index: KeyIndex,
   { query, revision, bytesMax }: { query: Query; revision: number; bytesMax: number },
-): IncrementalRead<RangeResult | null> {
+): IncrementalRead<Selection | null> {
   const span = spanOf(query);
   const count = yield* countKeys(index, span, revision);
-  if (query.countOnly) return { items: [], count, more: false };
+  if (query.countOnly) return { versions: [], bytes: 0, count, more: false };
   const selected = new Selected(query);
   const isReverse = query.order?.by === "key" && query.order.isReverse;
   const { minModRevision = 0, minCreateRevision = 0 } = query.bounds ?? {};
@@ -220,13 +220,7 @@ export function* readQuery(
     return comparesValues ? Math.ceil(version.stored.length / BYTES_PER_STEP) : 0;
   });
   if (selected.bytes > bytesMax) return null;
-  const budget = new SliceBudget();
-  const items: KeyValue[] = [];
-  for (const item of selected.items()) {
-    items.push(item);
-    if (budget.spend(Math.ceil((item.key.length + item.value.length) / BYTES_PER_STEP))) yield;
-  }
-  return { items, count, more: selected.more };
+  return { versions: selected.versions(), bytes: selected.bytes, count, more: selected.more };
 }
 
 /**

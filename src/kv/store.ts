@@ -2,7 +2,7 @@
 import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
-import { answer, type RangeResult } from "./answer.ts";
+import { answer, type RangeResult, type Selection } from "./answer.ts";
 import { recordsOf } from "./auth/codec.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
 import { type Author, Users } from "./auth/users.ts";
@@ -238,9 +238,14 @@ export class KvStore {
    * `keysMax` keys. 10,000 take about a millisecond.
    */
   read(query: Query, keysMax: number): RangeResult | null {
-    const { start, end } = spanOf(query);
-    if (this.keyspace.sumsOf(start, end).count > keysMax) return null;
+    if (this.sumsOf(query).count > keysMax) return null;
     return answer(this.keyspace.liveIn(query), query);
+  }
+
+  /** The number of present keys in a range, and about their memory. Does not look at each. */
+  sumsOf(range: KeyRange): { readonly count: number; readonly bytes: number } {
+    const { start, end } = spanOf(range);
+    return this.keyspace.sumsOf(start, end);
   }
 
   /** To read only. */
@@ -268,7 +273,7 @@ export class KvStore {
    * Answers a query at a revision that `checkRevision` accepts, a slice at a time; null: the answer
    * has more than `bytesMax` bytes of keys and values.
    */
-  answer(query: Query, revision: number, bytesMax: number): IncrementalRead<RangeResult | null> {
+  answer(query: Query, revision: number, bytesMax: number): IncrementalRead<Selection | null> {
     const { keyspace } = this;
     return keyspace.pinned(revision, readQuery(keyspace.index, { query, revision, bytesMax }));
   }

@@ -5,7 +5,7 @@
  */
 import { must, unreachable } from "../lib/assert.ts";
 import { bytesOf, byteString } from "../lib/bytes.ts";
-import { answer, type RangeResult } from "./answer.ts";
+import { answer, itemOf, type RangeResult } from "./answer.ts";
 import { type Keys, problemOfPut, putKey, removeRange } from "./changes.ts";
 import { holds } from "./compare.ts";
 import type { Operation, Txn } from "./operation.ts";
@@ -152,7 +152,8 @@ function read({ keyspace }: Keys, query: Query): RangeResult {
   if (isPlain) return answer(keyspace.liveIn(query), query);
   const { revision = keyspace.revision } = query;
   const slices = readQuery(keyspace.index, { query, revision, bytesMax: Number.POSITIVE_INFINITY });
-  return must(complete(slices), "a result without a limit is never too large");
+  const { versions, count, more } = must(complete(slices), "no result is too large");
+  return { items: versions.map((version) => itemOf(version, query)), count, more };
 }
 
 /** What a counter will be; null: it is no whole number, or would leave those that are exact. */

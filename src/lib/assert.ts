@@ -1,4 +1,4 @@
-/** Assertions that stay on in production: a broken invariant stops the process, never the data. */
+/** Assertions that stay on in production: a broken invariant never reaches the data. */
 
 /** A bug in this program. In the core it stops the node, elsewhere one request: see guard.ts. */
 export class AssertionError extends Error {

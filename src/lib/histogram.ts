@@ -21,6 +21,7 @@ export class Histogram {
   readonly #recent = new RecentCounts(BUCKETS);
   #count = 0;
   #sumMs = 0;
+  #maxMs = 0;
 
   /** `firstMs` is the first bound for `cumulative`. Shorter durations are told apart, too. */
   constructor(firstMs: number) {
@@ -43,6 +44,14 @@ export class Histogram {
     this.#recent.add(now, bucket);
     this.#count += 1;
     this.#sumMs += ms;
+    if (ms > this.#maxMs) this.#maxMs = ms;
+  }
+
+  /** The duration that this share of all since the start did not exceed, rounded up by a bucket. */
+  quantileMs(share: number): number {
+    let sum = 0;
+    const bucket = this.#counts.findIndex((count) => (sum += count) >= share * this.#count);
+    return Math.min(this.#maxMs, boundOf(bucket) * this.#unitMs);
   }
 
   /** How many durations there were since the start, up to each of `count` doubling bounds. */

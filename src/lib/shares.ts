@@ -20,6 +20,10 @@ export class Shares {
     return this.#all;
   }
 
+  of(client: string): number {
+    return this.#held.get(client) ?? 0;
+  }
+
   /** Whether the client may take `amount` more. */
   hasRoom(client: string, amount = 1): boolean {
     const held = this.#held.get(client);

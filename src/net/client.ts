@@ -1,4 +1,5 @@
 /** The client at the other end of a connection. */
+import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { addressOf, networkOf } from "../lib/node-network.ts";
 
@@ -51,4 +52,19 @@ export class Client {
     else this.#socket.once("close", tell);
     return waiting;
   }
+}
+
+/** Calls `run` when the response is sent or its connection is closed, possibly twice. */
+export function onResponseClosed(response: ServerResponse, run: () => void): void {
+  response.on("close", run);
+  if (response.destroyed) queueMicrotask(run);
+  // In Node.js 22, a response gets no `close` while an earlier one of its connection is open.
+  else if (response.socket === null)
+    response.on("close", Client.of(response.req.socket).whenGone(run));
+}
+
+/** Closes the connection, even if the response still waits behind an earlier one. */
+export function abortResponse(response: ServerResponse): void {
+  if (response.socket === null) response.req.socket.destroy();
+  else response.destroy();
 }

@@ -2,6 +2,7 @@
 import type { Author } from "../kv/auth/users.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import { nodeClock } from "../lib/node-clock.ts";
+import type { RequestScope } from "./scope.ts";
 
 export interface Call {
   /** By this time of the service's clock, the request ends in a result or an error. */
@@ -16,6 +17,8 @@ export interface Call {
   readonly idempotencyKey: string | null;
   /** Whether this node may forward the request to the leader. If not, it throws NotLeaderError. */
   readonly mayForward: boolean;
+  /** Counts the memory of the call. Left out: it is not the request of a client. */
+  readonly scope?: RequestScope | undefined;
 }
 
 /**
@@ -43,8 +46,29 @@ export function userOf({ author }: Pick<Call, "author">): Author | null {
   return author === "node" ? null : author;
 }
 
-/** How long a request may take, unless it says otherwise. */
-export const TIMEOUT_DEFAULT_MS = 5_000;
+/** The context of a read. It names each field, as a spread with more fields is slow. */
+export function readCallWith(
+  call: Call,
+  {
+    consistency,
+    maxStaleMs,
+    minRevision,
+  }: Pick<ReadCall, "consistency" | "maxStaleMs" | "minRevision">,
+): ReadCall {
+  const { deadline, signal, client, author, idempotencyKey, mayForward, scope } = call;
+  return {
+    deadline,
+    signal,
+    client,
+    author,
+    idempotencyKey,
+    mayForward,
+    scope,
+    consistency,
+    maxStaleMs,
+    minRevision,
+  };
+}
 
 /** A call with a timeout, and nothing else. */
 export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeClock): Call {

@@ -1,179 +1,321 @@
 /**
- * Counts the memory that slow clients occupy: request bodies that are being received, responses and
- * events that were not read yet, and data that was replaced during a backup. All clients share one
- * limit, and a single client cannot use all of it. If a client has no room left, its oldest request
- * is aborted.
+ * The memory that clients can make a node hold. The budget has a pool for each purpose, so that
+ * large lists cannot hold up watches, and neither can hold up small requests.
+ *
+ * An amount of any size fits while its pool has room, so a pool can be overdrawn by one amount. No
+ * address can take a whole pool. If a pool has no room for a request, requests whose clients have
+ * stopped sending or reading are evicted.
  */
 import { must } from "../lib/assert.ts";
-import { Shares } from "../lib/shares.ts";
 import type { Clock } from "../lib/clock.ts";
-
-/**
- * Smaller data is not counted, as a connection has only a few such pieces. Streams of gRPC can have
- * many, and count them in batches.
- */
-export const UNCOUNTED_BYTES = 1024;
-/** This part of the limit must be free before waiting requests continue, not a single byte. */
-const FREE_PART = 1 / 8;
+import { Shares } from "../lib/shares.ts";
+import { ServiceError } from "./errors.ts";
 
 export interface MemoryLimits {
   readonly bytesMax: number;
-  /** A request is not aborted before it has occupied memory for this long. */
+  /** A request can be evicted when its client has made no progress for this long. */
   readonly patienceMs: number;
 }
 
-/** `address` may be a getter, as it is not always needed. */
-export interface Client {
-  readonly address: string;
+/** The share of each pool in the budget. */
+const POOLS = {
+  /** Large requests, results and responses. Requests wait their turn for it. */
+  work: 0.3,
+  /** Data that exists already: small requests and responses, and input that waits. */
+  buffers: 0.3,
+  /** Stream messages that clients have not read. Streams pause while it is full. */
+  unread: 0.2,
+  /** Watches and waiters, which last as long as their clients like. */
+  kept: 0.2,
+} as const;
+
+export type Pool = keyof typeof POOLS;
+
+/** Paused streams continue when this share of their pool is free, not a single byte. */
+const RESUME_SHARE = 1 / 8;
+/** How often stalled requests are looked for while a pool is full. */
+const EVICT_MS = 100;
+/** A client makes progress by sending or reading this much. */
+const PROGRESS_BYTES = 64 * 1024;
+
+interface Waiter {
+  readonly reservation: Reservation;
+  readonly bytes: number;
+  /** Called once, with null if the memory is granted. */
+  done: (error: ServiceError | null) => void;
 }
 
-/** Bytes, or an object that represents as many bytes of other memory. */
-export interface Sized {
-  readonly length: number;
+/** Bytes that several streams may hold. They count once, for the first holder. */
+export interface SharedBytes {
+  readonly bytes: Uint8Array;
+  readonly holder: Reservation;
 }
 
-interface Held {
-  readonly by: Holding;
-  readonly startedAt: number;
-}
-
-/** The memory that all clients of a node occupy, on every front end. */
-export class ClientMemory {
+export class MemoryBudget {
+  readonly clock: Clock;
   readonly #limits: MemoryLimits;
-  readonly #clock: Pick<Clock, "now">;
-  readonly #shares: Shares;
-  /** The oldest first. Watchers can share the same bytes, which count for the first of them. */
-  readonly #holders = new Map<Sized, Set<Held>>();
-  readonly #waiting = new Set<() => void>();
+  readonly #pools: Readonly<Record<Pool, Shares>>;
+  readonly #holders = new Set<Reservation>();
+  /** The requests that were granted memory, and do not wait for more. They end by themselves. */
+  readonly #working = new Set<Reservation>();
+  /** By address, the oldest ticket first. No queue is empty. */
+  readonly #queues = new Map<string, Waiter[]>();
+  /** The streams that wait for room, with their addresses. */
+  readonly #paused = new Map<() => void, string>();
+  /** The addresses that found no room for buffers since the last eviction. */
+  readonly #refused = new Set<string>();
+  readonly #shared = new Map<Uint8Array, Set<SharedBytes>>();
+  #tickets = 0;
+  #isEvicting = false;
 
-  constructor(limits: MemoryLimits, clock: Pick<Clock, "now">) {
+  constructor(limits: MemoryLimits, clock: Clock) {
+    this.clock = clock;
     this.#limits = limits;
-    this.#clock = clock;
-    this.#shares = new Shares(limits.bytesMax);
+    const of = (pool: Pool) => new Shares(this.sizeOf(pool));
+    this.#pools = {
+      work: of("work"),
+      buffers: of("buffers"),
+      unread: of("unread"),
+      kept: of("kept"),
+    };
   }
 
+  /** The bytes in use, in all pools. */
   get bytes(): number {
-    return this.#shares.taken;
+    return Object.values(this.#pools).reduce((sum, { taken }) => sum + taken, 0);
+  }
+
+  sizeOf(pool: Pool): number {
+    return this.#limits.bytesMax * POOLS[pool];
+  }
+
+  hasRoom(pool: Pool, client: string): boolean {
+    const shares = this.#pools[pool];
+    if (shares.hasRoom(client)) return true;
+    if (pool === "kept") return false;
+    // One large amount of another client must not shut out a client that holds nothing.
+    if (shares.of(client) === 0 && shares.taken < 2 * this.sizeOf(pool)) return true;
+    if (pool === "buffers") this.#refused.add(client);
+    this.#evictLater();
+    return false;
+  }
+
+  /** Counts more bytes, or fewer if `bytes` is negative. Does not check for room. */
+  add(reservation: Reservation, pool: Pool, bytes: number): void {
+    const { client, held } = reservation;
+    held[pool] += bytes;
+    if (held.work + held.buffers + held.unread > 0) this.#holders.add(reservation);
+    else this.#holders.delete(reservation);
+    if (bytes > 0) return this.#pools[pool].take(client, bytes);
+    this.#pools[pool].give(client, -bytes);
+    if (pool === "unread") this.#resume();
+  }
+
+  share(shared: SharedBytes): void {
+    const holders = this.#shared.get(shared.bytes) ?? new Set();
+    this.#shared.set(shared.bytes, holders.add(shared));
+    if (holders.size === 1) this.add(shared.holder, "unread", shared.bytes.length);
+  }
+
+  unshare(shared: SharedBytes): void {
+    const { bytes } = shared;
+    const holders = must(this.#shared.get(bytes), "released bytes were shared");
+    const [first] = holders;
+    holders.delete(shared);
+    if (first !== shared) return;
+    const [next] = holders;
+    if (next === undefined) this.#shared.delete(bytes);
+    else this.add(next.holder, "unread", bytes.length);
+    this.add(shared.holder, "unread", -bytes.length);
+  }
+
+  /** Calls `run` once when the pool for unread messages has room again. */
+  whenRoom(run: () => void, client: string): void {
+    this.#paused.set(run, client);
+  }
+
+  cancelWhenRoom(run: () => void): void {
+    this.#paused.delete(run);
   }
 
   /**
-   * Whether the client may occupy more memory. Data of any size fits if the client has a part of
-   * its share left. May abort old requests of the same client to make room.
+   * Raises the reservation to `bytes` of the work pool. Returns null if that is done at once. The
+   * promise rejects with OVERLOADED at the deadline.
    */
-  hasRoomFor(client: Client, bytes = Number.POSITIVE_INFINITY): boolean {
-    // While less than half is used, every client has room, and its address is not needed.
-    if (bytes <= UNCOUNTED_BYTES || this.bytes < this.#limits.bytesMax / 2) return true;
-    const { address } = client;
-    while (!this.#shares.hasRoom(address)) {
-      const oldest = this.#oldestOf(address);
-      if (oldest === null) return false;
-      oldest.giveUp();
+  reserve(reservation: Reservation, bytes: number, deadline: number): Promise<void> | null {
+    const { client, waiters } = reservation;
+    if (reservation.reserved === 0 && waiters.size === 0) reservation.ticket = this.#tickets++;
+    const waiter: Waiter = { reservation, bytes, done: () => {} };
+    const queue = this.#queues.get(client) ?? [];
+    const isOlder = (other: Waiter) => other.reservation.ticket <= reservation.ticket;
+    // A request that holds memory already goes ahead of newer ones, so it can finish and release.
+    queue.splice(queue.findLastIndex(isOlder) + 1, 0, waiter);
+    this.#queues.set(client, queue);
+    waiters.add(waiter);
+    this.#working.delete(reservation);
+    this.#grant();
+    if (!waiters.has(waiter)) return null;
+    return new Promise((resolve, reject) => {
+      const stopTimer = this.clock.after(deadline - this.clock.now(), () => {
+        this.#dequeue(waiter, noMemory());
+        this.#grant();
+      });
+      waiter.done = (error) => {
+        stopTimer();
+        if (error === null) resolve();
+        else reject(error);
+      };
+    });
+  }
+
+  /** Rejects what the reservation waits for. */
+  cancel(reservation: Reservation): void {
+    for (const waiter of reservation.waiters) this.#dequeue(waiter, noMemory());
+    this.#grant();
+  }
+
+  /** Releases all that the reservation has in the work pool. */
+  settle(reservation: Reservation): void {
+    reservation.reserved = 0;
+    this.add(reservation, "work", -reservation.held.work);
+    this.#working.delete(reservation);
+    this.#grant();
+  }
+
+  #grant(): void {
+    for (let next = this.#nextWaiter(); next !== null; next = this.#nextWaiter()) {
+      const { reservation } = next;
+      const more = Math.max(0, next.bytes - reservation.reserved);
+      reservation.reserved += more;
+      this.add(reservation, "work", more);
+      reservation.receiving.restart(this.clock.now());
+      this.#dequeue(next, null);
     }
-    return true;
   }
 
-  /** Counts the data until the returned function is called. Only `Holding` calls this. */
-  hold(what: Sized, by: Holding): () => void {
-    const held = { by, startedAt: this.#clock.now() };
-    const holders = this.#holders.get(what) ?? new Set();
-    if (holders.size === 0) {
-      this.#holders.set(what, holders);
-      this.#shares.take(by.client.address, what.length);
+  /** If no request is working, the oldest proceeds even without room, so there is no deadlock. */
+  #nextWaiter(): Waiter | null {
+    let oldest: Waiter | null = null;
+    for (const [client, [first]] of this.#queues) {
+      if (first === undefined || !(this.#working.size === 0 || this.hasRoom("work", client)))
+        continue;
+      if (oldest === null || first.reservation.ticket < oldest.reservation.ticket) oldest = first;
     }
-    holders.add(held);
-    return () => {
-      if (holders.has(held)) this.#release(what, held);
-    };
+    return oldest;
   }
 
-  /** Calls `run` once when there is room again, even if this was called several times with it. */
-  whenRoom(run: () => void): void {
-    this.#waiting.add(run);
+  #dequeue(waiter: Waiter, error: ServiceError | null): void {
+    const { reservation } = waiter;
+    const queue = must(this.#queues.get(reservation.client), "a waiter is in a queue");
+    queue.splice(queue.indexOf(waiter), 1);
+    if (queue.length === 0) this.#queues.delete(reservation.client);
+    reservation.waiters.delete(waiter);
+    if (reservation.reserved > 0 && reservation.waiters.size === 0) this.#working.add(reservation);
+    waiter.done(error);
   }
 
-  /** Cancels `whenRoom`. */
-  forget(run: () => void): void {
-    this.#waiting.delete(run);
+  #resume(): void {
+    if (this.#paused.size === 0) return;
+    if (this.#pools.unread.taken > this.sizeOf("unread") * (1 - RESUME_SHARE)) return;
+    this.#wake(() => true);
   }
 
-  #release(what: Sized, held: Held): void {
-    const holders = must(this.#holders.get(what), "what is released was held");
-    const [first] = holders;
-    holders.delete(held);
-    if (first !== held) return;
-    this.#shares.give(held.by.client.address, what.length);
-    const [next] = holders;
-    if (next !== undefined) return this.#shares.take(next.by.client.address, what.length);
-    this.#holders.delete(what);
-    this.#wake();
-  }
-
-  #oldestOf(address: string): Holding | null {
-    const until = this.#clock.now() - this.#limits.patienceMs;
-    for (const holders of this.#holders.values()) {
-      for (const { by, startedAt } of holders) {
-        if (startedAt > until) return null;
-        if (by.client.address === address) return by;
-      }
+  #wake(isDue: (client: string) => boolean): void {
+    for (const [run, client] of this.#paused) {
+      if (!isDue(client)) continue;
+      this.#paused.delete(run);
+      run();
     }
-    return null;
   }
 
-  #wake(): void {
-    if (this.#waiting.size === 0) return;
-    if (this.bytes > this.#limits.bytesMax * (1 - FREE_PART)) return;
-    const waiting = [...this.#waiting];
-    this.#waiting.clear();
-    for (const run of waiting) run();
+  #evictLater(): void {
+    if (this.#isEvicting) return;
+    this.#isEvicting = true;
+    this.clock.after(EVICT_MS, () => {
+      const refused = [...this.#refused];
+      this.#evict("buffers", refused);
+      this.#refused.clear();
+      this.#evict("work", [...this.#queues.keys()]);
+      this.#evict("unread", [...new Set(this.#paused.values())]);
+      // These checks start the timer again if a request still has no room.
+      this.#isEvicting = false;
+      this.#grant();
+      this.#wake((client) => this.hasRoom("unread", client));
+    });
+  }
+
+  /** Evicts stalled requests, but never one of an address that holds less than the one in need. */
+  #evict(pool: Pool, clients: readonly string[]): void {
+    if (clients.length === 0) return;
+    const shares = this.#pools[pool];
+    const until = this.clock.now() - this.#limits.patienceMs;
+    const stalled = [...this.#holders].filter(
+      (one) => one.held[pool] > 0 && one.stalledAt <= until,
+    );
+    for (const victim of stalled.toSorted((a, b) => a.stalledAt - b.stalledAt)) {
+      const share = shares.of(victim.client);
+      const isInTheWay = (client: string) =>
+        shares.of(client) <= share && !this.hasRoom(pool, client);
+      if (clients.some(isInTheWay)) victim.evict();
+    }
   }
 }
 
-/** The memory that one request occupies. */
-export class Holding {
-  readonly client: Client;
-  readonly #memory: ClientMemory;
-  readonly #onGivenUp: () => void;
-  readonly #releases = new Set<() => void>();
-  #grown = 0;
+/** What one request holds. Only the budget changes the amounts. */
+export class Reservation {
+  readonly client: string;
+  /** Aborts the request, and releases its memory at once. */
+  readonly evict: () => void;
+  readonly held: Record<Pool, number> = { work: 0, buffers: 0, unread: 0, kept: 0 };
+  /** The part of `held.work` that was granted in turn. */
+  reserved = 0;
+  /** The place in the order of turns. */
+  ticket = 0;
+  readonly waiters = new Set<Waiter>();
+  readonly receiving = new Transfer();
+  readonly sending = new Transfer();
 
-  /** `onGivenUp` must abort the request, as there is no room for it any more. */
-  constructor(memory: ClientMemory, client: Client, onGivenUp: () => void) {
-    this.#memory = memory;
+  constructor(client: string, evict: () => void) {
     this.client = client;
-    this.#onGivenUp = onGivenUp;
+    this.evict = evict;
   }
 
-  /** Counts the data until the returned function or `end` is called. */
-  add(what: Sized): () => void {
-    if (what.length <= UNCOUNTED_BYTES) return nothing;
-    const release = this.#memory.hold(what, this);
-    this.#releases.add(release);
-    return () => {
-      this.#releases.delete(release);
-      release();
-    };
-  }
-
-  /** Counts one thing that grows and now has this size. Aborts the request if there is no room. */
-  growTo(bytes: number): void {
-    const more = bytes - this.#grown;
-    if (more <= UNCOUNTED_BYTES) return;
-    this.#grown = bytes;
-    this.add({ length: more });
-    if (!this.#memory.hasRoomFor(this.client)) this.giveUp();
-  }
-
-  /** The request occupies no memory any more. */
-  end(): void {
-    for (const release of this.#releases) release();
-    this.#releases.clear();
-  }
-
-  /** Aborts the request to make room for others. */
-  giveUp(): void {
-    this.end();
-    this.#onGivenUp();
+  /** Since when the request has waited for its client; Infinity: it does not. */
+  get stalledAt(): number {
+    // A request that waits for memory is not read, which is not its client's fault.
+    return Math.min(
+      this.sending.progressAt,
+      this.waiters.size > 0 ? NEVER : this.receiving.progressAt,
+    );
   }
 }
 
-function nothing(): void {}
+const NEVER = Number.POSITIVE_INFINITY;
+
+/** The progress of a client in one direction. */
+class Transfer {
+  /** Infinity: nothing is being transferred. */
+  progressAt = NEVER;
+  #bytes = 0;
+
+  /** Begins the transfer, or counts bytes of it. */
+  advance(now: number, bytes: number): void {
+    this.#bytes += bytes;
+    if (this.progressAt !== NEVER && this.#bytes < PROGRESS_BYTES) return;
+    this.progressAt = now;
+    this.#bytes = 0;
+  }
+
+  restart(now: number): void {
+    if (this.progressAt !== NEVER) this.progressAt = now;
+  }
+
+  end(): void {
+    this.progressAt = NEVER;
+  }
+}
+
+export function noMemory(): ServiceError {
+  const text = "this node has no memory for the request now: try again, or use another node";
+  return new ServiceError("OVERLOADED", text);
+}

@@ -9,7 +9,6 @@ import type { Quota } from "../kv/command.ts";
 import { FORMAT } from "../kv/format.ts";
 import { type KvResult, KvStore } from "../kv/store.ts";
 import type { NodeIdentity, PeerBook } from "../node/identity.ts";
-import type { Clock } from "../lib/clock.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { isClientUrl } from "../lib/node-url.ts";
 import type { OpenNode } from "../node/open-node.ts";
@@ -51,6 +50,8 @@ import type { Log } from "./log.ts";
 import type { Security } from "./tls/security.ts";
 import { changeLine, membersLine, SlowDisk, snapshotLine } from "./report.ts";
 import { warnOfFullDisk } from "./space-watch.ts";
+import type { RequestLayer } from "../request/scope.ts";
+import type { Runtime } from "../lib/clock.ts";
 
 export interface Parts {
   readonly disk: NodeDisk;
@@ -85,6 +86,7 @@ export interface AssembleOptions extends Pick<PeerJoinOptions, "releasePeerPort"
   readonly signal: AbortSignal;
   /** Measures what the event loop is used for. */
   readonly turns: Turns;
+  readonly requests: RequestLayer;
   /** Get the durations of writes to the disk, and what happens. */
   readonly monitoring: { readonly fsyncs: Histogram; readonly eventLog: EventLog };
   /** The cluster has removed this node. It may be called more than once. */
@@ -99,8 +101,7 @@ export interface AssembleOptions extends Pick<PeerJoinOptions, "releasePeerPort"
  * signal fires.
  */
 export async function assemble(options: AssembleOptions): Promise<Parts> {
-  const { log, turns } = options;
-  const { eventLog } = options.monitoring;
+  const { log, monitoring } = options;
   const { disk, config: given } = await openDisk(options);
   const self = new LocalIdentity(await identityOf(disk, options), given.peerUrl);
   // From here on the name is the id of the node, which can differ from the name in the settings.
@@ -120,19 +121,19 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     snapshots: snapshotLimits(config),
     segmentBytesMax: Math.min(SEGMENT_BYTES_MAX, config.snapshotBytes),
     disk,
-    runtime: { ...nodeClock, doing: (what) => turns.begin(what) },
+    runtime: runtimeOf(options),
     transport,
     machine: store,
     onConfiguration: (now) => {
       if (node !== null) follow(peers, node);
       service?.members.update();
       log.info(membersLine(now));
-      eventLog.onConfiguration(now, leaders.leader);
+      monitoring.eventLog.onConfiguration(now, leaders.leader);
       noteVoters({ disk, self }, now);
     },
     onChange: (now, before) => {
       log.info(changeLine(now, before));
-      eventLog.onChange(now, before);
+      monitoring.eventLog.onChange(now, before);
       leaders.update(now);
       if (now.isRolledBack && !before.isRolledBack) beginRecovery({ disk, self, opened }, log);
       if (before.isRecovering && !now.isRecovering) endRecovery({ disk, self, opened }, now, log);
@@ -150,7 +151,8 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     store,
     leaders,
     calls: transport.calls,
-    clock: clockNaming(turns),
+    clock: nodeClock,
+    scheduler: options.requests.scheduler,
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { log, self, peers, transport, opened }),
     signedTokens: options.signedTokens,
@@ -172,10 +174,15 @@ function identityOf(disk: NodeDisk, options: AssembleOptions): Promise<NodeIdent
   });
 }
 
-function guardOf({ log }: AssembleOptions): Guard {
+/** Raft's turns come before the sliced work for clients. */
+function runtimeOf({ requests: { scheduler } }: AssembleOptions): Runtime {
+  return { ...nodeClock, defer: (run) => scheduler.first(run), doing: scheduler.onWork };
+}
+
+function guardOf({ log, requests }: AssembleOptions): Guard {
   return new Guard({
     failStop: (error) => failStop(log, error),
-    report: (error, what) => log.error({ err: error }, `a bug has failed ${what}`),
+    report: (error, what) => requests.report(error, what),
   });
 }
 
@@ -324,15 +331,4 @@ function open(options: RepairOptions<KvResult>): Promise<Repaired<KvResult>> {
       else resolve(repaired);
     });
   });
-}
-
-/** The clock of the service. It also says whose work a deferred turn is. */
-function clockNaming(turns: Turns): Clock {
-  const defer = (run: () => void) => {
-    nodeClock.defer(() => {
-      turns.begin("reads and watches");
-      run();
-    });
-  };
-  return { ...nodeClock, defer };
 }

@@ -8,30 +8,27 @@ import { GrpcServer } from "../grpc/server.ts";
 import type { AccessRules } from "../http/access.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
-import { type ClientServer, type ClientServerOptions, createClientServer } from "../http/server.ts";
-import { nodeClock } from "../lib/node-clock.ts";
+import { type ClientServer, createClientServer } from "../http/server.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
-import type { Turns } from "../lib/turns.ts";
 import type { TlsOptions } from "../net/tls.ts";
-import { ClientMemory } from "../request/memory.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
 import { addressText, asAddress, isLoopback } from "./config-values.ts";
 import { profileOf } from "./members/own-profile.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
-import { failStop } from "./lifetime.ts";
-import { clientMemoryBytes } from "./limits.ts";
 import { drainable, listen, withTls } from "./listen.ts";
 import type { Log } from "./log.ts";
 import { metricsListener } from "./metrics-listener.ts";
 import { addGrpcMetrics, addHttpMetrics } from "./monitoring/request-metrics.ts";
 import { throttled } from "./report.ts";
+import { rpcMethodsOf } from "../etcd/call.ts";
+import type { RequestLayer } from "../request/scope.ts";
 
 export interface ClientListenerOptions extends Pick<About, "cluster"> {
   readonly config: Config;
   readonly log: Log;
-  readonly turns: Turns;
+  readonly requests: RequestLayer;
   readonly monitoring: Pick<Monitoring, "metrics" | "longTurns" | "overview">;
   readonly connectionsMax: number;
 }
@@ -46,29 +43,30 @@ export class ClientListener {
   readonly #drain: (timeoutMs: number) => Promise<void>;
 
   constructor(gate: Gate, options: ClientListenerOptions) {
-    const { config, log, turns, cluster } = options;
+    const { config, requests, cluster } = options;
     const backend = new Backend({
       gate,
       cluster,
       settings: { ...config, profile: profileOf(config) },
     });
     if (config.isEtcd) gate.isLearner = () => backend.isLearner;
-    const limits = { bytesMax: clientMemoryBytes(), patienceMs: clientServerLimits.patienceMs };
-    const memory = new ClientMemory(limits, nodeClock);
     const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;
     const methods = etcdApi(backend, { progressMs: config.watchProgressMs, healthyMs });
     const access = new CallAccess(gate);
     const { metrics } = options.monitoring;
-    this.#grpc = new GrpcServer({
+    const rpcMethods = rpcMethodsOf(methods, { requests, access });
+    this.#grpc = new GrpcServer({ methods: rpcMethods });
+    addGrpcMetrics(metrics, rpcMethods, this.#grpc);
+    this.#http = httpServer(gate, options, this.#grpc);
+    const { app, receiveBody } = this.#http;
+    addGateway(app, {
       methods,
       access,
-      memory,
-      onWork: (what) => turns.begin(what),
-      fatal: (error) => failStop(log, error),
+      gate,
+      requests,
+      receiveBody,
+      metrics: () => metrics.text(),
     });
-    addGrpcMetrics(metrics, methods, this.#grpc);
-    this.#http = httpServer(gate, { ...options, memory }, this.#grpc);
-    addGateway(this.#http.app, { methods, access, gate, metrics: () => metrics.text(), memory });
     this.#drain = drainable(this.#http.app);
   }
 
@@ -95,15 +93,7 @@ export class ClientListener {
 
 function httpServer(
   gate: Gate,
-  {
-    config,
-    log,
-    turns,
-    connectionsMax,
-    memory,
-    monitoring,
-    cluster,
-  }: ClientListenerOptions & Pick<ClientServerOptions, "memory">,
+  { config, log, requests, connectionsMax, monitoring, cluster }: ClientListenerOptions,
   grpc: GrpcServer,
 ): ClientServer {
   const { name, clientUrl } = config;
@@ -119,12 +109,12 @@ function httpServer(
       etcdVersion: ETCD_VERSION,
       cluster,
       longTurn: () => monitoring.longTurns.longest,
+      loopDelay: monitoring.longTurns.delay,
       overview: () => monitoring.overview,
     },
     gate,
-    turns,
+    requests,
     statsOf: addHttpMetrics(monitoring.metrics),
-    memory,
     onHttp2: (socket) => {
       const refusal = tlsConnectionOf(socket)?.refusal ?? null;
       if (refusal !== null) {
@@ -136,9 +126,10 @@ function httpServer(
     },
     limits: { ...clientServerLimits, connectionsMax },
     access: accessRules(config),
-    fatal: (error) => failStop(log, error),
   });
-  server.app.server.prependListener("request", () => turns.begin("a request of a client"));
+  server.app.server.prependListener("request", () =>
+    requests.scheduler.onWork("a request of a client"),
+  );
   return server;
 }
 

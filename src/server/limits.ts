@@ -36,9 +36,9 @@ const QUOTA_SHARE_MAX = 0.5;
 const QUOTA_DISK_SHARE = 1 / 4;
 const QUOTA_BYTES_MIN = 4 * MIB;
 /** The share of the memory for requests and responses, but enough for some of the largest. */
-const CLIENTS_SHARE = 1 / 16;
-const CLIENTS_BYTES_MIN = 32 * MIB;
-const CLIENTS_BYTES_MAX = 256 * MIB;
+const CLIENTS_SHARE = 1 / 8;
+const CLIENTS_BYTES_MIN = 80 * MIB;
+const CLIENTS_BYTES_MAX = 512 * MIB;
 /** The share of the memory for an old state while a received snapshot is loaded beside it. */
 const BESIDE_SHARE = 1 / 16;
 const BESIDE_BYTES_MAX = 64 * MIB;

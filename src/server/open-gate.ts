@@ -24,14 +24,15 @@ const PATIENCE = 4;
 /** Opens the gate when the node has caught up, or hears no leader and lacks nothing it knows of. */
 export function openGate(gate: Gate, { opened, service }: Started, electionMs: number): void {
   const waiting: (() => void)[] = [];
+  const defer = (run: () => void) => service.scheduler.defer("requests from the start", run);
   const endWait = () => {
     gate.catchingUp = null;
-    releaseOneByOne(waiting.splice(0).values());
+    for (const release of waiting.splice(0)) defer(release);
   };
   const open = () => {
     clearTimeout(timer);
     gate.waitsFor = null;
-    gate.serve(service, setImmediate);
+    gate.serve(service, defer);
   };
   const timer = setTimeout(() => {
     const isAlone = service.raftStatus().lastContactMs === null;
@@ -42,14 +43,6 @@ export function openGate(gate: Gate, { opened, service }: Started, electionMs: n
   gate.whenStarted(endWait);
   gate.waitsFor = "a leader, to know what users may do now";
   service.whenCaughtUp(open);
-}
-
-/** Releases one request in each iteration of the event loop: all at once would block it. */
-function releaseOneByOne(waiting: Iterator<() => void, undefined>): void {
-  const next = waiting.next().value;
-  if (next === undefined) return;
-  next();
-  setImmediate(releaseOneByOne, waiting);
 }
 
 /** Whether the log has changes of users that are not applied yet. */

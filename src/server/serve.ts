@@ -54,6 +54,7 @@ import { openSecurity, type Security } from "./tls/security.ts";
 import { announceReady } from "./ready.ts";
 import { watchSpace } from "./space-watch.ts";
 import { openGate } from "./open-gate.ts";
+import { createRequestLayer } from "./requests.ts";
 
 export interface ServeOptions {
   readonly config: Config;
@@ -92,10 +93,11 @@ export async function serve(given: ServeOptions): Promise<Running> {
   const gate = new Gate();
   let parts: Parts | null = null;
   const { turns, monitoring } = startMeasuring(options);
+  const requests = createRequestLayer(log, turns, monitoring.metrics);
   const clients = new ClientListener(gate, {
     config,
     log,
-    turns,
+    requests,
     monitoring,
     connectionsMax: affordable(wantedConnections, options.files).clients,
     cluster: () => (parts === null ? null : publicClusterId(parts)),
@@ -105,7 +107,8 @@ export async function serve(given: ServeOptions): Promise<Running> {
   const releasePeerPort = await reserveAll(config.peerListen, "--peer-listen");
   const onJoining = () => void (gate.waitsFor = "a member to let this node join");
   const { onRemoved, finished } = onRemoval(() => ({ parts, gate }), options);
-  parts = await assemble({ ...options, turns, monitoring, onRemoved, onJoining, releasePeerPort });
+  const hooks = { onRemoved, onJoining, releasePeerPort };
+  parts = await assemble({ ...options, turns, requests, monitoring, ...hooks });
   await options.confirmOpenPorts(parts, log);
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
@@ -327,7 +330,7 @@ function startReports(
   };
   const tellStatus = () => log.info(statusLine(opened.node.status(), service.storeStatus()));
   const { statusSeconds, autoCompaction } = config;
-  const compaction = { ...parts, node: opened.node, clock: nodeClock };
+  const compaction = { ...parts, node: opened.node, scheduler: service.scheduler };
   askAll();
   return [
     announceReady(() => options.gate.service !== null && parts.leaders.leader !== null, log),

@@ -19,7 +19,7 @@ const PERIODIC_INTERVAL_MS_MAX = 3_600_000;
 
 /** Every node records revisions, so that a new leader keeps the schedule. Returns how to stop. */
 export function startAutoCompaction(
-  { node, store, leaders, clock }: Omit<CompactionDeps, "retention">,
+  { node, store, leaders, scheduler: { clock } }: Omit<CompactionDeps, "retention">,
   { mode, keep }: CompactionPolicy,
 ): () => void {
   const intervalMs =

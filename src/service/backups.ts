@@ -3,23 +3,28 @@ import { FIRST_KEY } from "../kv/key.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import { Shares } from "../lib/shares.ts";
 import type { RaftNode } from "../node/node.ts";
-import type { FrozenState } from "../node/ports.ts";
 import type { SavedSnapshot } from "../node/snapshots.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import type { Call, ReadCall } from "../request/call.ts";
 import type { Clock } from "../lib/clock.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { Freshness, HowRead } from "../cluster/read-barrier.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
+import { cancelled } from "../request/scope.ts";
+import { nextSlice } from "../request/slices.ts";
 
 /** A backup keeps old versions in memory until it ends. One client can have two of these. */
 export const BACKUPS_MAX = 3;
 
 /** An immutable view of the whole state. */
-export interface Backup extends HowRead, FrozenState {
+export interface Backup extends HowRead {
   /** The revision of this state. */
   readonly revision: number;
   /** The size of the versions that were replaced since: the backup keeps them in memory. */
   replacedBytes(): number;
+  /** Encodes one piece in each slice. Rejects if the backup is released before its end. */
+  pieces(): AsyncGenerator<Uint8Array, void>;
+  release(): void;
 }
 
 /** A backup that the nodes have made by themselves. */
@@ -36,6 +41,7 @@ export interface BackupDeps {
   readonly store: KvStore;
   readonly freshness: Pick<Freshness, "reach" | "refreshRights">;
   readonly clock: Clock;
+  readonly scheduler: Scheduler;
   readonly permissions: Permissions;
 }
 
@@ -50,12 +56,13 @@ export class Backups {
   }
 
   /**
-   * Begins a backup, which must be released. Rejects with OVERLOADED if there are too many backups,
-   * of this client or in all, and with NOT_READY if nothing was ever written.
+   * Begins a backup. It is released with the scope of the call at the latest. Rejects with
+   * OVERLOADED if there are too many backups, of this client or in all, and with NOT_READY if
+   * nothing was ever written.
    */
   async begin(call: ReadCall): Promise<Backup> {
     const { client } = call;
-    const { store, clock, freshness, permissions } = this.#deps;
+    const { store, scheduler, freshness, permissions } = this.#deps;
     if (!this.#shares.hasRoom(client)) {
       const count = this.#shares.taken;
       const text = `this node makes ${count} backups already: wait, or ask another node`;
@@ -66,10 +73,13 @@ export class Backups {
       if (call.consistency === "stale") await freshness.refreshRights(call);
       const how = await freshness.reach(call);
       // `freeze` would do all postponed work of the store at once.
-      while (!store.settle()) await new Promise<void>((resolve) => clock.defer(resolve));
+      while (!store.settle()) await nextSlice(scheduler, "a backup");
       return await permissions.operate(call, ["back up"], async () => {
         permissions.authorize(call, { key: FIRST_KEY, end: null, right: "read" });
-        return this.#freeze(client, how);
+        const backup = this.#freeze(client, how);
+        call.scope?.retain(() => backup.replacedBytes());
+        call.scope?.onClose(() => backup.release());
+        return backup;
       });
     } catch (error) {
       this.#shares.give(client);
@@ -98,7 +108,7 @@ export class Backups {
   }
 
   #freeze(client: string, how: HowRead): Backup {
-    const { node, store } = this.#deps;
+    const { node, store, scheduler } = this.#deps;
     const frozen = node.freeze();
     if (frozen === null)
       throw new ServiceError("NOT_READY", "this node has nothing yet to back up");
@@ -108,7 +118,16 @@ export class Backups {
       ...how,
       replacedBytes: () => store.replacedBytes - before,
       revision: store.revision,
-      chunks: () => frozen.chunks(),
+      async *pieces() {
+        const chunks = frozen.chunks();
+        for (;;) {
+          await nextSlice(scheduler, "a backup");
+          if (!isOpen) throw cancelled();
+          const next = chunks.next();
+          if (next.done === true) return;
+          if (next.value.length > 0) yield next.value;
+        }
+      },
       release: () => {
         if (!isOpen) return;
         isOpen = false;

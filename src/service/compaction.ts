@@ -6,36 +6,36 @@ import { encodeCommand } from "../kv/command.ts";
 import type { Retention } from "../kv/retention.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
-import type { Clock, Millis } from "../lib/clock.ts";
-import { ServiceError } from "../request/errors.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
+import type { Call } from "../request/call.ts";
+import { takeTurn } from "../request/slices.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 
 export interface CompactionDeps {
   readonly node: Pick<RaftNode<unknown>, "submit">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
-  readonly clock: Clock;
+  readonly scheduler: Scheduler;
   /** Null: only clients compact the history. */
   readonly retention: Retention | null;
 }
 
 /** The time between two checks, which is short against the minutes that history is kept. */
 const INTERVAL_MS = 1_000;
-/** To free so many changes takes some milliseconds. */
-const PURGE_MAX = 4_096;
-/** The time between two steps. So 400,000 changes a second are freed, more than can be written. */
-const PURGE_MS = 10;
+/** To free so many changes takes about a millisecond. */
+const PURGE_MAX = 2_048;
 
 /** Returns how to stop. */
 export function startCompaction(deps: CompactionDeps): () => void {
-  const { clock, leaders, store } = deps;
+  const { leaders, store } = deps;
+  const clock = deps.scheduler.clockFor("compaction");
   const look = () => {
     if (leaders.leader === leaders.self) compactIfDue(deps);
     stopLooking = clock.after(INTERVAL_MS, look);
   };
   const purge = () => {
     const hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
-    stopPurging = clock.after(hasMore ? PURGE_MS : INTERVAL_MS, purge);
+    stopPurging = clock.after(hasMore ? 0 : INTERVAL_MS, purge);
   };
   let stopLooking = clock.after(INTERVAL_MS, look);
   let stopPurging = clock.after(INTERVAL_MS, purge);
@@ -47,15 +47,11 @@ export function startCompaction(deps: CompactionDeps): () => void {
 
 /** Resolves when this node has freed all compacted history. Rejects with a ServiceError. */
 export async function whenPurged(
-  { store, clock }: Pick<CompactionDeps, "store" | "clock">,
-  deadline: Millis,
+  { store, scheduler }: Pick<CompactionDeps, "store" | "scheduler">,
+  call: Call,
 ): Promise<void> {
-  while (store.purge(PURGE_MAX) === PURGE_MAX) {
-    if (clock.now() >= deadline) {
-      throw new ServiceError("READ_TIMEOUT", "the compacted history is not freed yet");
-    }
-    await new Promise<void>((resolve) => clock.after(PURGE_MS, resolve));
-  }
+  do await takeTurn(scheduler, call);
+  while (store.purge(PURGE_MAX) === PURGE_MAX);
 }
 
 /**

@@ -22,16 +22,14 @@ export class Gate {
   #isStopping = false;
 
   /**
-   * The node runs, so requests are served from now on. The callers of `whenStarted` go on one by
-   * one, each after `defer`: hundreds of connections at once would block the event loop.
+   * The node runs, so requests are served from now on. Each caller of `whenStarted` goes on after
+   * `defer`: hundreds of connections at once would block the event loop.
    */
   serve(service: KvService, defer = (run: () => void) => run()): void {
     this.#service = service;
-    const releaseNext = () => {
-      this.#untilStarted.shift()?.();
-      if (this.#untilStarted.length > 0) defer(releaseNext);
-    };
-    defer(releaseNext);
+    for (let left = this.#untilStarted.length; left > 0; left--) {
+      defer(() => this.#untilStarted.shift()?.());
+    }
   }
 
   /** Calls `run` at once, or when the node has started. */

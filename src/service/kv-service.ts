@@ -4,7 +4,7 @@ import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import type { PlainCommand, Quota } from "../kv/command.ts";
 import type { ClusterIds } from "../kv/format.ts";
 import type { Lease } from "../kv/leases.ts";
-import type { Done } from "../kv/result.ts";
+import { type Done, resultBytes } from "../kv/result.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import type { LeaseId } from "../kv/version.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -29,14 +29,20 @@ import type { Leadership, LeaderWatch } from "../cluster/leader-watch.ts";
 import { Renewals, startExpiry } from "./leases.ts";
 import { mustFit, type ServiceLimits } from "./limits.ts";
 import { Load } from "../cluster/load.ts";
-import { Locks } from "./locks.ts";
+import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "../cluster/members.ts";
 import { QuotaKeeper } from "../cluster/quota-keeper.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
-import { refusalError, watchRefused } from "./refusals.ts";
+import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import { shortage, SpaceAlarm } from "../cluster/space.ts";
 import { RequestLimit } from "./request-limit.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
+import type { Txn } from "../kv/operation.ts";
+import { isReadOnly } from "../kv/txn.ts";
+import { Scheduler } from "../lib/scheduler.ts";
+import { workBytes } from "../request/limits.ts";
+import { checkEstimate } from "../request/slices.ts";
+import { returnedBytes } from "./estimates.ts";
 
 export type ServedNode = BackupDeps["node"] &
   FreshnessDeps["node"] &
@@ -51,6 +57,8 @@ export interface KvServiceDeps extends Addresses {
   /** The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
+  /** Left out: the service has its own, as there is no front end to share it with. */
+  readonly scheduler?: Scheduler;
   readonly limits: ServiceLimits;
   scrubStatus(): ScrubStatus;
   /** The capacity of this node. */
@@ -101,11 +109,15 @@ export interface Check {
   readonly why?: string | null;
 }
 
+/** The memory of a watch besides the bounds of its range. */
+const WATCH_BYTES = 1024;
+
 /**
  * All operations that a node offers to clients. Every promise settles by the deadline of its call.
  * It rejects with a ServiceError, which says whether a write may have been applied.
  */
 export class KvService {
+  readonly scheduler: Scheduler;
   readonly reads: Reads;
   readonly locks: Locks;
   readonly members: Members;
@@ -124,18 +136,22 @@ export class KvService {
   readonly audit: AuditLog | null;
   readonly #deps: KvServiceDeps;
   readonly #freshness: Freshness;
+  readonly #writer: Writer;
   readonly #renewals: Renewals;
   #isCaughtUp = false;
   readonly #untilCaughtUp: (() => void)[] = [];
   #isStopped = false;
 
   constructor(deps: KvServiceDeps) {
-    const { node, store, leaders, clock, limits, capacity, audit, signedTokens } = deps;
+    const { node, store, leaders, clock, limits, capacity, audit } = deps;
     const { callTimeoutMs, requestsPerSecond } = limits;
     this.#deps = deps;
     this.audit = audit;
     const hasLeader = () => leaders.leader !== null;
-    this.watches = new WatchHub({ store, clock, hasLeader, limits: limits.watches });
+    const { scheduler = new Scheduler(clock) } = deps;
+    this.scheduler = scheduler;
+    const sliced = scheduler.clockFor("watches");
+    this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: limits.watches });
     leaders.update(node.status());
     const readIndexes = readIndexCalls({ ...deps, callTimeoutMs });
     const freshness = new Freshness({ ...deps, readIndexes, load: this.load });
@@ -143,8 +159,11 @@ export class KvService {
     const forwarding = forwardCalls({ ...deps, callTimeoutMs });
     const spaceAlarm = new SpaceAlarm(store, clock);
     this.spaceAlarm = spaceAlarm;
+    const permissions = new Permissions({ store, audit });
+    this.permissions = permissions;
     const writer = new Writer({
       ...deps,
+      permissions,
       freshness,
       forwarding,
       spaceAlarm,
@@ -152,17 +171,9 @@ export class KvService {
       limits: limits.writes,
     });
     this.#renewals = new Renewals({ writer, clock });
-    const permissions = new Permissions({ store, writer, audit });
-    this.permissions = permissions;
-    const shared = {
-      node,
-      store,
-      freshness,
-      clock,
-      permissions,
-      signedTokens,
-      sessionMs: limits.sessionMs,
-    };
+    this.#writer = writer;
+    const { sessionMs } = limits;
+    const shared = { ...deps, freshness, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.locks = new Locks(shared);
     this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });
@@ -172,7 +183,7 @@ export class KvService {
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
     this.consistencyCheck = new ConsistencyCheck({
       store,
-      clock,
+      scheduler,
       term: () => node.status().term,
       capacity,
     });
@@ -196,7 +207,7 @@ export class KvService {
     };
     lead();
     const stopListening = leaders.listen(lead);
-    const stopCompaction = startCompaction({ ...this.#deps, retention });
+    const stopCompaction = startCompaction({ ...this.#deps, retention, scheduler: this.scheduler });
     const stopExpiry = startExpiry(this.#deps);
     void this.#catchUpAfterStart();
     return () => {
@@ -224,10 +235,21 @@ export class KvService {
     mustFit(command, this.#deps.limits.valueBytesMax);
     const { idempotencyKey: key, deadline } = call;
     const whole = key === null ? command : ({ type: "once", key, command } as const);
-    const result = await this.permissions.write(whole, call, deadline);
+    const reserved = call.scope?.reserve(
+      workBytes(returnedBytes(this.#deps.store, command)),
+      deadline,
+    );
+    if (reserved) await reserved;
+    const result = await this.#writer.propose(whole, call, deadline);
     if (!result.ok) throw refusalError(result);
+    if (result.txn !== undefined) checkEstimate(call, resultBytes(result), noMemoryForResult);
     const lease = result.current?.lease;
     return lease === undefined ? result : { ...result, ...this.reads.expiryOf(lease) };
+  }
+
+  /** A transaction without writes runs as a read, and takes no entry of the log. */
+  txn(txn: Txn, call: Call): Promise<Done> {
+    return isReadOnly(txn) ? this.reads.txn(txn, call) : this.write({ type: "txn", ...txn }, call);
   }
 
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
@@ -242,8 +264,8 @@ export class KvService {
   }
 
   /** Resolves when this node has freed all compacted history. */
-  whenPurged({ deadline }: Call): Promise<void> {
-    return whenPurged(this.#deps, deadline);
+  whenPurged(call: Call): Promise<void> {
+    return whenPurged({ store: this.#deps.store, scheduler: this.scheduler }, call);
   }
 
   /** Renews a lease. Null: there is no such lease. */
@@ -256,7 +278,8 @@ export class KvService {
 
   /**
    * Watches this node's own state, which may be behind that of other nodes. The sink is not called
-   * before the next iteration of the event loop. Throws ServiceError.
+   * before the next iteration of the event loop. The watch ends with the scope of the call at the
+   * latest. Throws ServiceError.
    */
   watch(options: WatchOptions, call: Call): Watch {
     const watch = this.openWatch(options, call);
@@ -269,12 +292,26 @@ export class KvService {
     const { permissions } = this;
     const need = needFor(options.selection, "read");
     permissions.authorize(call, need);
-    return this.watches.open({
+    const { key, end } = options.selection;
+    const release = call.scope?.keep(WATCH_BYTES + 2 * (key.length + (end?.length ?? 0)));
+    if (release === null) return "TOO_MANY";
+    const watch = this.watches.open({
       ...options,
       client: call.client,
       isPermitted: () => permissions.refusalOf(call, need) === null,
       endsAt: this.#endOf(call),
     });
+    if (typeof watch === "string") {
+      release?.();
+      return watch;
+    }
+    const close = () => {
+      release?.();
+      cancel?.();
+      watch.close();
+    };
+    const cancel: (() => void) | undefined = call.scope?.onClose(close);
+    return { ...watch, close };
   }
 
   /** When the token of the call ends, if it is one for programs: the others last while in use. */

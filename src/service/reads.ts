@@ -1,16 +1,21 @@
 /** Reads of this node's state. Each read sees the state at one revision. */
-import { must } from "../lib/assert.ts";
 import { uint64Of } from "../lib/bytes.ts";
-import type { Clock } from "../lib/clock.ts";
-import type { RangeResult } from "../kv/answer.ts";
+import type { Selection } from "../kv/answer.ts";
 import { FIRST_KEY, type Key } from "../kv/key.ts";
 import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import type { Need } from "../kv/auth/users.ts";
 import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
 import type { Txn } from "../kv/operation.ts";
 import type { Query } from "../kv/query.ts";
-import type { IncrementalRead, Item, ListRange, Page, PageLimits } from "../kv/range.ts";
-import type { Done } from "../kv/result.ts";
+import {
+  complete,
+  type IncrementalRead,
+  type Item,
+  type ListRange,
+  type Page,
+  type PageLimits,
+} from "../kv/range.ts";
+import { type Done, resultBytes } from "../kv/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { KeyValue, LeaseId, Metadata } from "../kv/version.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -20,7 +25,10 @@ import { ServiceError } from "../request/errors.ts";
 import type { Freshness, HowRead } from "../cluster/read-barrier.ts";
 import { ContentHash } from "./node-content-hash.ts";
 import { mustHave, refusalError } from "./refusals.ts";
-import { SlicedReads } from "./sliced-reads.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
+import { listBytes, WINDOW_BYTES, workBytes } from "../request/limits.ts";
+import { checkEstimate, inSlices, takeTurn } from "../request/slices.ts";
+import { rangeBytes, returnedBytes } from "./estimates.ts";
 
 export interface RangeAt {
   readonly range: ListRange;
@@ -72,20 +80,18 @@ export interface ReadsDeps {
   readonly store: KvStore;
   readonly freshness: Freshness;
   readonly permissions: Permissions;
-  readonly clock: Clock;
+  readonly scheduler: Scheduler;
 }
 
 /** To judge so many takes a millisecond at most. */
 const LEASES_AT_ONCE = 256;
 
-/** Promises reject with a ServiceError. Long reads run in slices, and take turns. */
+/** Promises reject with a ServiceError. Long reads reserve their memory, and run in slices. */
 export class Reads {
   readonly #deps: ReadsDeps;
-  readonly #turns: SlicedReads;
 
   constructor(deps: ReadsDeps) {
     this.#deps = deps;
-    this.#turns = new SlicedReads(deps.clock);
   }
 
   /** Waits until this node's state is new enough for the call, and permits what it needs. */
@@ -114,10 +120,20 @@ export class Reads {
     wanted: RangeAt & { readonly limits: PageLimits },
     call: ReadCall,
   ): Promise<Listing<PageWithExpiry>> {
-    const need = toReadAll(wanted.range);
+    const { store } = this.#deps;
+    const { range, limits } = wanted;
+    const need = toReadAll(range);
+    const memory = () => {
+      const bytes = rangeBytes(store, { key: range.start, end: range.end }, limits.entries);
+      return workBytes(Math.min(bytes, limits.bytes));
+    };
     const { found: page, ...listing } = await this.#read(
-      { call, revision: wanted.revision, needs: [need] },
-      (revision) => this.#deps.store.readPage({ ...wanted, revision }),
+      { call, revision: wanted.revision, needs: [need], memory },
+      (revision) => store.readPage({ ...wanted, revision }),
+    );
+    checkEstimate(
+      call,
+      bytesOf(page.items) + page.prefixes.reduce((sum, { length }) => sum + length, 0),
     );
     const items = page.items.map((item) => this.withExpiry(item));
     return { ...listing, found: { ...page, items } };
@@ -132,22 +148,43 @@ export class Reads {
   }
 
   /** Answers a query. Fails if the keys and values have more than `bytesMax` bytes together. */
-  async query(query: Query, bytesMax: number, call: ReadCall): Promise<Listing<RangeResult>> {
-    if (query.end === undefined && query.revision === undefined) return this.#ask(query, call);
-    const { revision: at = null } = query;
+  async query(query: Query, bytesMax: number, call: ReadCall): Promise<Listing<Selection>> {
+    const { store } = this.#deps;
+    const { revision: at = null, limit, countOnly } = query;
+    if (query.end === undefined && at === null) {
+      // One key as it is now needs no slices, and is never too large.
+      const { consistency, lastContactMs, storeRevision } = await this.reached(
+        call,
+        needFor(query, "read"),
+      );
+      const found = complete(store.answer(query, store.revision, Number.POSITIVE_INFINITY));
+      return {
+        found: found as Selection,
+        revision: store.revision,
+        storeRevision,
+        consistency,
+        lastContactMs,
+      };
+    }
+    const memory = () => {
+      if (countOnly) return 0;
+      const { count } = store.sumsOf(query);
+      // Any write since may have deleted a key. `checkEstimate` covers those that deleted many.
+      const most = count + (at === null ? 0 : Math.max(0, store.revision - at));
+      return listBytes(limit === 0 ? most : Math.min(limit, most));
+    };
     const { found, ...listing } = await this.#read(
-      { call, revision: at, needs: [needFor(query, "read")] },
-      (revision) => this.#deps.store.answer(query, revision, bytesMax),
+      { call, revision: at, needs: [needFor(query, "read")], memory },
+      (revision) => store.answer(query, revision, bytesMax),
     );
     if (found === null) throw tooLarge(bytesMax);
+    checkEstimate(call, listBytes(found.versions.length));
+    if (found.bytes > WINDOW_BYTES) {
+      // The result keeps its versions alive, even if they are replaced and compacted meanwhile.
+      const before = store.replacedBytes;
+      call.scope?.retain(() => Math.min(found.bytes, Math.abs(store.replacedBytes - before)));
+    }
     return { ...listing, found };
-  }
-
-  /** Answers a query about one key as it is now: as fast as `get`, and always small enough. */
-  async #ask(query: Query, call: ReadCall): Promise<Listing<RangeResult>> {
-    const reading = await this.reached(call, needFor(query, "read"));
-    const found = must(this.#deps.store.read(query, 1), "a query about one key has one result");
-    return { ...reading, found, revision: reading.storeRevision };
   }
 
   /** Returns a result for each key, in their order; null: there is no such key. */
@@ -156,11 +193,17 @@ export class Reads {
     call: ReadCall,
   ): Promise<Listing<readonly (WithExpiry<KeyValue> | null)[]>> {
     const needs = wanted.keys.map((key) => needFor({ key }, "read"));
+    const { store } = this.#deps;
+    const memory = () => {
+      const bytes = wanted.keys.reduce((sum, key) => sum + rangeBytes(store, { key }), 0);
+      return workBytes(Math.min(bytes, wanted.bytesMax));
+    };
     const { found, ...listing } = await this.#read(
-      { call, revision: wanted.revision, needs },
-      (revision) => this.#deps.store.readKeys({ ...wanted, revision }),
+      { call, revision: wanted.revision, needs, memory },
+      (revision) => store.readKeys({ ...wanted, revision }),
     );
     if (found === null) throw tooLarge(wanted.bytesMax);
+    checkEstimate(call, bytesOf(found));
     return { ...listing, found: found.map((each) => each && this.withExpiry(each)) };
   }
 
@@ -176,19 +219,23 @@ export class Reads {
 
   /** Runs a transaction that has no writes in either branch. */
   async txn(txn: Txn, call: Call): Promise<Done> {
-    const { freshness, store, permissions } = this.#deps;
+    const { freshness, store, permissions, scheduler } = this.#deps;
     await freshness.catchUp(call);
+    const command = { type: "txn", ...txn } as const;
+    await takeTurn(scheduler, call, workBytes(returnedBytes(store, command)));
     permissions.authorize(call, "user");
     const result = store.readTxn(txn, userOf(call));
-    permissions.recordResult(call, { type: "txn", ...txn }, result);
+    permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);
+    checkEstimate(call, resultBytes(result));
     return result;
   }
 
   /** A lease and some of its keys; null: no keys. Resolves to null if there is no such lease. */
   async lease(id: LeaseId, keys: KeyPageLimits | null, call: Call): Promise<LeaseReading | null> {
     await this.#deps.freshness.catchUp(call);
-    const { store, permissions } = this.#deps;
+    const { store, permissions, scheduler } = this.#deps;
+    if (keys !== null) await takeTurn(scheduler, call);
     permissions.authorize(call, "user");
     const lease = store.leases.get(id);
     if (lease === null) return null;
@@ -200,8 +247,10 @@ export class Reads {
   /** Lists leases from an id on, sorted by id. */
   async leases(from: LeaseId, limit: number, call: Call): Promise<readonly Lease[]> {
     await this.#deps.freshness.catchUp(call);
-    this.#deps.permissions.authorize(call, "user");
-    return this.#turns.run(this.#leasesFrom(from, limit, call), call.deadline);
+    const { store, permissions, scheduler } = this.#deps;
+    await takeTurn(scheduler, call, listBytes(Math.min(limit, store.leases.size)));
+    permissions.authorize(call, "user");
+    return inSlices(scheduler, call, this.#leasesFrom(from, limit, call));
   }
 
   *#leasesFrom(from: LeaseId, limit: number, call: Call): IncrementalRead<readonly Lease[]> {
@@ -237,17 +286,23 @@ export class Reads {
   }
 
   async #read<Found>(
-    { call, revision, needs }: AnyRead,
+    { call, revision, needs, memory }: AnyRead,
     read: (revision: number) => IncrementalRead<Found>,
   ): Promise<Listing<Found>> {
     const how = await this.reached(call);
-    const { store, permissions } = this.#deps;
-    const slices = function* () {
-      // Other reads come first, and the right may be taken until then.
-      permissions.authorize(call, ...needs);
-      return yield* readAt(store, revision, read);
+    const { store, permissions, scheduler } = this.#deps;
+    await takeTurn(scheduler, call, memory?.());
+    // Until its turn, the client may have lost the right, and the revision may be compacted.
+    permissions.authorize(call, ...needs);
+    const storeRevision = store.revision;
+    const at = revision ?? storeRevision;
+    mustHave(store, at);
+    return {
+      ...how,
+      found: await inSlices(scheduler, call, read(at)),
+      revision: at,
+      storeRevision,
     };
-    return { ...how, ...(await this.#turns.run(slices(), call.deadline)) };
   }
 }
 
@@ -256,22 +311,16 @@ interface AnyRead {
   /** Null: the present one. */
   readonly revision: number | null;
   readonly needs: readonly Need[];
+  /** Estimates the memory for the result and its response. Left out: they are small. */
+  readonly memory?: () => number;
 }
 
 function toReadAll({ start, end }: ListRange): Need {
   return { key: start, end, right: "read" };
 }
 
-/** Checks the revision when the first slice runs, as it may be compacted until then. */
-function* readAt<Found>(
-  store: KvStore,
-  revision: number | null,
-  read: (revision: number) => IncrementalRead<Found>,
-): IncrementalRead<Omit<Listing<Found>, keyof HowRead>> {
-  const storeRevision = store.revision;
-  const at = revision ?? storeRevision;
-  mustHave(store, at);
-  return { found: yield* read(at), revision: at, storeRevision };
+function bytesOf(items: readonly (Item | null)[]): number {
+  return items.reduce((sum, item) => sum + (item?.key.length ?? 0) + (item?.value?.length ?? 0), 0);
 }
 
 function tooLarge(bytesMax: number): ServiceError {

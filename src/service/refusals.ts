@@ -94,6 +94,12 @@ export function noSpace(): ServiceError {
   return new ServiceError("NO_SPACE", NO_SPACE);
 }
 
+/** The write is applied, so the error must not say that it was refused. */
+export function noMemoryForResult(): ServiceError {
+  const text = "this node has no memory for the response: read the result of the write";
+  return new ServiceError("COMMIT_TIMEOUT", text);
+}
+
 /** The error contains the present version of the key, so that the client need not read it. */
 export function conditionFailed(
   code: "VERSION_MISMATCH" | "KEY_NOT_FOUND" | "PRECONDITION_FAILED",

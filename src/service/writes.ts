@@ -3,7 +3,7 @@
  * from this node's own state when that applies the entry. If a write fails, the client learns
  * whether it may have been applied: "not applied" is only said if that is certain, now and later.
  */
-import { decodeCommand, encodeCommand } from "../kv/command.ts";
+import { decodeCommand, encodeCommand, type Once, type PlainCommand } from "../kv/command.ts";
 import { formatOf } from "../kv/format.ts";
 import { withOldTtl } from "../kv/old-ttl.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
@@ -20,8 +20,11 @@ import type { Forwarded, LeaderCalls } from "../cluster/leader-calls.ts";
 import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Load } from "../cluster/load.ts";
-import { noSpace } from "./refusals.ts";
+import { accessRefused, isAboutUsers, noSpace } from "./refusals.ts";
 import type { SpaceAlarm } from "../cluster/space.ts";
+import { userOf } from "../request/call.ts";
+import type { Actor, Permissions } from "./auth/permissions.ts";
+import { checkedReplay } from "./replays.ts";
 
 /** Limits for the writes in progress. More waiting writes would only use memory. */
 export interface WriteLimits {
@@ -40,6 +43,7 @@ export interface WriterDeps {
   readonly limits: WriteLimits;
   readonly spaceAlarm: Pick<SpaceAlarm, "rearm">;
   readonly load: Load;
+  readonly permissions: Permissions;
 }
 
 /**
@@ -69,6 +73,26 @@ export class Writer {
   /** Refuses a command that older members cannot read. Null: all can, as far as this node knows. */
   refusalOf(command: Uint8Array): ServiceError | null {
     return isReadable(command, this.#deps.store) ? null : tooNew();
+  }
+
+  /**
+   * Writes a command in the name of its author, by whose rights it is judged when it is applied.
+   * Rejects as `write` does, and also if the command is forbidden.
+   */
+  async propose(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
+    const { permissions } = this.#deps;
+    permissions.authorize(actor, "user");
+    const author = userOf(actor);
+    const applied = this.write(
+      encodeCommand(author === null ? command : { type: "as", author, command }),
+      deadline,
+    );
+    const plain = command.type === "once" ? command.command : command;
+    const written =
+      plain === command ? applied : applied.then((result) => checkedReplay(plain, result));
+    const result = await permissions.recordWrite(actor, plain, written);
+    if (result.ok || !isAboutUsers(result.code)) return result;
+    throw accessRefused(result.code, author?.user);
   }
 
   /**

@@ -12,7 +12,7 @@ test("a node that starts tells its health at once, and other calls wait", async 
   const outcomes = [Health.method.check, Health.method.watch, KV.method.range].map((method) => {
     const admitted = access.admit(method, { credentials: {}, client: "" });
     const later = new Promise((resolve) => setImmediate(resolve, "waits"));
-    return Promise.race([admitted.then(() => "admitted"), later]);
+    return Promise.race([Promise.resolve(admitted).then(() => "admitted"), later]);
   });
   expect(await Promise.all(outcomes)).toEqual(["admitted", "admitted", "waits"]);
 });

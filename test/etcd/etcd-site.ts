@@ -9,10 +9,9 @@ import { etcdApi } from "../../src/etcd/api.ts";
 import { Backend } from "../../src/etcd/backend.ts";
 import { addGateway } from "../../src/etcd/gateway.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
-import { ClientMemory } from "../../src/request/memory.ts";
 import { Site } from "../http/site.ts";
 import type { LabOptions } from "../service/lab.ts";
+import { rpcMethodsOf } from "../../src/etcd/call.ts";
 
 const HOST = "127.0.0.1";
 
@@ -21,18 +20,18 @@ export type EtcdSite = Awaited<ReturnType<typeof startEtcdSite>>;
 /** Close it in the end, which fails if `fatal` was called. */
 export async function startEtcdSite(options: LabOptions = {}) {
   const { site, lab, node } = await Site.alone({ lab: options });
-  const { app, gate, fatal } = site;
+  const { app, gate, fatal, requests, receiveBody } = site;
   const backend = new Backend({ gate, cluster: () => "test" });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
-  const memory = new ClientMemory({ bytesMax: 2 ** 28, patienceMs: 10_000 }, nodeClock);
-  const shared = { methods, memory, access: new CallAccess(gate) };
-  const grpc = new GrpcServer({ ...shared, onWork() {}, fatal });
-  addGateway(app, { ...shared, gate, metrics: async () => new Uint8Array() });
+  const shared = { methods, requests, access: new CallAccess(gate) };
+  const grpc = new GrpcServer({ methods: rpcMethodsOf(methods, shared) });
+  addGateway(app, { ...shared, gate, receiveBody, metrics: async () => new Uint8Array() });
   await app.ready();
   const listener = createServer({ noDelay: true }, (socket) => grpc.accept(socket));
   const [grpcPort, port] = [await listen(listener), await site.listen()];
   return {
     service: node.service,
+    site,
     methods,
     fatal,
     /** A connection for gRPC. */

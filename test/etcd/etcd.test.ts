@@ -268,7 +268,7 @@ describe("a call is refused", () => {
     expect(await large.ended()).toMatchObject({ code: RESOURCE_EXHAUSTED });
     const INTERNAL = 13;
     const broken = client.open(KV.method.put);
-    broken.stream.write(Uint8Array.of(0, 0, 0, 0, 2, 0xff, 0xff));
+    broken.stream.end(Uint8Array.of(0, 0, 0, 0, 2, 0xff, 0xff));
     expect(await broken.ended()).toMatchObject({ code: INTERNAL });
     const zipped = client.open(KV.method.put, { "grpc-encoding": "snappy" });
     expect(await zipped.ended()).toMatchObject({ code: UNIMPLEMENTED });

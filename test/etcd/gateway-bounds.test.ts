@@ -5,6 +5,7 @@ import { createInterface } from "node:readline";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type LabOptions, putOf, within } from "../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
+import { text } from "node:stream/consumers";
 
 const MIB = 1024 * 1024;
 const ALL = { key: btoa("\0"), range_end: btoa("\0") };
@@ -21,26 +22,30 @@ async function post(site: EtcdSite, path: string, messages: readonly object[]) {
   return response as IncomingMessage;
 }
 
-/** The beginnings of the first lines, as a stream may never end. */
+/** The first lines, as a stream may never end. */
 async function linesOf(response: IncomingMessage, count: number): Promise<string[]> {
   const lines: string[] = [];
   for await (const line of createInterface(response)) {
-    if (lines.push(line.slice(0, 300)) === count) break;
+    if (lines.push(line) === count) break;
   }
   return lines;
 }
 
-test("an answer or a revision that is too large for one text is refused", async () => {
+test("a large response has its length, and a large revision is one line", async () => {
   const site = await started();
   const value = new Uint8Array(MIB);
-  for (let at = 0; at < 65; at++) {
+  for (let at = 0; at < 20; at++) {
     await site.service.write({ ...putOf(`${at}`, ""), value }, within(60_000));
   }
-  const refusal = expect.stringMatching(/"code":8,.*too large for JSON/);
-  expect(await linesOf(await post(site, "kv/range", [ALL]), 1)).toEqual([refusal]);
+  const range = await post(site, "kv/range", [ALL]);
+  const body = await text(range);
+  expect(Number(range.headers["content-length"])).toBe(body.length);
+  expect(JSON.parse(body).kvs).toHaveLength(20);
   const watch = await post(site, "watch", [{ create_request: { ...ALL, prev_kv: true } }]);
   await post(site, "kv/deleterange", [ALL]);
-  expect(await linesOf(watch, 2)).toEqual([expect.stringContaining("created"), refusal]);
+  const [, deletes = ""] = await linesOf(watch, 2);
+  const { events } = JSON.parse(deletes).result;
+  expect(events.map(({ prev_kv }) => atob(prev_kv.value).length)).toEqual(Array(20).fill(MIB));
 });
 
 test("a body may have a BOM, and invalid UTF-8 is refused", async () => {

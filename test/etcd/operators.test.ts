@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { afterEach, expect, test } from "vitest";
 import { Backend } from "../../src/etcd/backend.ts";
 import { clusterHandlers } from "../../src/etcd/cluster.ts";
-import type { CallContext } from "../../src/grpc/exchange.ts";
+import type { CallContext } from "../../src/etcd/exchange.ts";
 import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
 import {
   AlarmRequest_AlarmAction as Action,
@@ -22,7 +22,7 @@ const LONG_MS = 3_600_000;
 const nothing = () => {};
 const context = (): CallContext => {
   const call = within(15_000);
-  return { call, needsLeader: false, checkRoom: nothing, onClose: nothing };
+  return { call, needsLeader: false, onClose: nothing };
 };
 const added = create(MemberAddRequestSchema, { peerURLs: ["http://n9.test:5001"] });
 

@@ -2,30 +2,24 @@
 import { createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
-import { type Handlers, type Served, served } from "../../src/grpc/exchange.ts";
+import { type Handlers, type Served, served } from "../../src/etcd/exchange.ts";
 import { frameOf } from "../../src/grpc/frames.ts";
 import { KV, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
-import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
 import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
+import { rpcMethodsOf } from "../../src/etcd/call.ts";
+import { testLayer } from "../request/layer.ts";
 
 async function listening(methods: Iterable<readonly [string, Served]>, gate = new Gate()) {
-  const memory = new ClientMemory({ bytesMax: 1_000_000, patienceMs: 60_000 }, nodeClock);
-  const server = new GrpcServer({
-    methods: new Map(methods),
-    access: new CallAccess(gate),
-    memory,
-    onWork() {},
-    fatal(error) {
-      throw error;
-    },
-  });
+  const requests = testLayer({ bytesMax: 2_000_000, patienceMs: 60_000 });
+  const { memory } = requests;
+  const access = new CallAccess(gate);
+  const server = new GrpcServer({ methods: rpcMethodsOf(new Map(methods), { requests, access }) });
   const [port] = await freePorts(1);
   const listener = createServer((socket) => server.accept(socket)).listen(port, "127.0.0.1");
   onTestFinished(() => void listener.close());
@@ -103,25 +97,15 @@ async function deafCall(responseBytes: number) {
   return { connection, memory, ask, handled: () => handled };
 }
 
-test("requests that wait behind an unread response count as memory, and have a limit", async () => {
-  const { connection, memory, ask, handled } = await deafCall(100_000);
+test("a stream whose responses are not read handles no more requests", async () => {
+  const { connection, memory, ask, handled } = await deafCall(200_000);
   ask(1, 1);
   await until("the response waits", () => handled() === 1);
-  ask(10, 3_000);
-  await until("the requests are counted", () => memory.bytes > 200_000);
-  ask(55, 3_000);
-  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1);
+  ask(1, 1_000);
+  await until("the requests are counted", () => memory.bytes > 300_000);
+  connection.socket.destroy();
   await until("its memory is free", () => memory.bytes === 0);
   expect(handled()).toBe(1);
-});
-
-test("many small responses that are not read count as memory, and have a limit", async () => {
-  const { connection, memory, ask } = await deafCall(10);
-  ask(1, 500);
-  await until("they are counted", () => memory.bytes > 100_000);
-  ask(1, 3_000);
-  await until("the call is aborted", () => connection.resets(ENHANCE_YOUR_CALM) === 1);
-  await until("its memory is free", () => memory.bytes === 0);
 });
 
 test("what is sent while a call waits to be let in counts as memory", async () => {
@@ -133,6 +117,6 @@ test("what is sent while a call waits to be let in counts as memory", async () =
   const payload = callHeaders("/etcdserverpb.KV/Put");
   connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
   const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };
-  connection.send(...Array<Frame>(4).fill(data));
+  connection.send({ ...data, payload: Buffer.of(0, 0, 1, 0, 0) }, ...Array<Frame>(4).fill(data));
   await until("it is counted", () => memory.bytes > 50_000);
 });

@@ -1,12 +1,11 @@
 /** Large answers and bodies: made and read piece by piece, while others are served. */
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { LargeJson, PIECE_CHARS } from "../../src/http/json-pieces.ts";
-import { LargeWork } from "../../src/http/large-work.ts";
+import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
 import { JSON_OUTSIDE_BYTES_MAX } from "../../src/lib/json-outline.ts";
-import { Turns } from "../../src/lib/turns.ts";
 import type { Lab } from "../service/lab.ts";
 import { failureIn, Site } from "./site.ts";
+import { PIECE_BYTES } from "../../src/request/limits.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -26,6 +25,7 @@ describe("JSON in pieces", () => {
         { depthSize: "small" },
         leaf,
         fc.array(tie("value")),
+        fc.array(tie("value")).map((items) => new LazyArray(items, (item) => [item])),
         fc.dictionary(fc.string(), fc.option(tie("value"), { nil: undefined })),
       ),
     }));
@@ -39,62 +39,7 @@ describe("JSON in pieces", () => {
   test("has no piece that is much larger than the others, whatever the characters", () => {
     const pieces = piecesOf({ items: [{ value: worst(MIB) }, { value: worst(MIB) }] });
     expect(pieces.length).toBeGreaterThan(40);
-    for (const piece of pieces) expect(piece.length).toBeLessThan(2 * PIECE_CHARS);
-  });
-});
-
-describe("large work", () => {
-  /** Does so many steps of so many bytes, and tells of each. */
-  function* steps(
-    name: string,
-    { count, bytes }: { count: number; bytes: number },
-    done: string[],
-  ) {
-    for (let step = 1; step <= count; step++) {
-      done.push(`${name}${step}`);
-      yield bytes;
-    }
-    done.push(`${name} ended`);
-  }
-
-  test("goes on in the next turn, and each task has its share", async () => {
-    const work = new LargeWork(new Turns(Date.now, Date.now));
-    const done: string[] = [];
-    work.run("a", steps("a", { count: 3, bytes: MIB }, done));
-    work.run("b", steps("b", { count: 1, bytes: MIB }, done));
-    const seen: string[] = [];
-    for (let turn = 1; turn <= 5; turn++) {
-      await new Promise(setImmediate);
-      seen.push(done.splice(0).join());
-    }
-    expect(seen).toEqual(["a1", "b1", "a2", "b ended,a3", "a ended"]);
-  });
-
-  test("what is small shares a turn", async () => {
-    const work = new LargeWork(new Turns(Date.now, Date.now));
-    const done: string[] = [];
-    for (const name of ["a", "b"]) work.run(name, steps(name, { count: 2, bytes: KIB }, done));
-    await new Promise(setImmediate);
-    expect(done).toEqual(["a1", "b1", "a2", "b2", "a ended", "b ended"]);
-  });
-
-  test("what has to wait keeps nobody else waiting", async () => {
-    const work = new LargeWork(new Turns(Date.now, Date.now));
-    const done: string[] = [];
-    let goOn = () => {};
-    const waiting = function* () {
-      yield (run: () => void) => {
-        goOn = run;
-      };
-      done.push("waited");
-    };
-    work.run("a", waiting());
-    work.run("b", steps("b", { count: 1, bytes: KIB }, done));
-    await new Promise(setImmediate);
-    expect(done).toEqual(["b1", "b ended"]);
-    goOn();
-    await new Promise(setImmediate);
-    expect(done).toEqual(["b1", "b ended", "waited"]);
+    for (const piece of pieces) expect(piece.length).toBeLessThan(2 * PIECE_BYTES);
   });
 });
 
@@ -150,20 +95,17 @@ describe("over a network", () => {
     }
   });
 
-  test("many answers that are no larger than a piece share no turn", async () => {
-    await site.ask("/v1/kv/medium", { method: "PUT", body: { value: "v".repeat(200 * KIB) } });
-    const perTurn: number[] = [];
-    const pieces = vi.spyOn(LargeJson.prototype, "pieces").mockImplementation(function* () {
-      if ((perTurn.at(-1) ?? 0) === 0) setImmediate(() => perTurn.push(0));
-      perTurn.push((perTurn.pop() ?? 0) + 1);
-      yield "v".repeat(200 * KIB);
-    });
-    const body = { success: [{ get: { key: "medium" } }] };
-    const ask = () => site.ask("/v1/txn", { method: "POST", body });
-    const replies = await Promise.all(Array.from({ length: 20 }, ask));
+  test("a response is encoded once, unless its JSON is much larger than its data", async () => {
+    await site.ask("/v1/kv/plain", { method: "PUT", body: { value: "v".repeat(900 * KIB) } });
+    const pieces = vi.spyOn(LargeJson.prototype, "pieces");
+    const passes = [];
+    for (const key of ["plain", "large/a"]) {
+      const { headers, text } = await site.askOverTcp(`/v1/kv/${key}`);
+      expect(Number(headers["content-length"])).toBe(Buffer.byteLength(text));
+      passes.push(pieces.mock.calls.splice(0).length);
+    }
     pieces.mockRestore();
-    expect(replies.map(({ status }) => status)).toEqual(replies.map(() => 200));
-    expect(Math.max(...perTurn)).toBeLessThanOrEqual(2);
+    expect(passes).toEqual([1, 2]);
   });
 
   test("a HEAD has the headers, and no body", async () => {

@@ -11,13 +11,9 @@ import { PARAMETERS } from "../../dev/openapi/parameters.ts";
 import packageJson from "../../package.json" with { type: "json" };
 import { PACKAGE_FILES, UI_FOLDER } from "../../src/http/asset-files.ts";
 import { STATUS_CODES } from "../../src/http/errors.ts";
-import { LargeWork } from "../../src/http/large-work.ts";
 import { Responder } from "../../src/http/responses.ts";
 import { addRoutes } from "../../src/http/server.ts";
-import { Turns } from "../../src/lib/turns.ts";
-import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { Lab } from "../service/lab.ts";
 import { described } from "./openapi-check.ts";
 import { errorIn, Site } from "./site.ts";
@@ -266,12 +262,7 @@ async function servedRoutes(): Promise<string[]> {
     overview: () => null,
     etcdVersion: "3.7.4",
   };
-  const work = new LargeWork(new Turns(Date.now, Date.now));
-  const responder = new Responder(
-    { name: "n1", gate },
-    new ClientMemory({ bytesMax: 1, patienceMs: 1 }, nodeClock),
-    work,
-  );
+  const responder = new Responder({ name: "n1", gate });
   addRoutes(app, { gate, responder }, about);
   await app.ready();
   await app.close();

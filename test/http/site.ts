@@ -11,15 +11,14 @@ import type { AccessRules } from "../../src/http/access.ts";
 import { type ClientServerLimits, clientServerLimits } from "../../src/http/limits.ts";
 import { createClientServer } from "../../src/http/server.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
-import { Turns } from "../../src/lib/turns.ts";
 import type { Listener } from "../../src/net/listener.ts";
-import { nodeClock } from "../../src/lib/node-clock.ts";
-import { ClientMemory } from "../../src/request/memory.ts";
 import { Gate } from "../../src/service/gate.ts";
 import type { Overviews } from "../../src/cluster/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
 import { overviewsOf } from "../service/overviews.ts";
 import { closed, eventually } from "../eventually.ts";
+import { Histogram } from "../../src/lib/histogram.ts";
+import { testLayer } from "../request/layer.ts";
 
 export interface Question {
   readonly method?: "GET" | "HEAD" | "PUT" | "POST" | "DELETE" | "PATCH" | "OPTIONS";
@@ -42,15 +41,20 @@ export class Site {
   #port: Promise<number> | null = null;
   readonly gate = new Gate();
   #overviews: Overviews | null = null;
-  /** Told of bugs. */
+  readonly requests;
+  /** All that the server has. */
+  readonly routes: { method: string; url: string }[] = [];
+  readonly receiveBody;
+  /** Called with each contained exception. `close` fails if there was one. */
   readonly fatal = vi.fn<(error: unknown) => void>();
 
   constructor(
     name: string,
-    { memoryBytesMax: bytesMax = 256 * 1024 * 1024, ...limits }: SiteLimits = {},
+    { memoryBytesMax: bytesMax = 512 * 1024 * 1024, ...limits }: SiteLimits = {},
     access: Partial<AccessRules> = {},
   ) {
     const { patienceMs } = { ...clientServerLimits, ...limits };
+    this.requests = testLayer({ bytesMax, patienceMs, onError: this.fatal });
     const server = createClientServer({
       about: {
         name,
@@ -58,18 +62,21 @@ export class Site {
         version: "1.2.3",
         cluster: () => "test",
         longTurn: () => null,
+        loopDelay: new Histogram(1),
         overview: () => this.#overviews?.read() ?? null,
         etcdVersion: "3.7.4",
       },
-      turns: new Turns(Date.now, Date.now),
-      statsOf: () => new RequestStats(),
+      statsOf: (method, url) => {
+        this.routes.push({ method, url });
+        return new RequestStats();
+      },
       gate: this.gate,
       limits: { ...clientServerLimits, ...limits },
-      memory: new ClientMemory({ bytesMax, patienceMs }, nodeClock),
+      requests: this.requests,
       access: { hosts: [], allowPrivateHosts: true, origins: [], ...access },
-      fatal: this.fatal,
     });
     this.app = server.app;
+    this.receiveBody = server.receiveBody;
     this.listener = server.listener;
   }
 
@@ -138,7 +145,7 @@ export class Site {
 }
 
 export interface SiteLimits extends Partial<ClientServerLimits> {
-  /** For all that clients leave unread. */
+  /** The memory budget for requests. */
   readonly memoryBytesMax?: number;
 }
 

@@ -14,6 +14,11 @@ export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 /** A performance warning. A busy machine can cause one at any time. */
 const LONG_TURN = /^the event loop was held for/;
 
+/** Throws if a node has logged a contained exception. In a listener, that fails the whole run. */
+export function refuseInternalError(line: string): void {
+  if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
+}
+
 /** The environment without settings, and without extra authorities, which slow down each start. */
 export function cleanEnv(): NodeJS.ProcessEnv {
   const isKept = (name: string) => !/^(QUORATE_|NODE_EXTRA_CA_CERTS$)/.test(name);
@@ -56,7 +61,9 @@ export class NodeProcess {
     this.#child = child;
     if (child.stdout === null || child.stderr === null) throw new Error("no pipes");
     createInterface(child.stdout).on("line", (line) => {
-      this.lines.push(JSON.parse(line) as LogLine);
+      const parsed = JSON.parse(line) as LogLine;
+      this.lines.push(parsed);
+      refuseInternalError(line);
     });
     child.stderr.setEncoding("utf8").on("data", (text: string) => {
       this.stderr += text;

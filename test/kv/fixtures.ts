@@ -2,7 +2,7 @@
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import type { RangeResult } from "../../src/kv/answer.ts";
+import { itemOf, type RangeResult } from "../../src/kv/answer.ts";
 import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import type { Condition } from "../../src/kv/compare.ts";
 import { type Key, keyOf } from "../../src/kv/key.ts";
@@ -56,7 +56,9 @@ export function ask(
 ): RangeResult {
   const range = start === undefined ? prefixRange(key("")) : { key: start };
   const query = { limit: 0, keysOnly: false, countOnly: false, ...range, ...given };
-  return must(run(store.answer(query, revision, 1e9)), "it is not too large");
+  const found = must(run(store.answer(query, revision, 1e9)), "it is not too large");
+  const items = found.versions.map((version) => itemOf(version, query));
+  return { items, count: found.count, more: found.more };
 }
 
 /** Does all the slices, with `between` after each but the last. */

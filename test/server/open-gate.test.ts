@@ -3,6 +3,9 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { encodeCommand, type Command } from "../../src/kv/command.ts";
 import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
+import { eventually } from "../eventually.ts";
 
 const ELECTION_MS = 500;
 const LONG_MS = 100 * ELECTION_MS;
@@ -17,7 +20,10 @@ function start(command: Command, lastContactMs: number | null, bytesMax?: number
   const whenCaughtUp = (run: () => void) => {
     catchUp = run;
   };
-  const service = { whenCaughtUp, raftStatus: () => ({ lastContactMs }) };
+  // Each slice uses up the time of its iteration.
+  let now = 0;
+  const scheduler = new Scheduler({ ...nodeClock, now: () => (now += 5) });
+  const service = { scheduler, whenCaughtUp, raftStatus: () => ({ lastContactMs }) };
   const gate = new Gate();
   openGate(gate, { opened: { raft }, service } as never, ELECTION_MS);
   return { gate, catchUp: () => catchUp() };
@@ -31,7 +37,7 @@ test("requests wait until the node has caught up, and after a while are told why
   const quick = start(clock, 0);
   const wait = quick.gate.catchingUp?.();
   quick.catchUp();
-  vi.advanceTimersToNextTimer();
+  await vi.advanceTimersByTimeAsync(1);
   await wait;
   expect(quick.gate.open()).toBe(quick.gate.service);
   expect(gate.catchingUp).not.toBe(null);
@@ -42,16 +48,15 @@ test("requests wait until the node has caught up, and after a while are told why
   expect(gate.open()).toBe(gate.service);
 });
 
-test("those that have waited go on one by one, as together they would hold the loop", async () => {
+test("those that have waited go on in slices, as together they would hold the loop", async () => {
+  vi.useRealTimers();
   const { gate, catchUp } = start(clock, 0);
-  const gone: string[] = [];
-  for (const name of ["a", "b", "c"]) void gate.catchingUp?.().then(() => gone.push(name));
+  let gone = 0;
+  for (let i = 0; i < 100; i++) void gate.catchingUp?.().then(() => gone++);
   catchUp();
-  vi.advanceTimersToNextTimer();
-  await Promise.resolve();
-  expect(gone).toEqual(["a"]);
-  await vi.advanceTimersByTimeAsync(LONG_MS);
-  expect(gone).toEqual(["a", "b", "c"]);
+  for (let i = 0; i < 3; i++) await new Promise(setImmediate);
+  expect(gone).toBeOneOf([1, 2, 3]);
+  await eventually(() => expect(gone).toBe(100));
 });
 
 test("connections that have waited are accepted one by one, and all at a stop", async () => {

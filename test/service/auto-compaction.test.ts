@@ -14,7 +14,7 @@ function nodeWith(policy: CompactionPolicy) {
   let timer = () => {};
   const clock = { now: () => now, after: (_ms: number, run: () => void) => void (timer = run) };
   const node = { submit: ([bytes]: Uint8Array[]) => store.apply(bytes, 0) };
-  startAutoCompaction({ node, store, leaders, clock } as never, policy);
+  startAutoCompaction({ node, store, leaders, scheduler: { clock } } as never, policy);
   /** Lets time pass, with one write each second if `isBusy`. */
   const pass = (seconds: number, isBusy = true) => {
     for (let second = 0; second < seconds; second++) {

@@ -22,7 +22,7 @@ describe("a backup", () => {
       const backup = await node.service.backups.begin(linearizable());
       await leader.service.write(putOf("k", "after"), within());
       await node.service.reads.get(keyFor("k"), null, linearizable());
-      const { meta, store } = contentOf(bytesOfBackup(backup));
+      const { meta, store } = contentOf(await bytesOfBackup(backup));
       backup.release();
       expect(backup.revision).toBe(revision);
       expect(store.revision).toBe(revision);
@@ -43,7 +43,7 @@ describe("a backup", () => {
     await service.write(putOf("k", "v"), within());
     const { index } = await service.backups.save(within());
     const backup = await service.backups.begin(stale());
-    const { meta, store: copy } = contentOf(bytesOfBackup(backup));
+    const { meta, store: copy } = contentOf(await bytesOfBackup(backup));
     backup.release();
     expect(meta.index).toBe(index);
     expect(node.status().applied).toBe(index);

@@ -20,6 +20,7 @@ import {
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
 import { patch } from "../kv/patch.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
 
 const term = 7 as Term;
 const [n1, n2, n3, n4, n5] = ["n1", "n2", "n3", "n4", "n5"] as NodeId[] as [
@@ -93,7 +94,7 @@ class Members {
       const store = new KvStore();
       const consistencyCheck = new ConsistencyCheck({
         store,
-        clock,
+        scheduler: new Scheduler(clock),
         term: () => term,
         capacity: () => NO_QUOTA,
       });

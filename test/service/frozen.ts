@@ -4,7 +4,6 @@ import { KvStore } from "../../src/kv/store.ts";
 import type { SnapshotMeta } from "../../src/raft/types.ts";
 import type { Backup } from "../../src/service/backups.ts";
 import { SnapshotScanner } from "../../src/storage/snapshot-format.ts";
-import { drain } from "../kv/fixtures.ts";
 
 /** How many views of a store are frozen now, and were at most. */
 export interface Views {
@@ -30,8 +29,8 @@ export function watchViews(store: KvStore): Views {
 }
 
 /** All the bytes of a backup. */
-export function bytesOfBackup(backup: Backup): Uint8Array {
-  return Buffer.concat(drain(backup.chunks()));
+export async function bytesOfBackup(backup: Backup): Promise<Uint8Array> {
+  return Buffer.concat(await Array.fromAsync(backup.pieces()));
 }
 
 /** What is in a backup. Throws MalformedError where it is not whole. */

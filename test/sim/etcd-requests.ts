@@ -8,7 +8,7 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import { Backend } from "../../src/etcd/backend.ts";
-import type { CallContext } from "../../src/grpc/exchange.ts";
+import type { CallContext } from "../../src/etcd/exchange.ts";
 import { kvHandlers } from "../../src/etcd/kv.ts";
 import {
   Compare_CompareResult as Result,
@@ -26,7 +26,8 @@ import {
   TxnRequestSchema,
   TxnResponseSchema,
 } from "../../src/etcd/proto/etcd_pb.ts";
-import { asRpcError, Code } from "../../src/grpc/status.ts";
+import { asRpcError } from "../../src/etcd/errors.ts";
+import { Code } from "../../src/grpc/status.ts";
 import { keyOf, prefixEnd } from "../../src/kv/key.ts";
 import { bytesOfKey } from "../../src/etcd/messages.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
@@ -45,6 +46,7 @@ import type {
 } from "../checker/history.ts";
 import type { Ending } from "./requests.ts";
 import type { Wish } from "./wishes.ts";
+import { bytesOfEncoding } from "../etcd/encodings.ts";
 
 /** Whether etcd has a request for this. It counts nothing, and its leases are made beforehand. */
 export function isKnownToEtcd(wish: Wish): boolean {
@@ -83,8 +85,7 @@ class EtcdClient {
     const gate = new Gate();
     gate.serve(service);
     this.#handlers = kvHandlers(new Backend({ gate, cluster: () => "c" }));
-    const nothing = () => undefined;
-    this.#context = { call, needsLeader: false, onClose: nothing, checkRoom: nothing };
+    this.#context = { call } as CallContext;
   }
 
   ask(wish: Wish): Promise<Ending> {
@@ -190,7 +191,11 @@ class EtcdClient {
 
 /** What the other side gets. */
 function decoded<Of extends DescMessage>(schema: Of, message: MessageInitShape<Of>) {
-  return fromBinary(schema, toBinary(schema, create(schema, message))) as MessageShape<Of>;
+  const bytes =
+    Symbol.iterator in message
+      ? bytesOfEncoding(message)
+      : toBinary(schema, create(schema, message));
+  return fromBinary(schema, bytes) as MessageShape<Of>;
 }
 
 function prefixed(prefix: string) {

@@ -1,13 +1,5 @@
 /** Routes for operators: backups, snapshots, compaction and hashes. */
-import { once } from "node:events";
-import type { ServerResponse } from "node:http";
-import { Readable } from "node:stream";
-import { pipeline } from "node:stream/promises";
-import { setImmediate as nextRound } from "node:timers/promises";
 import { z } from "zod";
-import type { Backup } from "../../service/backups.ts";
-import { type ClientMemory, Holding } from "../../request/memory.ts";
-import { Client } from "../../net/client.ts";
 import { anyParams, readParams, wholeNumber } from "../params.ts";
 import {
   ANY_ERRORS,
@@ -22,9 +14,6 @@ import { jsonAnswer, readHeaders, replayHeaders } from "../responses.ts";
 import { route, SENT } from "../route.ts";
 import { compacted, contentHash, savedSnapshot } from "../openapi/responses.ts";
 import { readCall } from "./long-poll.ts";
-
-/** How often the memory that a backup keeps is checked. */
-const LOOK_MS = 1_000;
 
 export const adminRoutes = [
   route({
@@ -70,23 +59,23 @@ export const adminRoutes = [
     example: { url: "/v1/admin/backup" },
     isStream: true,
     async handle(context) {
-      const { service, request, reply, responder } = context;
+      const { service, scope, request, reply, responder } = context;
       const backup = await service.backups.begin(readCall(context));
-      try {
-        const { revision } = backup;
-        const response = responder.begin(request, reply, {
-          status: 200,
-          headers: {
-            ...readHeaders({ ...backup, storeRevision: revision }),
-            "quorate-revision": String(revision),
-            "content-type": "application/octet-stream",
-            "content-disposition": `attachment; filename="quorate-${revision}.backup"`,
-          },
-        });
-        await send(backup, response, responder.memory);
-      } finally {
-        backup.release();
+      const { revision } = backup;
+      const response = responder.begin(request, reply, {
+        status: 200,
+        headers: {
+          ...readHeaders({ ...backup, storeRevision: revision }),
+          "quorate-revision": String(revision),
+          "content-type": "application/octet-stream",
+          "content-disposition": `attachment; filename="quorate-${revision}.backup"`,
+        },
+      });
+      for await (const piece of backup.pieces()) {
+        if (!scope.response.write(piece)) await scope.response.drained();
       }
+      backup.release();
+      response.end();
       return SENT;
     },
   }),
@@ -132,44 +121,3 @@ export const adminRoutes = [
     },
   }),
 ];
-
-/**
- * Sends the backup as fast as the client reads it. Stops if the connection closes, or if there is
- * no memory for the old versions that the backup keeps.
- */
-async function send(backup: Backup, response: ServerResponse, memory: ClientMemory): Promise<void> {
-  const givenUp = new AbortController();
-  const client = Client.of(response.req.socket);
-  const holding = new Holding(memory, client, () => givenUp.abort());
-  const stopListening = client.whenGone(() => givenUp.abort());
-  const { signal } = givenUp;
-  const timer = setInterval(() => holding.growTo(backup.replacedBytes()), LOOK_MS);
-  try {
-    const bytes = Readable.from(inRounds(backup, signal), { objectMode: false });
-    // In Node.js 22 a response never closes while others of its connection come before it.
-    await Promise.race([pipeline(bytes, response, { signal }), once(signal, "abort")]);
-  } catch (error) {
-    if (!isCutOff(error)) throw error;
-  } finally {
-    clearInterval(timer);
-    stopListening();
-    holding.end();
-  }
-}
-
-/** Whether the connection closed early. The client notices that the end is missing. */
-function isCutOff(error: unknown): boolean {
-  const { code } = error as NodeJS.ErrnoException;
-  return ["ABORT_ERR", "ERR_STREAM_PREMATURE_CLOSE", "ECONNRESET", "EPIPE"].includes(code ?? "");
-}
-
-/** Lets other work run between two pieces. */
-async function* inRounds(backup: Backup, signal: AbortSignal): AsyncGenerator<Uint8Array> {
-  const chunks = backup.chunks();
-  while (!signal.aborted) {
-    const next = chunks.next();
-    if (next.done === true) return;
-    if (next.value.length > 0) yield next.value;
-    await nextRound();
-  }
-}

@@ -11,7 +11,7 @@ import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX, LIST_ENTRIES_DEFAULT } from "../li
 import { anyParams, flag, leaseId, leaseIdText, pageParams, ttl, wholeNumber } from "../params.ts";
 import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
 import { invalid } from "../request.ts";
-import { jsonAnswer, replayHeaders } from "../responses.ts";
+import { jsonAnswer, listAnswer, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, lease, leaseList, leaseWithKeys } from "../openapi/responses.ts";
 import { cursorOf, damaged, keyOfCursor } from "./cursor.ts";
@@ -40,7 +40,7 @@ export const leaseRoutes = [
       const found = await service.reads.leases(from, limit + 1, call);
       const items = found.slice(0, limit).map((one) => describeLease(service, one));
       const next = found[limit];
-      return jsonAnswer({ items, cursor: next === undefined ? null : String(next.id) });
+      return listAnswer({ items, cursor: next === undefined ? null : String(next.id) });
     },
   }),
   route({

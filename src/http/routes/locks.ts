@@ -1,17 +1,17 @@
 /** Locks with fencing tokens. */
 import { createHash, randomBytes } from "node:crypto";
 import { z } from "zod";
-import type { HeldLock, LockState } from "../../service/locks.ts";
-import { Client } from "../../net/client.ts";
+import type { HeldLock, LockState } from "../../service/locks/locks.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { anyParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
 import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
-import { jsonAnswer, replayHeaders } from "../responses.ts";
+import { jsonAnswer, listAnswer, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { lock, lockList, lockState, released } from "../openapi/responses.ts";
 import { cursorOf, keyOfCursor } from "./cursor.ts";
 import { textOf } from "./describe.ts";
+import { LazyArray } from "../json-pieces.ts";
 
 const LOCKS = "/v1/locks";
 const LOCK = `${LOCKS}/{name}`;
@@ -50,7 +50,10 @@ export const lockRoutes = [
       // The cursor is the key that the next page begins with.
       const from = cursor === undefined ? null : keyOfCursor(cursor);
       const { locks, next } = await service.locks.list(from, limit, call);
-      return jsonAnswer({ items: locks.map(describeState), cursor: next && cursorOf(next) });
+      return listAnswer({
+        items: new LazyArray(locks, describeState),
+        cursor: next && cursorOf(next),
+      });
     },
   }),
   route({
@@ -93,17 +96,13 @@ export const lockRoutes = [
     successes: { 200: json(lock) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD", "NO_SPACE"],
     example: { url: "/v1/locks/deploy", body: { owner: "me", ttl: 30 } },
-    async handle({ service, call, path, body, request }) {
+    async handle({ service, call, path, body, scope }) {
       const { owner = nameFor(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
       const gone = new AbortController();
-      const stopListening = Client.of(request.raw.socket).whenGone(() => gone.abort());
-      try {
-        const wanted = { name: nameIn(path), owner, ttlMs, waitMs };
-        const held = await service.locks.acquire(wanted, { ...call, signal: gone.signal });
-        return { ...jsonAnswer(describeLock(held)), headers: replayHeaders(held) };
-      } finally {
-        stopListening();
-      }
+      scope.onClose(() => gone.abort());
+      const wanted = { name: nameIn(path), owner, ttlMs, waitMs };
+      const held = await service.locks.acquire(wanted, { ...call, signal: gone.signal });
+      return { ...jsonAnswer(describeLock(held)), headers: replayHeaders(held) };
     },
   }),
   route({

@@ -3,14 +3,13 @@ import type { FastifyRequest } from "fastify";
 import type { Key } from "../../kv/key.ts";
 import type { KeyRange } from "../../kv/query.ts";
 import type { KeyValue, Metadata } from "../../kv/version.ts";
-import { type Call, callWithin, type ReadCall } from "../../request/call.ts";
+import { type Call, callWithin, type ReadCall, readCallWith } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import { accessRefused, conditionFailed } from "../../service/refusals.ts";
 import { EVENT_KINDS } from "../../watch/selection.ts";
 import type { Sink, WatchFailure } from "../../watch/watcher.ts";
-import { Client } from "../../net/client.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
 import { invalid, preferredWaitMs, type Tag, tagsOf } from "../request.ts";
@@ -40,7 +39,7 @@ export function readCall({
   if (max_stale !== null && consistency !== "stale") {
     throw invalid('the parameter "max_stale" is for reads with consistency=stale');
   }
-  return { ...call, consistency, maxStaleMs: max_stale, minRevision: min_revision };
+  return readCallWith(call, { consistency, maxStaleMs: max_stale, minRevision: min_revision });
 }
 
 /**
@@ -66,10 +65,8 @@ export async function readOrWait(
   const position = { since: since ?? 0, mayBeAhead: true };
   // Each read has the same time as the first one, without the wait between them.
   const timeoutMs = call.deadline - performance.now();
-  const read = () => {
-    const { deadline } = callWithin(timeoutMs);
-    return readKey(service, request, { ...wanted, call: { ...call, ...position, deadline } });
-  };
+  const read = () =>
+    readKey(service, request, { ...wanted, call: renewed({ ...call, ...position }, timeoutMs) });
   const until = performance.now() + waitMs;
   for (;;) {
     // The read sees at least this. A change between the two only means one more round.
@@ -83,9 +80,16 @@ export async function readOrWait(
     // Only the history knows when a key was deleted.
     const from = isDeletion ? since : Math.max(before, since ?? 0);
     const wait = { selection: { key }, since: from, waitMs: leftMs, call } as const;
-    if ((await changeOrQuiet(service, request, wait)) !== null) return { ...found, isKnown: true };
+    if ((await changeOrQuiet(service, wait)) !== null) return { ...found, isKnown: true };
     if (isDeletion) return read();
   }
+}
+
+/** The same call with its whole time again, for the read after a wait. */
+export function renewed(call: ReadCall, timeoutMs: number): ReadCall {
+  const { deadline } = callWithin(timeoutMs);
+  if (call.scope !== undefined) call.scope.deadline = deadline;
+  return { ...call, deadline };
 }
 
 async function readKey(
@@ -124,13 +128,12 @@ interface Wait {
  */
 export function changeOrQuiet(
   service: KvService,
-  request: FastifyRequest,
   { selection, since, waitMs, call }: Wait,
 ): Promise<number | null> {
   return new Promise((resolve, reject) => {
     const finish = (found: number | null | ServiceError) => {
       clearTimeout(timer);
-      stopListening();
+      stopListening?.();
       watch.close();
       if (found instanceof ServiceError) reject(found);
       else resolve(found);
@@ -142,7 +145,7 @@ export function changeOrQuiet(
       () => sink.isOver({ isAhead: service.revision <= since }),
       Math.max(waitMs, 0),
     );
-    const stopListening = Client.of(request.raw.socket).whenGone(() => finish(since));
+    const stopListening = call.scope?.onClose(() => finish(since));
   });
 }
 

@@ -7,7 +7,7 @@ import type { KvService } from "../../service/kv-service.ts";
 import type { Reading } from "../../service/reads.ts";
 import type { ReadCall } from "../../request/call.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
-import { jsonOf } from "../json-pieces.ts";
+import { jsonOf, LazyArray } from "../json-pieces.ts";
 import {
   BATCH_BYTES_MAX,
   BATCH_KEYS_MAX,
@@ -29,7 +29,7 @@ import { type RouteContext, route, type Values } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";
 import { cursorFor, placeOf } from "./cursor.ts";
 import { describe, describedBytes, describeExpiry, describeItem, describeKey } from "./describe.ts";
-import { changeOrQuiet, readCall } from "./long-poll.ts";
+import { changeOrQuiet, readCall, renewed } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
 const listParams = {
@@ -80,9 +80,11 @@ export const manyRoutes = [
     async handle(context) {
       const { service } = context;
       const query = decoded(context.query);
-      const wanted = wantedBy(query, readCall(context));
-      const quiet = await newsOrTimeout({ ...context, query }, wanted);
+      const first = wantedBy(query, readCall(context));
+      const timeoutMs = first.call.deadline - performance.now();
+      const quiet = await newsOrTimeout({ ...context, query }, first);
       if (quiet !== null) return nothingNew(service, quiet);
+      const wanted = { ...first, call: renewed(first.call, timeoutMs) };
       return query.count_only ? countAnswer(service, wanted) : pageAnswer(service, wanted, query);
     },
   }),
@@ -90,7 +92,6 @@ export const manyRoutes = [
     id: "getKeys",
     methods: ["post"],
     path: "/v1/batch/get",
-    isLarge: true,
     tag: "many keys",
     summary: "Read many keys in one view",
     query: { ...readParams, revision: wholeNumber().optional() },
@@ -113,7 +114,10 @@ export const manyRoutes = [
       const reading = await service.reads.getMany(wanted, readCall(context));
       const { found, revision } = reading;
       const answer = () => ({
-        items: found.map((item) => item && { ...describe(item), ...describeExpiry(item) }),
+        items: new LazyArray(
+          found,
+          (item) => item && { ...describe(item), ...describeExpiry(item) },
+        ),
         revision,
       });
       const headers = readHeaders(reading);
@@ -142,7 +146,7 @@ async function newsOrTimeout(
   if (start !== undefined || end !== undefined) throw invalid('"wait" is for a "prefix"');
   const { consistency } = await service.reads.reached({ ...call, mayBeAhead: true });
   const selection = prefixRange(prefix ?? FIRST_KEY);
-  const storeRevision = await changeOrQuiet(service, request, { selection, since, waitMs, call });
+  const storeRevision = await changeOrQuiet(service, { selection, since, waitMs, call });
   return storeRevision === null ? null : { storeRevision, consistency };
 }
 
@@ -176,7 +180,7 @@ async function pageAnswer(
   const { items, prefixes, next } = found;
   const isWhole = cursor === undefined && next === null;
   const answer = () => ({
-    items: items.map((item) => ({ ...describeItem(item), ...describeExpiry(item) })),
+    items: new LazyArray(items, (item) => ({ ...describeItem(item), ...describeExpiry(item) })),
     prefixes: prefixes.map(describePrefix),
     cursor: next === null ? null : cursorFor(range, { revision, position: next }),
     revision,

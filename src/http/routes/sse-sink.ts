@@ -4,9 +4,8 @@ import type { Item } from "../../kv/range.ts";
 import type { Fragment } from "../../watch/batch.ts";
 import type { Watch } from "../../watch/hub.ts";
 import type { Sink, WatchFailure } from "../../watch/watcher.ts";
-import type { ClientMemory } from "../../request/memory.ts";
-import { CountedWrites } from "../counted-writes.ts";
-import { Client } from "../../net/client.ts";
+import { abortResponse } from "../../net/client.ts";
+import type { RequestScope } from "../../request/scope.ts";
 import {
   COMMENT,
   encodeBookmark,
@@ -22,80 +21,63 @@ const LINGER_MS = 5_000;
 /** The head of the response must be sent before `begin`, and nothing else may write to it. */
 export class SseSink implements Sink {
   readonly #response: ServerResponse;
-  readonly #memory: ClientMemory;
-  readonly #writes: CountedWrites;
-  #onRoom = (): void => {};
-  /** While the existing keys are sent, this wakes their sender, and changes are held back. */
-  #wakeListing: (() => void) | null = null;
+  readonly #scope: RequestScope;
+  #watch: Watch | null = null;
+  #isPaused = false;
+  /** While the existing keys are sent, changes are held back. */
+  #isListing = false;
   /** The `synced` event takes the place of the first progress event. */
   #skipsProgress = false;
 
-  constructor(response: ServerResponse, memory: ClientMemory) {
+  constructor(response: ServerResponse, scope: RequestScope) {
     this.#response = response;
-    this.#memory = memory;
-    this.#writes = new CountedWrites(memory, response);
+    this.#scope = scope;
   }
 
-  /** Begins the stream. Tells the watch when the client can take more, and when it is gone. */
+  /** Begins the stream. Tells the watch when the client can take more. */
   begin(watch: Watch): void {
-    const response = this.#response;
-    response.write(STREAM_START);
-    this.#onRoom = () => {
-      this.#wakeListing?.();
-      if (!response.writableNeedDrain) watch.drained();
-    };
-    response.on("drain", this.#onRoom);
-    // In Node.js 22, a response gets no `close` while an earlier one of its connection is open.
-    Client.of(response.req.socket).whenGone(() => {
-      watch.close();
-      this.#wakeListing?.();
-      this.#memory.forget(this.#onRoom);
-    });
+    this.#watch = watch;
+    this.#write(STREAM_START);
   }
 
   /** Sends the keys that exist at `revision`, then `synced`. Call it right after `begin`. */
   async list(pages: AsyncIterable<readonly Item[]>, revision: number): Promise<void> {
-    this.#wakeListing = () => {};
+    const { response } = this.#scope;
+    this.#isListing = true;
     this.#skipsProgress = true;
     for await (const items of pages) {
       if (this.isEnded) return;
-      this.#writes.write(encodeKeys(items));
-      while (!this.isEnded && (this.#response.writableNeedDrain || !this.#hasMemory())) {
-        await new Promise<void>((resolve) => (this.#wakeListing = resolve));
-      }
+      response.write(encodeKeys(items));
+      while (!this.isEnded && response.isFull) await response.drained();
+      this.#scope.settle();
     }
     if (this.isEnded) return;
-    this.#writes.write(encodeBookmark("synced", revision));
-    this.#wakeListing = null;
-    this.#onRoom();
+    response.write(encodeBookmark("synced", revision));
+    this.#isListing = false;
+    this.#pause();
   }
 
   get isEnded(): boolean {
-    return this.#response.writableEnded || this.#response.req.socket.destroyed;
+    return this.#response.writableEnded || this.#scope.isClosed;
   }
 
   hasRoom(): boolean {
-    return this.#wakeListing === null && this.#hasMemory();
-  }
-
-  #hasMemory(): boolean {
-    if (this.#memory.hasRoomFor(Client.of(this.#response.req.socket))) return true;
-    this.#memory.whenRoom(this.#onRoom);
-    return false;
+    if (this.#isListing) return false;
+    return this.#scope.response.hasRoom() || this.#pause();
   }
 
   events(fragment: Fragment): boolean {
-    return this.#writes.write(fragment.encoded(encodeEvents));
+    return this.#write(fragment.encoded(encodeEvents));
   }
 
   progress(revision: number): boolean {
-    const isSkipped = this.#skipsProgress || this.#wakeListing !== null;
+    const isSkipped = this.#skipsProgress || this.#isListing;
     this.#skipsProgress = false;
-    return isSkipped || this.#writes.write(encodeBookmark("progress", revision));
+    return isSkipped || this.#write(encodeBookmark("progress", revision));
   }
 
   keepAlive(): boolean {
-    return this.#writes.write(COMMENT);
+    return this.#write(COMMENT);
   }
 
   fail(failure: WatchFailure): void {
@@ -106,6 +88,22 @@ export class SseSink implements Sink {
   }
 
   abort(): void {
-    this.#response.destroy();
+    abortResponse(this.#response);
+  }
+
+  #write(bytes: Uint8Array): boolean {
+    return this.#scope.response.write(bytes) || this.#pause();
+  }
+
+  /** Resumes the watch when the client takes more. */
+  #pause(): false {
+    if (this.#isPaused) return false;
+    this.#isPaused = true;
+    this.#scope.run(async () => {
+      await this.#scope.response.drained();
+      this.#isPaused = false;
+      this.#watch?.drained();
+    });
+    return false;
   }
 }

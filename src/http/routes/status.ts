@@ -1,5 +1,4 @@
 /** The status of this node. These routes work at any time, and are never forwarded. */
-import { monitorEventLoopDelay } from "node:perf_hooks";
 import { z } from "zod";
 import { NO_QUOTA } from "../../kv/quota.ts";
 import type { Gate } from "../../service/gate.ts";
@@ -10,6 +9,7 @@ import { ANY_ERRORS, AUTH_ERRORS, json, text } from "../openapi/parts.ts";
 import { type Answer, jsonAnswer } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import { status, version } from "../openapi/status-responses.ts";
+import type { Histogram } from "../../lib/histogram.ts";
 
 /** What the status routes need to know about the program. */
 export interface About {
@@ -22,6 +22,8 @@ export interface About {
   readonly cluster: () => string | null;
   /** The longest turn of the event loop in the last minutes; null: none was long. */
   readonly longTurn: () => { readonly ms: number; readonly by: string } | null;
+  /** How late timers are. */
+  readonly loopDelay: Histogram;
   /** Null: the node is starting. */
   readonly overview: () => Promise<Overview> | null;
 }
@@ -31,16 +33,10 @@ function versionOf({ version: own, etcdVersion }: About) {
   return { version: own, api: "v1", etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
 }
 
-type Delay = ReturnType<typeof monitorEventLoopDelay>;
-
-/** How often the event loop's delay is measured. Each time wakes an idle node. */
-const DELAY_RESOLUTION_MS = 100;
 /** The type of answers for people. */
 export const TEXT = { "content-type": "text/plain; charset=utf-8" };
 
 export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
-  const delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS });
-  delay.enable();
   return [
     nodeRoute("/livez", "Whether the process lives", {
       isPublic: true,
@@ -72,7 +68,7 @@ export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
           ...statusOf(service, about),
           removed: gate.removed !== null,
           quarantined: gate.quarantined !== null,
-          loop_delay_ms: delayOf(delay),
+          loop_delay_ms: delayOf(about.loopDelay),
           long_turn: about.longTurn(),
           ready: gate.isReady,
         });
@@ -92,14 +88,10 @@ function readiness(gate: Gate, isVerbose: boolean): Answer {
   return { status: isReady ? 200 : 503, headers: TEXT, body: `${all.join("\n")}\n` };
 }
 
-/** How long the event loop was held, beyond the interval of measuring, since the start. */
-function delayOf(delay: Delay) {
-  const beyond = (ns: number) => Math.max(0, Math.round(ns / 1e6) - DELAY_RESOLUTION_MS);
-  return {
-    p50: beyond(delay.percentile(50)),
-    p99: beyond(delay.percentile(99)),
-    max: beyond(delay.max),
-  };
+/** How long the event loop was held, since the start. */
+function delayOf(delay: Histogram) {
+  const at = (share: number) => Math.round(delay.quantileMs(share));
+  return { p50: at(0.5), p99: at(0.99), max: at(1) };
 }
 
 function statusOf(service: KvService, about: About) {

@@ -2,6 +2,7 @@
 import type { OperationResult } from "../../kv/result.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { describe, describeItem, describeMetadata } from "./describe.ts";
+import { LazyArray } from "../json-pieces.ts";
 
 /** Describes the results of a transaction, which are as large as the store allows. */
 export function describeResults(results: readonly OperationResult[]): unknown[] {
@@ -17,12 +18,12 @@ function describeResult(result: OperationResult): unknown {
     }
     case "delete": {
       const { deleted, previous } = result;
-      const prev = previous.length > 0 && { prev: previous.map(describe) };
+      const prev = previous.length > 0 && { prev: new LazyArray(previous, describe) };
       return { delete: { deleted, ...prev } };
     }
     case "get": {
       const { items, count, more } = result;
-      return { get: { items: items.map(describeItem), count, more } };
+      return { get: { items: new LazyArray(items, describeItem), count, more } };
     }
     case "increment":
       return { increment: { value: result.value, ...describeMetadata(result.current) } };

@@ -1,8 +1,7 @@
 /** Transactions, and the deletion of many keys, which is a transaction too. */
 import { z } from "zod";
-import { type Operation, type Txn } from "../../kv/operation.ts";
+import type { Operation } from "../../kv/operation.ts";
 import { type Done, resultBytes, type OperationResult } from "../../kv/result.ts";
-import { isReadOnly } from "../../kv/txn.ts";
 import { must } from "../../lib/assert.ts";
 import type { Call } from "../../request/call.ts";
 import type { KvService } from "../../service/kv-service.ts";
@@ -53,7 +52,6 @@ export const txnRoutes = [
     id: "transact",
     methods: ["post"],
     path: "/v1/txn",
-    isLarge: true,
     tag: "many keys",
     summary: "Compare, and do all of one list or all of the other",
     description:
@@ -89,7 +87,7 @@ export const txnRoutes = [
       if (fail !== undefined && txn.failure.length > 0) {
         throw invalid('fail=409 cannot be used with operations in "failure"');
       }
-      const done = await run(service, call, txn);
+      const done = await service.txn(txn, call);
       const { revision } = done;
       const { succeeded, results } = must(done.txn, "a transaction has results");
       if (fail !== undefined && !succeeded) {
@@ -102,13 +100,6 @@ export const txnRoutes = [
   }),
 ];
 
-/** A transaction without writes runs as a read, and takes no entry of the log. */
-function run(service: KvService, call: Call, txn: Txn): Promise<Done> {
-  return isReadOnly(txn)
-    ? service.reads.txn(txn, call)
-    : service.write({ type: "txn", ...txn }, call);
-}
-
 /** A transaction of one operation, and the result of that. */
 export async function runOperation<One extends Operation>(
   service: KvService,
@@ -118,7 +109,7 @@ export async function runOperation<One extends Operation>(
   readonly done: Done;
   readonly result: Extract<OperationResult, { readonly type: One["type"] }>;
 }> {
-  const done = await run(service, call, { compares: [], success: [operation], failure: [] });
+  const done = await service.txn({ compares: [], success: [operation], failure: [] }, call);
   const [result] = must(done.txn, "a transaction has results").results;
   // The result of an operation is of its type.
   return { done, result: result as Extract<OperationResult, { readonly type: One["type"] }> };

@@ -21,10 +21,11 @@ import {
   WRITE_ERRORS,
 } from "../openapi/parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
-import { jsonAnswer } from "../responses.ts";
+import { jsonAnswer, listAnswer } from "../responses.ts";
 import { route } from "../route.ts";
 import { describeKeys } from "./describe.ts";
 import * as shapes from "../openapi/user-responses.ts";
+import { LazyArray } from "../json-pieces.ts";
 
 const USERS = "/v1/users";
 const ROLES = "/v1/roles";
@@ -88,7 +89,7 @@ export const userRoutes = [
     example: { url: USERS },
     async handle({ service, call }) {
       const found = await service.users.list(call, ({ users }) => users);
-      return jsonAnswer({ users: found.map(describeUser) });
+      return listAnswer({ users: new LazyArray(found, describeUser) });
     },
   }),
   route({
@@ -100,7 +101,7 @@ export const userRoutes = [
     errors: [...READ_ERRORS, "USER_NOT_FOUND"],
     example: { url: `${USERS}/ann` },
     handle: async ({ service, call, path }) => {
-      return jsonAnswer(describeUser(await service.users.user(nameIn(path, USERS), call)));
+      return listAnswer(describeUser(await service.users.user(nameIn(path, USERS), call)));
     },
   }),
   route({
@@ -115,7 +116,7 @@ export const userRoutes = [
     example: { url: `${USERS}/ann`, body: { password: "a long one", roles: [] } },
     async handle({ service, call, path, body: { roles = null, password = null } }) {
       const changed = await service.users.put(nameIn(path, USERS), { roles, password }, call);
-      return jsonAnswer(describeUser(changed));
+      return listAnswer(describeUser(changed));
     },
   }),
   route({
@@ -143,7 +144,7 @@ export const userRoutes = [
     example: { url: ROLES },
     async handle({ service, call }) {
       const found = await service.users.list(call, ({ roles }) => roles);
-      return jsonAnswer({ roles: found.map(describeRole) });
+      return listAnswer({ roles: new LazyArray(found, describeRole) });
     },
   }),
   route({
@@ -155,7 +156,7 @@ export const userRoutes = [
     errors: [...READ_ERRORS, "ROLE_NOT_FOUND"],
     example: { url: `${ROLES}/app` },
     handle: async ({ service, call, path }) => {
-      return jsonAnswer(describeRole(await service.users.role(nameIn(path, ROLES), call)));
+      return listAnswer(describeRole(await service.users.role(nameIn(path, ROLES), call)));
     },
   }),
   route({
@@ -174,7 +175,7 @@ export const userRoutes = [
     async handle({ service, call, path, body }) {
       const permissions = body.permissions.map(permissionOf);
       const role = { name: byteName(nameIn(path, ROLES)), permissions, isOperator: body.operator };
-      return jsonAnswer(describeRole(await service.users.putRole(role, call)));
+      return listAnswer(describeRole(await service.users.putRole(role, call)));
     },
   }),
   route({
@@ -201,7 +202,7 @@ export const userRoutes = [
     errors: READ_ERRORS,
     example: { url: TOKENS },
     async handle({ service, call }) {
-      return jsonAnswer({ tokens: (await service.users.tokens(call)).map(describeToken) });
+      return listAnswer({ tokens: new LazyArray(await service.users.tokens(call), describeToken) });
     },
   }),
   route({
@@ -287,7 +288,11 @@ function describePermission({ right, key, end }: Permission) {
 }
 
 function describeRole({ name, permissions, isOperator: operator }: Role) {
-  return { name: textOfName(name), permissions: permissions.map(describePermission), operator };
+  return {
+    name: textOfName(name),
+    permissions: new LazyArray(permissions, describePermission),
+    operator,
+  };
 }
 
 function describeUser({ name, roles, passwordHash }: User) {

@@ -9,7 +9,7 @@ import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import { EVENT_KINDS, type EventKind } from "../../watch/selection.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
-import { PIECE_CHARS } from "../json-pieces.ts";
+import { PIECE_BYTES } from "../../request/limits.ts";
 import { LIST_ENTRIES_MAX, TIMEOUT_MAX_MS } from "../limits.ts";
 import { flag, readParams, wholeNumber } from "../params.ts";
 import { events, READ_ERRORS } from "../openapi/parts.ts";
@@ -73,15 +73,15 @@ export function keyWatch(prefix: string): NonNullable<Route["watch"]> {
 
 /** Begins the stream. Throws ServiceError where there cannot be one. */
 async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promise<typeof SENT> {
-  const { service, request, reply, responder, query } = context;
+  const { service, scope, request, reply, responder, query } = context;
   const { selection, since: from, isResumed } = wantedBy(context, target);
   const call = { ...readCall({ call: context.call, query }), mayForward: true };
   const { storeRevision } = await service.reads.reached(
     from === null ? call : { ...resuming(call, from), mayBeAhead: !isResumed },
   );
   const { raw } = reply;
-  if (raw.destroyed) return SENT;
-  const sink = new SseSink(raw, responder.memory);
+  if (scope.isClosed) return SENT;
+  const sink = new SseSink(raw, scope);
   const opened = service.watch({ selection, since: from ?? storeRevision, sink }, call);
   // A watch may be silent for long. The hub closes the connections that are stuck.
   raw.socket?.setTimeout(0);
@@ -101,7 +101,7 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
   sink.begin(opened);
   if (!query.initial || isResumed) return SENT;
   const pages = pagesOf(service, target, { ...call, since: storeRevision });
-  void sink.list(pages, storeRevision).catch((error: unknown) => {
+  await sink.list(pages, storeRevision).catch((error: unknown) => {
     if (!(error instanceof ServiceError)) throw error;
     opened.close();
     if (sink.isEnded) return;
@@ -119,7 +119,7 @@ async function* pagesOf(
   { key, end = keyAfter(key) }: KeyRange,
   call: ReadCall & { readonly since: number },
 ): AsyncGenerator<readonly Item[], void, void> {
-  const limits = { entries: LIST_ENTRIES_MAX, bytes: PIECE_CHARS, isKeysOnly: false };
+  const limits = { entries: LIST_ENTRIES_MAX, bytes: PIECE_BYTES, isKeysOnly: false };
   for (let start: Key | null = key; start !== null; ) {
     const range: ListRange = { start, end, isReverse: false, since: 0, grouping: null };
     const { deadline } = callWithin(TIMEOUT_MAX_MS);

@@ -4,10 +4,8 @@
  * the leader does not lead to a second backup.
  */
 import { Readable } from "node:stream";
-import { setImmediate as nextRound } from "node:timers/promises";
 import { AssertionError } from "../../lib/assert.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
-import type { Turns } from "../../lib/turns.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Backup } from "../../service/backups.ts";
 import { ownCall } from "../../request/call.ts";
@@ -33,7 +31,6 @@ const STALL_MS = 2 * 60_000;
 interface Options {
   readonly config: Config;
   readonly log: Log;
-  readonly turns: Turns;
 }
 
 /** Returns how to stop. */
@@ -163,7 +160,7 @@ class BackupSchedule {
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
     const backup = await service.backups.begin({ ...ownCall(BEGIN_MS), ...read });
     const givenUp = new AbortController();
-    const pieces = new Pieces(backup, this.#options.turns);
+    const pieces = new Pieces(backup);
     const timer = setInterval(() => {
       const why = (this.#rank() ?? rank) > rank ? "it is another node's turn now" : pieces.problem;
       if (why !== null) givenUp.abort(new Error(why));
@@ -179,34 +176,27 @@ class BackupSchedule {
   }
 }
 
-/** The bytes of a backup. Other work runs between two pieces. */
+/** The bytes of a backup, and how its target keeps up. */
 class Pieces {
   readonly #backup: Backup;
-  readonly #turns: Turns;
   #takenAt = performance.now();
 
-  constructor(backup: Backup, turns: Turns) {
+  constructor(backup: Backup) {
     this.#backup = backup;
-    this.#turns = turns;
   }
 
   /** Why the backup has to be given up. Null: all is well. */
   get problem(): string | null {
     if (performance.now() - this.#takenAt > STALL_MS) return "nothing more is taken there";
     // The backup keeps in memory what is replaced meanwhile.
-    const isLarge = this.#backup.replacedBytes() > clientMemoryBytes();
+    const isLarge = this.#backup.replacedBytes() > clientMemoryBytes() / 2;
     return isLarge ? "it is too slow for what is written meanwhile" : null;
   }
 
   async *all(): AsyncGenerator<Uint8Array> {
-    const chunks = this.#backup.chunks();
-    for (;;) {
-      this.#turns.begin("a backup");
-      const next = chunks.next();
-      if (next.done === true) return;
+    for await (const piece of this.#backup.pieces()) {
       this.#takenAt = performance.now();
-      if (next.value.length > 0) yield next.value;
-      await nextRound();
+      yield piece;
     }
   }
 }

@@ -1,6 +1,6 @@
 /** The requests of clients, by gRPC and by HTTP. */
 import type { GrpcServer } from "../../grpc/server.ts";
-import type { Served } from "../../grpc/exchange.ts";
+import type { RpcMethod } from "../../grpc/rpc.ts";
 import { Code } from "../../grpc/status.ts";
 import type { ClientServerOptions } from "../../http/server.ts";
 import { RequestStats } from "../../lib/request-stats.ts";
@@ -14,14 +14,14 @@ interface Kind {
 
 export function addGrpcMetrics(
   metrics: Metrics,
-  methods: ReadonlyMap<string, Served>,
+  methods: ReadonlyMap<string, RpcMethod>,
   server: GrpcServer,
 ): void {
-  const kinds = [...methods.values()].map(({ method, stats }): Kind => {
+  const kinds = [...methods.values()].map(({ service, name, hasResponseStream, stats }): Kind => {
     const labels = {
-      grpc_type: method.methodKind === "unary" ? "unary" : "bidi_stream",
-      grpc_service: method.parent.typeName,
-      grpc_method: method.name,
+      grpc_type: hasResponseStream ? "bidi_stream" : "unary",
+      grpc_service: service,
+      grpc_method: name,
     };
     return { labels, stats };
   });

@@ -3,7 +3,8 @@ import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftNode } from "../../node/node.ts";
-import { callWithin, TIMEOUT_DEFAULT_MS } from "../../request/call.ts";
+import { callWithin } from "../../request/call.ts";
+import { TIMEOUT_DEFAULT_MS } from "../../request/limits.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Freshness } from "../../cluster/read-barrier.ts";
 import { byteName } from "./names.ts";
@@ -11,6 +12,7 @@ import { hashToken } from "./node-secrets.ts";
 import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
 import { type Proof, RememberedProofs } from "./remembered.ts";
+import type { Writer } from "../writes.ts";
 
 /** What a client has sent to show who it is. The first that is there counts. */
 export interface Credentials {
@@ -41,6 +43,7 @@ export interface AuthenticatorDeps {
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly clock: Clock;
   readonly permissions: Permissions;
+  readonly writer: Pick<Writer, "propose">;
 }
 
 export class Authenticator {
@@ -137,12 +140,12 @@ export class Authenticator {
   /** A token that was got for a password lasts for as long as it is used. */
   async #renew(hash: string, author: Author): Promise<void> {
     if (this.#renewing.has(hash)) return;
-    const { permissions, clock } = this.#deps;
+    const { writer, clock } = this.#deps;
     const { deadline, client } = callWithin(TIMEOUT_DEFAULT_MS, clock);
     this.#renewing.add(hash);
     try {
       const change = { type: "renewToken", hash } as const;
-      await permissions.write({ type: "auth", change }, { author, client }, deadline);
+      await writer.propose({ type: "auth", change }, { author, client }, deadline);
     } catch (error) {
       // The next request tries again.
       if (!(error instanceof ServiceError)) throw error;

@@ -3,22 +3,18 @@
  * here. What goes through the log is judged there again, by the state of that moment.
  */
 import type { Need } from "../../kv/auth/users.ts";
-import { type Command, encodeCommand, type Once, type PlainCommand } from "../../kv/command.ts";
+import type { PlainCommand } from "../../kv/command.ts";
 import type { KvResult, KvStore } from "../../kv/store.ts";
-import type { Millis } from "../../lib/clock.ts";
 import { type AuditLog, type Action, actionsOf } from "../audit.ts";
 import { type Call, userOf } from "../../request/call.ts";
 import { type ErrorCode, ServiceError } from "../../request/errors.ts";
-import { accessRefused, isAboutUsers, refusalError } from "../refusals.ts";
-import { checkedReplay } from "../replays.ts";
-import type { Writer } from "../writes.ts";
+import { accessRefused, refusalError } from "../refusals.ts";
 
 /** Who asks. */
 export type Actor = Pick<Call, "author" | "client">;
 
 export interface PermissionsDeps {
   readonly store: Pick<KvStore, "users" | "revision">;
-  readonly writer: Pick<Writer, "write">;
   /** Null: nothing is recorded. */
   readonly audit: AuditLog | null;
 }
@@ -81,26 +77,16 @@ export class Permissions {
     this.#record(actor, actionsOf(command, result), code);
   }
 
-  /** Writes a command in the name of its author. Rejects with a ServiceError if it is forbidden. */
-  async write(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
-    this.authorize(actor, "user");
-    const { writer, audit } = this.#deps;
-    const applied = writer.write(encodeCommand(withAuthor(command, actor)), deadline);
-    const written =
-      command.type === "once"
-        ? applied.then((result) => checkedReplay(command.command, result))
-        : applied;
-    const result = await (audit === null ? written : this.#recorded(written, command, actor));
-    if (result.ok || !isAboutUsers(result.code)) return result;
-    throw accessRefused(result.code, userOf(actor)?.user);
+  /** Records a write in the audit log when its outcome is known. */
+  recordWrite(actor: Actor, command: PlainCommand, written: Promise<KvResult>): Promise<KvResult> {
+    return this.#deps.audit === null ? written : this.#recorded(actor, command, written);
   }
 
   async #recorded(
-    written: Promise<KvResult>,
-    command: PlainCommand | Once,
     actor: Actor,
+    plain: PlainCommand,
+    written: Promise<KvResult>,
   ): Promise<KvResult> {
-    const plain = command.type === "once" ? command.command : command;
     const actions = actionsOf(plain, null);
     const release = this.#deps.audit?.reserve(actions);
     try {
@@ -139,10 +125,4 @@ function actionFor(need: Need): Action | null {
   if (need === "operator") return { action: "operate" };
   if ("user" in need) return { action: "read user", about: need.user };
   return { action: need.right, range: need };
-}
-
-/** The command with its author, by whose rights it is judged when it is applied. */
-function withAuthor(command: PlainCommand | Once, actor: Actor): Command {
-  const author = userOf(actor);
-  return author === null ? command : { type: "as", author, command };
 }

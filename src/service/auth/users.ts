@@ -13,11 +13,17 @@ import { byteName, textOfName, tokenId } from "./names.ts";
 import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-secrets.ts";
 import type { Password } from "./passwords.ts";
 import type { Propagation } from "./propagation.ts";
+import type { Scheduler } from "../../lib/scheduler.ts";
+import { listBytes } from "../../request/limits.ts";
+import { takeTurn } from "../../request/slices.ts";
+import { FIXED } from "../../kv/rules.ts";
+import { cancelled } from "../../request/scope.ts";
 
 export interface UserAdminDeps extends AuthenticatorDeps {
   readonly freshness: Freshness;
   readonly authenticator: Authenticator;
   readonly propagation: Propagation;
+  readonly scheduler: Scheduler;
   readonly sessionMs?: number | undefined;
 }
 
@@ -51,11 +57,11 @@ export class UserAdmin {
 
   /** Resolves when the change holds on all reachable members. Names in it are byte strings. */
   async change(change: AuthChange, call: Call): Promise<void> {
-    const { freshness, permissions, propagation } = this.#deps;
+    const { freshness, writer, propagation } = this.#deps;
     checkChange(change);
     await freshness.admit(call);
     // Without the idempotency key of the call: to make the same change again does no harm.
-    const result = await permissions.write({ type: "auth", change }, call, call.deadline);
+    const result = await writer.propose({ type: "auth", change }, call, call.deadline);
     if (!result.ok) throw refusalError(result);
     // A node catches up by itself when it gets a token that it does not know.
     if (change.type !== "addToken") await propagation.complete(call.deadline);
@@ -126,7 +132,7 @@ export class UserAdmin {
   /** Those that programs have: the client's own, or all for root. */
   async tokens(call: Call): Promise<readonly TokenView[]> {
     const { node, permissions } = this.#deps;
-    const all = await this.#read("user", call, ({ tokens }) => tokens.forPrograms());
+    const all = await this.#readAll("user", call, ({ tokens }) => tokens.forPrograms());
     return all.flatMap(({ hash, user, purpose, endsAt }) => {
       const isHidden = purpose === null || permissions.refusalOf(call, { user }) !== null;
       const leftMs = endsAt - node.clusterTime();
@@ -136,7 +142,7 @@ export class UserAdmin {
   }
 
   async revokeToken(id: string, call: Call): Promise<void> {
-    const all = await this.#read("user", call, ({ tokens }) => tokens.forPrograms());
+    const all = await this.#readAll("user", call, ({ tokens }) => tokens.forPrograms());
     const found = all.find(({ hash }) => tokenId(hash) === id);
     if (found === undefined) throw accessRefused("TOKEN_NOT_FOUND");
     await this.change({ type: "deleteToken", hash: found.hash }, call);
@@ -178,7 +184,7 @@ export class UserAdmin {
     call: Call,
     listOf: (users: KvStore["users"]) => ReadonlyMap<string, Item>,
   ): Promise<readonly Item[]> {
-    const found = await this.#read("root", call, (users) => [...listOf(users).values()]);
+    const found = await this.#readAll("root", call, (users) => [...listOf(users).values()]);
     return found.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
@@ -190,6 +196,19 @@ export class UserAdmin {
   ): Promise<Found> {
     const { store, freshness, permissions } = this.#deps;
     await freshness.catchUp(call);
+    permissions.authorize(call, need);
+    return read(store.users);
+  }
+
+  /** As `#read`, for a list of up to all users, roles or tokens, which waits for its turn. */
+  async #readAll<Found>(
+    need: Need,
+    call: Call,
+    read: (users: KvStore["users"]) => Found,
+  ): Promise<Found> {
+    const { store, freshness, permissions, scheduler } = this.#deps;
+    await freshness.catchUp(call);
+    await takeTurn(scheduler, call, listBytes(FIXED.usersMax));
     permissions.authorize(call, need);
     return read(store.users);
   }
@@ -212,7 +231,11 @@ export class UserAdmin {
       const text = `a password has at most ${PASSWORD_CHARS_MAX} characters`;
       throw new ServiceError("INVALID_PARAM", text);
     }
-    const hash = this.#hashed.then(() => hashPassword(password));
+    const hash = this.#hashed.then(() => {
+      // A queue of requests whose clients are gone would delay the others for minutes.
+      if (call.scope?.isClosed === true) throw cancelled();
+      return hashPassword(password);
+    });
     this.#hashed = hash.catch(() => {});
     return hash;
   }

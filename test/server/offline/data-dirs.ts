@@ -38,7 +38,7 @@ export async function backupIn(folder: string) {
   await write({ type: "compact", revision: 3 });
   const backup = await service.backups.begin(linearizable());
   const file = join(folder, "backup");
-  writeFileSync(file, bytesOfBackup(backup));
+  writeFileSync(file, await bytesOfBackup(backup));
   backup.release();
   await lab.close();
   return { file, store };

@@ -4,29 +4,26 @@
  * fair, and a holder that has crashed loses the lock when its key expires. The create revision of
  * the key is a fencing token: each holder has a greater one than the holders before.
  */
-import type { Once, PlainCommand } from "../kv/command.ts";
-import type { Key } from "../kv/key.ts";
-import type { Compare } from "../kv/compare.ts";
-import type { LeaseChoice, Operation } from "../kv/operation.ts";
-import { prefixRange } from "../kv/query.ts";
-import type { Done, KvResult } from "../kv/result.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { KeyValue } from "../kv/version.ts";
-import type { Clock, Millis } from "../lib/clock.ts";
-import type { Actor, Permissions } from "./auth/permissions.ts";
-import type { Call } from "../request/call.ts";
-import { ServiceError } from "../request/errors.ts";
-import type { Freshness } from "../cluster/read-barrier.ts";
+import type { Once, PlainCommand } from "../../kv/command.ts";
+import type { Key } from "../../kv/key.ts";
+import type { Compare } from "../../kv/compare.ts";
+import type { LeaseChoice, Operation } from "../../kv/operation.ts";
+import { prefixRange } from "../../kv/query.ts";
+import type { Done, KvResult } from "../../kv/result.ts";
+import type { KvStore } from "../../kv/store.ts";
+import type { KeyValue } from "../../kv/version.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Actor, Permissions } from "../auth/permissions.ts";
+import type { Call } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
+import type { Freshness } from "../../cluster/read-barrier.ts";
 import {
   ALL_LOCKS,
   compareOf,
   entering,
   keyFor,
   type LockRequest,
-  LockQueues,
-  type LockQueuesDeps,
   locksFrom,
-  type LockQueue,
   ownerIn,
   prefixOf,
   putOf,
@@ -37,14 +34,21 @@ import {
   wasHeld,
   tooManyKeys,
   tooManyWait,
-} from "./lock-queues.ts";
-import { refusalError } from "./refusals.ts";
+} from "./layout.ts";
+import { refusalError } from "../refusals.ts";
+import type { Scheduler } from "../../lib/scheduler.ts";
+import { workBytes } from "../../request/limits.ts";
+import { takeTurn } from "../../request/slices.ts";
+import type { Writer } from "../writes.ts";
+import { type LockQueue, LockQueues, type LockQueuesDeps } from "./queues.ts";
 
 export interface LocksDeps {
   readonly store: KvStore;
   readonly permissions: Permissions;
   readonly node: LockQueuesDeps["node"];
   readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly writer: Pick<Writer, "propose">;
   readonly freshness: Freshness;
 }
 
@@ -82,7 +86,7 @@ export interface LockList {
 }
 
 /** A lock as its holder names it. */
-export interface Holding {
+export interface LockToken {
   readonly name: string;
   readonly token: number;
 }
@@ -106,15 +110,19 @@ interface Entry {
   readonly revision: number;
 }
 
+/** The size of a lock in a list, if it has long names. */
+const LISTED_LOCK_BYTES = 2 * 1024;
+
 /** Promises reject with a ServiceError. */
 export class Locks {
+  /** Shared with the locks and elections of etcd. */
+  readonly queues: LockQueues;
   readonly #deps: LocksDeps;
-  readonly #queues: LockQueues;
   #isClosed = false;
 
   constructor(deps: LocksDeps) {
     this.#deps = deps;
-    this.#queues = new LockQueues(deps);
+    this.queues = new LockQueues(deps);
   }
 
   /**
@@ -140,7 +148,7 @@ export class Locks {
   /** Ends all waits, as the node stops: keys that nobody waits for would hold up the others. */
   close(): void {
     this.#isClosed = true;
-    this.#queues.wakeAll();
+    this.queues.wakeAll();
   }
 
   async #waitInQueue(
@@ -169,12 +177,13 @@ export class Locks {
       else if (!entry.isOwn && this.#leftMs(own) < until - clock.now()) {
         const ttlMs = Math.ceil(until - clock.now()) + wanted.ttlMs;
         await this.#putSince(own, { kind: "ttl", ttlMs }, wanted);
-      } else if (!(await this.#hasTurn(key, until, signal))) return this.#giveUp(entry, wanted);
+      } else if (!(await this.#hasTurn({ name: wanted.name, key }, until, signal)))
+        return this.#giveUp(entry, wanted);
     }
   }
 
   /** Renews the lock. Rejects with LOCK_HELD if it is not held with this token. */
-  async renew(holding: Holding, ttlMs: number, call: Call): Promise<HeldLock> {
+  async renew(holding: LockToken, ttlMs: number, call: Call): Promise<HeldLock> {
     await this.#deps.freshness.admit(call);
     const terms = this.#termsOf(call);
     const held = await this.#find(holding, terms);
@@ -188,7 +197,7 @@ export class Locks {
    * Releases the lock. With an idempotency key, the stored result says whether the lock was held,
    * and a repeated request releases it if the first one did not get so far.
    */
-  async release(holding: Holding, call: Call): Promise<ReleasedLock> {
+  async release(holding: LockToken, call: Call): Promise<ReleasedLock> {
     await this.#deps.freshness.admit(call);
     const { idempotencyKey } = call;
     const terms = this.#termsOf(call);
@@ -202,7 +211,7 @@ export class Locks {
     return { released, isReplay: checked.isReplay === true };
   }
 
-  async #release(holding: Holding, terms: Terms): Promise<boolean> {
+  async #release(holding: LockToken, terms: Terms): Promise<boolean> {
     const held = await this.#find(holding, terms);
     if (held === null) return false;
     return this.#guarded(sameEntry(held), removalOf(held.key), terms);
@@ -210,6 +219,7 @@ export class Locks {
 
   async state(name: string, call: Call): Promise<LockState> {
     await this.#deps.freshness.catchUp(call);
+    await takeTurn(this.#deps.scheduler, call);
     this.#mustRead(name, call);
     return stateOf(this.#queue(name));
   }
@@ -217,6 +227,7 @@ export class Locks {
   /** Lists locks that are held, from a key on; null: from the first. */
   async list(from: Key | null, limit: number, call: Call): Promise<LockList> {
     await this.#deps.freshness.catchUp(call);
+    await takeTurn(this.#deps.scheduler, call, workBytes(limit * LISTED_LOCK_BYTES));
     // A client can make up a place before all locks, and would learn which keys are there.
     const key = from ?? ALL_LOCKS.key;
     this.#deps.permissions.authorize(call, { ...ALL_LOCKS, key, right: "read" });
@@ -291,7 +302,11 @@ export class Locks {
   /**
    * Resolves to true when the key may be the oldest; false: the time is over or the client gone.
    */
-  #hasTurn(key: Key, until: Millis, signal: AbortSignal | null): Promise<boolean> {
+  #hasTurn(
+    { name, key }: { readonly name: string; readonly key: Key },
+    until: Millis,
+    signal: AbortSignal | null,
+  ): Promise<boolean> {
     const { clock } = this.#deps;
     const leftMs = until - clock.now();
     if (leftMs <= 0) return Promise.resolve(false);
@@ -304,12 +319,12 @@ export class Locks {
       };
       const onGone = () => finish(false);
       const stopTimer = clock.after(leftMs, () => finish(false));
-      const stopWaiting = this.#queues.whenTurn(key, () => finish(true));
+      const stopWaiting = this.queues.whenTurn(prefixOf(name), key, () => finish(true));
       signal?.addEventListener("abort", onGone);
     });
   }
 
-  async #find({ name, token }: Holding, terms: Terms): Promise<KeyValue | null> {
+  async #find({ name, token }: LockToken, terms: Terms): Promise<KeyValue | null> {
     await this.#deps.freshness.caughtUp(this.#deadline(terms));
     this.#mustRead(name, terms);
     const { oldest } = this.#queue(name);
@@ -332,7 +347,7 @@ export class Locks {
   }
 
   #write(command: PlainCommand | Once, terms: Terms): Promise<KvResult> {
-    return this.#deps.permissions.write(command, terms, this.#deadline(terms));
+    return this.#deps.writer.propose(command, terms, this.#deadline(terms));
   }
 
   /** Who wants a lock learns who holds it. */
@@ -364,7 +379,7 @@ export class Locks {
   }
 
   #queueNow(name: string): LockQueue | null {
-    return this.#queues.at(prefixOf(name));
+    return this.queues.at(prefixOf(name));
   }
 }
 

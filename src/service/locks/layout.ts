@@ -1,17 +1,15 @@
-/** The queues of locks: who holds a lock, who waits for it, and whose turn it is. */
-import { must } from "../lib/assert.ts";
-import { DeletedRange } from "../kv/deleted-range.ts";
-import { isKeySize, type Key, keyOf, prefixEnd } from "../kv/key.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { PlainCommand } from "../kv/command.ts";
-import type { Compare } from "../kv/compare.ts";
-import { prefixRange } from "../kv/query.ts";
-import type { LeaseChoice, Operation } from "../kv/operation.ts";
-import type { Done } from "../kv/result.ts";
-import { isLive, type KeyValue } from "../kv/version.ts";
-import type { RaftNode } from "../node/node.ts";
-import { asIndex } from "../raft/types.ts";
-import { ServiceError } from "../request/errors.ts";
+/** The keys of Quorate's own locks, and the commands that change them. */
+import { must } from "../../lib/assert.ts";
+import { isKeySize, type Key, keyOf, prefixEnd } from "../../kv/key.ts";
+import type { KvStore } from "../../kv/store.ts";
+import type { PlainCommand } from "../../kv/command.ts";
+import type { Compare } from "../../kv/compare.ts";
+import { prefixRange } from "../../kv/query.ts";
+import type { LeaseChoice, Operation } from "../../kv/operation.ts";
+import type { Done } from "../../kv/result.ts";
+import type { KeyValue } from "../../kv/version.ts";
+import { ServiceError } from "../../request/errors.ts";
+import { type LockQueue, QUEUE_KEYS_MAX, queueAt } from "./queues.ts";
 
 const PREFIX = "locks/";
 const ALL = keyOf(Buffer.from(PREFIX));
@@ -19,128 +17,10 @@ export const ALL_LOCKS = prefixRange(ALL);
 /** So many clients may hold or want one lock. Nodes that let clients in at once may exceed it. */
 export const QUEUE_MAX = 1_000;
 /**
- * A longer queue is not read, as to read this one takes a millisecond already. It can only be so
- * long if clients put other keys there.
- */
-const QUEUE_KEYS_MAX = 10_000;
-/**
  * More than the owner of any request has. Clients can put larger values into queues, and a list of
  * those would not fit into one answer.
  */
 const OWNER_BYTES_MAX = 1_024;
-
-/** The state of a lock's queue. */
-export interface LockQueue {
-  /** The oldest key, whose owner holds the lock. Null: the queue is empty. */
-  readonly oldest: KeyValue | null;
-  /** The number of keys. */
-  readonly count: number;
-}
-
-export interface LockQueuesDeps {
-  readonly store: Pick<KvStore, "revision" | "compactRevision" | "changesFrom" | "read" | "listen">;
-  readonly node: Pick<RaftNode<unknown>, "whenReached" | "status">;
-}
-
-/** The callbacks of this node's waiting clients, by their keys. */
-type Waiting = Map<Key, Set<() => void>>;
-
-/**
- * Wakes the waiting clients of this node. They share the work: a queue is only read after one of
- * its keys was deleted, and then once for all clients in it.
- */
-export class LockQueues {
-  readonly #deps: LockQueuesDeps;
-  /** By the prefix of the queue's keys. None is empty. */
-  readonly #waiting = new Map<Key, Waiting>();
-  /** Changes up to this revision were handled. */
-  #seen = 0;
-  #isWatching = false;
-  /** The queue that was read last; null: the store has changed since. */
-  #last: { readonly prefix: Key; readonly queue: LockQueue | null } | null = null;
-
-  constructor(deps: LockQueuesDeps) {
-    this.#deps = deps;
-    deps.store.listen(() => {
-      this.#last = null;
-    });
-  }
-
-  /** As `queueAt`, but a thousand clients whose wait ends at once share one read. */
-  at(prefix: Key): LockQueue | null {
-    if (this.#last?.prefix !== prefix) {
-      this.#last = { prefix, queue: queueAt(this.#deps.store, prefix) };
-    }
-    return this.#last.queue;
-  }
-
-  /**
-   * Calls `done` when the key is the oldest in its queue, or was deleted. May call it without a
-   * reason too. The key must not be the oldest now. Returns how to cancel.
-   */
-  whenTurn(key: Key, done: () => void): () => void {
-    const prefix = must(queueOf(key), "the key of a lock");
-    if (this.#waiting.size === 0) this.#seen = this.#deps.store.revision;
-    const waiting: Waiting = this.#waiting.get(prefix) ?? new Map();
-    this.#waiting.set(prefix, waiting);
-    const callbacks = waiting.get(key) ?? new Set();
-    waiting.set(key, callbacks.add(done));
-    this.#watch();
-    return () => {
-      callbacks.delete(done);
-      if (callbacks.size === 0 && waiting.get(key) === callbacks) waiting.delete(key);
-      if (waiting.size === 0 && this.#waiting.get(prefix) === waiting) this.#waiting.delete(prefix);
-    };
-  }
-
-  wakeAll(): void {
-    for (const [prefix, waiting] of this.#waiting) {
-      for (const key of waiting.keys()) this.#wake(prefix, key);
-    }
-  }
-
-  #watch(): void {
-    if (this.#isWatching || this.#waiting.size === 0) return;
-    this.#isWatching = true;
-    const { node, store } = this.#deps;
-    node.whenReached(asIndex(node.status().applied + 1), () => {
-      this.#isWatching = false;
-      if (store.revision > this.#seen) this.#look();
-      this.#watch();
-    });
-  }
-
-  #look(): void {
-    const { store } = this.#deps;
-    const from = this.#seen + 1;
-    this.#seen = store.revision;
-    // A snapshot may have replaced the state, without the changes in between.
-    if (from < store.compactRevision) return this.wakeAll();
-    const shorter = new Set<Key>();
-    for (const version of store.changesFrom(from)) {
-      if (version instanceof DeletedRange) {
-        if (version.countIn(ALL, prefixEnd(ALL)) > 0) return this.wakeAll();
-        continue;
-      }
-      // A new key is the last in its queue, and wakes nobody.
-      if (isLive(version)) continue;
-      const prefix = queueOf(version.key);
-      if (prefix === null || !this.#waiting.has(prefix)) continue;
-      shorter.add(prefix);
-      this.#wake(prefix, version.key);
-    }
-    for (const prefix of shorter) {
-      // A queue that is too long is read again when another key is deleted.
-      const first = this.at(prefix)?.oldest ?? null;
-      if (first !== null) this.#wake(prefix, first.key);
-    }
-  }
-
-  /** The callbacks remove themselves. */
-  #wake(prefix: Key, key: Key): void {
-    for (const done of this.#waiting.get(prefix)?.get(key) ?? []) done();
-  }
-}
 
 /** The prefix of all keys in the queue of this lock. A slash in the name is escaped. */
 export function prefixOf(name: string): Key {
@@ -152,15 +32,6 @@ export function keyFor(name: string, owner: string): Key {
   const key = `${prefixOf(name)}${keyOf(Buffer.from(encodeURIComponent(owner), "utf8"))}` as Key;
   if (isKeySize(key.length)) return key;
   throw new ServiceError("KEY_TOO_LONG", "the names of the lock and its owner are too long");
-}
-
-/** Null: the queue is too long to be read. */
-function queueAt(store: Pick<KvStore, "read">, prefix: Key): LockQueue | null {
-  const range = { key: prefix, end: must(prefixEnd(prefix), "text never ends so") };
-  const order = { by: "createRevision", isReverse: false } as const;
-  const query = { ...range, order, limit: 1, keysOnly: false, countOnly: false };
-  const found = store.read(query, QUEUE_KEYS_MAX);
-  return found && { oldest: found.items[0] ?? null, count: found.count };
 }
 
 /** Some of the locks that are held, in the order of their keys. */

@@ -8,8 +8,9 @@ import type {
 } from "@bufbuild/protobuf";
 import { RequestStats } from "../lib/request-stats.ts";
 import type { Call } from "../request/call.ts";
-import type { RpcError } from "./status.ts";
-import type { Unread } from "./unread.ts";
+import type { RpcError } from "../grpc/status.ts";
+import type { RequestScope } from "../request/scope.ts";
+import type { Encoding } from "./encoding.ts";
 
 /** What every handler gets. */
 export interface CallContext {
@@ -17,8 +18,7 @@ export interface CallContext {
   readonly call: Call;
   /** The client wants to be told when this node knows no leader. */
   readonly needsLeader: boolean;
-  /** Throws RpcError if there is no memory for so large an answer. Call it before that is made. */
-  checkRoom(bytes: number): void;
+  readonly scope: RequestScope;
   /** Calls `run` once when the call is over, however that came. */
   onClose(run: () => void): void;
 }
@@ -26,23 +26,22 @@ export interface CallContext {
 /** The messages of a stream. */
 export interface Exchange<In extends DescMessage> extends CallContext {
   /**
-   * Calls `onMessage` for each request, in order, and `onEnd` after the last one. Call it once. The
-   * next requests are read when what it has returned for those before is resolved.
+   * Calls `onMessage` for each request, in order, and `onEnd` after the last one. Call it once. If
+   * one of them throws, or returns a promise that rejects, the call fails.
    */
-  receive(onMessage: (message: MessageShape<In>) => unknown, onEnd?: () => void): void;
+  receive(onMessage: (message: MessageShape<In>) => unknown, onEnd?: () => unknown): void;
   /**
    * Sends an encoded response, which can come in parts. Large ones are not copied, so that several
-   * calls can share them. Returns whether the client takes more now.
+   * calls can share them. Returns whether the client takes more now: if not, wait for
+   * `scope.response.drained()`.
    */
   send(...parts: readonly Uint8Array[]): boolean;
-  /** What the client has not read yet. */
-  readonly unread: Pick<Unread, "hasRoom" | "drained" | "keep">;
+  /** Sends a response of any size. Resolves when the client takes more. */
+  sendInSlices(encoding: Encoding): Promise<void>;
   /** The client has its answer, or wants none any more. */
   readonly isOver: boolean;
   /** Ends the call; null: without an error. */
   end(error: RpcError | null): void;
-  /** Ends the call with what went wrong in its handler. An error that is a bug ends the process. */
-  fail(error: unknown): void;
   /** Ends the call at once, as its client reads nothing. */
   abort(): void;
 }
@@ -51,7 +50,7 @@ type Handler<Method extends DescMethod> = Method extends { readonly methodKind: 
   ? (
       request: MessageShape<Method["input"]>,
       context: CallContext,
-    ) => Promise<MessageInitShape<Method["output"]>>
+    ) => Promise<MessageInitShape<Method["output"]> | Encoding>
   : (exchange: Exchange<Method["input"]>) => void;
 
 /** A handler for each method of a service. */
@@ -61,9 +60,10 @@ export type Handlers<Service extends DescService> = {
 
 /** A method with its handler, for the front ends, which do not know its types. */
 export interface Served {
+  readonly path: string;
   readonly method: DescMethod;
   readonly stats: RequestStats;
-  readonly unary: ((request: unknown, context: CallContext) => Promise<unknown>) | null;
+  readonly unary: ((request: unknown, context: CallContext) => Promise<object>) | null;
   readonly stream: ((exchange: Exchange<DescMessage>) => void) | null;
 }
 
@@ -75,12 +75,14 @@ export function served<Service extends DescService>(
   return service.methods.map((method) => {
     const handler: unknown = handlers[method.localName as keyof typeof handlers];
     const isUnary = method.methodKind === "unary";
+    const path = `/${service.typeName}/${method.name}`;
     const entry = {
+      path,
       method,
       stats: new RequestStats(),
       unary: isUnary ? (handler as Served["unary"]) : null,
       stream: isUnary ? null : (handler as Served["stream"]),
     };
-    return [`/${service.typeName}/${method.name}`, entry] as const;
+    return [path, entry] as const;
   });
 }

@@ -1,0 +1,429 @@
+/** One call of the etcd API, on any transport: admits it, decodes requests, and sends responses. */
+import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
+import type { RpcCall, RpcCaller, RpcMethod, RpcTransport } from "../grpc/rpc.ts";
+import { Code, RpcError } from "../grpc/status.ts";
+import { must } from "../lib/assert.ts";
+import type { Millis } from "../lib/clock.ts";
+import { type Call } from "../request/call.ts";
+import { TIMEOUT_DEFAULT_MS, SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { LargeBody } from "../request/response-stream.ts";
+import {
+  type RequestHandler,
+  type RequestLayer,
+  type RequestScope,
+  runRequest,
+} from "../request/scope.ts";
+import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
+import type { CallAccess } from "./access.ts";
+import type { Encoding } from "./encoding.ts";
+import { asRpcError, failure } from "./errors.ts";
+import type { Exchange, Served } from "./exchange.ts";
+import { checkFieldCount } from "./field-count.ts";
+import { encoded } from "./messages.ts";
+
+/** How a transport represents messages. */
+export interface MessageFormat {
+  /** Returns the requests in the bytes, at least one. Throws RpcError. */
+  decode(schema: DescMessage, bytes: Uint8Array): readonly unknown[];
+  /** Converts the large response of a unary call from protobuf. */
+  convert(schema: DescMessage, body: LargeBody): LargeBody;
+}
+
+export interface CallDeps {
+  readonly requests: RequestLayer;
+  readonly access: CallAccess;
+}
+
+/** A method on one transport. */
+export interface CallTarget extends CallDeps {
+  readonly served: Served;
+  readonly format: MessageFormat;
+}
+
+/** How long a call without a timeout may wait for memory, and read. */
+const PATIENCE_MS = 60_000;
+/** The requests of one stream that are handled at once. */
+const PENDING_MAX = 1_000;
+/** The memory of a waiting request besides its bytes. */
+const MESSAGE_BYTES = 128;
+/** The memory of a call that stays open for long, besides its request. */
+const OPEN_CALL_BYTES = 2 * 1024;
+
+const PROTOBUF: MessageFormat = {
+  decode(schema, bytes) {
+    try {
+      checkFieldCount(schema, bytes);
+      // Unknown fields would take a hundred times their size.
+      return [fromBinary(schema, bytes, { readUnknownFields: false })];
+    } catch (error) {
+      const text = error instanceof Error ? error.message : String(error);
+      throw new RpcError(Code.internal, `grpc: error unmarshalling request: ${text}`);
+    }
+  },
+  convert: (_schema, body) => body,
+};
+
+/** The methods for a transport of protobuf messages, by their gRPC paths. */
+export function rpcMethodsOf(
+  methods: ReadonlyMap<string, Served>,
+  { requests, access }: CallDeps,
+): ReadonlyMap<string, RpcMethod> {
+  const all = [...methods].map(([path, served]): [string, RpcMethod] => {
+    const { method, stats, unary } = served;
+    const target = { requests, access, served, format: PROTOBUF };
+    const open: RpcMethod["open"] = (caller, transport) =>
+      new EtcdCall(target, caller, transport).start();
+    const hasRequestStream = method.methodKind === "bidi_streaming";
+    const names = { service: method.parent.typeName, name: method.name };
+    return [path, { ...names, hasRequestStream, hasResponseStream: unary === null, stats, open }];
+  });
+  return new Map(all);
+}
+
+export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> {
+  /** Whether a handler has been given a request. */
+  isServing = false;
+  readonly #target: CallTarget;
+  readonly #caller: RpcCaller;
+  readonly #sender: AuthRequest;
+  readonly #transport: RpcTransport;
+  readonly #isBidi: boolean;
+  #scope: RequestScope | null = null;
+  /** Null: the call is not admitted yet. */
+  #onMessage: ((message: never) => unknown) | null = null;
+  #onEnd: (() => unknown) | null = null;
+  /** Requests that wait to be handled, and the size of those that no reservation covers. */
+  readonly #inbox: Uint8Array[] = [];
+  #inboxBytes = 0;
+  #transportBytes = 0;
+  /** The results of a stream's requests that are being handled. */
+  readonly #pending: Promise<unknown>[] = [];
+  #hasRequest = false;
+  #hasAllRequests = false;
+  /** The next request waits for its turn. */
+  #isWaiting = false;
+  #isExpecting = false;
+  #isPaused = false;
+  /** A large message is partly written, so the call cannot end with a status. */
+  #isInMessage = false;
+  #hasEnded = false;
+
+  constructor(target: CallTarget, caller: RpcCaller, transport: RpcTransport) {
+    const { client, token, authorization, certificate } = caller;
+    const credentials = token === undefined ? credentialsIn(authorization, certificate) : { token };
+    this.#target = target;
+    this.#caller = caller;
+    this.#sender = { credentials, client };
+    this.#transport = transport;
+    this.#isBidi = target.served.method.methodKind === "bidi_streaming";
+  }
+
+  start(): this {
+    this.#scope = runRequest(this.#target.requests, this);
+    return this;
+  }
+
+  get scope(): RequestScope {
+    return must(this.#scope, "a call is started before it is used");
+  }
+
+  get name(): string {
+    return this.#target.served.path;
+  }
+
+  get client(): string {
+    return this.#caller.client;
+  }
+
+  get isExempt(): boolean {
+    return this.#target.access.isProbe(this.#target.served.method);
+  }
+
+  get needsLeader(): boolean {
+    return this.#caller.needsLeader;
+  }
+
+  get isOver(): boolean {
+    return this.#hasEnded || this.#scope?.isClosed === true;
+  }
+
+  get call(): Call {
+    const { access, served } = this.#target;
+    const { client, timeoutMs } = this.#caller;
+    const deadline = (this.#beginWait() + (timeoutMs ?? TIMEOUT_DEFAULT_MS)) as Millis;
+    const author = access.authorOf(served.method, this.#sender);
+    const { scope } = this;
+    return {
+      deadline,
+      signal: null,
+      client,
+      author,
+      idempotencyKey: null,
+      mayForward: true,
+      scope,
+    };
+  }
+
+  admit(scope: RequestScope): Promise<void> | null {
+    this.#scope = scope;
+    return this.#target.access.admit(this.#target.served.method, this.#sender);
+  }
+
+  serve(): void {
+    const { unary, stream } = this.#target.served;
+    if (this.#isBidi) this.#keep(0);
+    if (unary === null) stream?.(this);
+    else
+      this.receive((request) => unary(request, this).then((response) => this.#respond(response)));
+  }
+
+  isExpected(error: unknown): boolean {
+    return error instanceof RpcError;
+  }
+
+  fail(error: unknown): void {
+    const known = asRpcError(error);
+    if (known === null) this.scope.fail(error);
+    else if (this.#isInMessage) this.abort();
+    else this.end(known);
+  }
+
+  expect(length: number): void {
+    if (this.isOver) return;
+    const { scope } = this;
+    this.#beginWait();
+    const reserved = scope.reserve(workBytes(length));
+    scope.received(0);
+    if (reserved === null) return;
+    this.#isExpecting = true;
+    scope.run(async () => {
+      this.#pace();
+      await reserved;
+      this.#isExpecting = false;
+      this.#pace();
+    });
+  }
+
+  buffered(bytes: number): void {
+    const before = this.#transportBytes;
+    this.#transportBytes = bytes;
+    this.#count();
+    if (bytes > before) this.scope.received(bytes - before);
+  }
+
+  received(bytes: number): void {
+    this.scope.received(bytes);
+  }
+
+  message(bytes: Uint8Array): void {
+    if (this.isOver) return;
+    if (this.#hasRequest && !this.#isBidi) {
+      return this.fail(new RpcError(Code.internal, "grpc: more than one request for this method"));
+    }
+    this.#hasRequest = true;
+    this.#inbox.push(bytes);
+    const isCovered = this.#inbox.length === 1 && bytes.length <= this.scope.reservedBytes;
+    if (!isCovered) this.#inboxBytes += bytes.length + MESSAGE_BYTES;
+    if (this.#isBidi) {
+      this.scope.received(null);
+      this.scope.run(() => this.#read());
+    }
+    this.#count();
+  }
+
+  endOfRequests(): void {
+    this.#hasAllRequests = true;
+    this.scope.received(null);
+    if (this.#hasRequest || this.#isBidi) this.scope.run(() => this.#read());
+    else this.fail(new RpcError(Code.internal, "grpc: no request"));
+  }
+
+  sent(count: number): void {
+    this.scope.response.sent(count);
+  }
+
+  close(): void {
+    this.scope.close();
+  }
+
+  onClose(run: () => void): void {
+    this.scope.onClose(run);
+  }
+
+  receive(onMessage: (message: never) => unknown, onEnd?: () => unknown): void {
+    this.#onMessage = onMessage;
+    this.#onEnd = onEnd ?? null;
+    this.#read();
+  }
+
+  send(...parts: readonly Uint8Array[]): boolean {
+    if (this.isOver) return true;
+    const { response } = this.scope;
+    this.#transport.beginMessage(parts.reduce((sum, { length }) => sum + length, 0));
+    for (const part of parts) response.write(part);
+    return !response.isFull;
+  }
+
+  async sendInSlices(encoding: Encoding): Promise<void> {
+    const body = await this.#finish(encoding);
+    if (!(body instanceof Uint8Array)) return this.#sendLarge(body);
+    if (!this.send(body)) await this.scope.response.drained();
+  }
+
+  write(bytes: Uint8Array): void {
+    this.#transport.write(bytes);
+  }
+
+  end(error: RpcError | null): void {
+    if (this.isOver) return;
+    this.#hasEnded = true;
+    this.#transport.end(error);
+  }
+
+  abort(): void {
+    if (this.scope.isClosed) return;
+    this.#hasEnded = true;
+    this.#transport.abort();
+  }
+
+  /** Gives the call its whole time again. Returns the present time. */
+  #beginWait(): number {
+    const now = this.#target.requests.scheduler.clock.now();
+    this.scope.deadline = (now + (this.#caller.timeoutMs ?? PATIENCE_MS)) as Millis;
+    return now;
+  }
+
+  #count(): void {
+    if (this.isOver || this.scope.buffer(this.#inboxBytes + this.#transportBytes)) return;
+    this.#inbox.length = 0;
+    this.fail(failure("tooManyRequests"));
+  }
+
+  /** A call that stays open for long must not hold memory that others wait for. */
+  #keep(bytes: number): void {
+    if (this.scope.keep(OPEN_CALL_BYTES + 2 * bytes) === null) throw failure("tooManyRequests");
+    this.scope.settle();
+  }
+
+  /** Handles the waiting requests. The only request of a call waits until no other can follow. */
+  #read(): void {
+    if (this.#onMessage !== null && (this.#isBidi || this.#hasAllRequests)) {
+      while (this.#inbox.length > 0 && !this.#isWaiting && !this.isOver) this.#readNext();
+      if (this.#hasAllRequests && this.#inbox.length === 0 && this.#onEnd !== null) {
+        this.scope.run(this.#onEnd);
+        this.#onEnd = null;
+      }
+    }
+    this.#pace();
+  }
+
+  #readNext(): void {
+    const { scope } = this;
+    const length = this.#inbox[0]?.length ?? 0;
+    if (this.#isBidi && this.#pending.length >= PENDING_MAX) {
+      return this.#after(() => Promise.allSettled(this.#pending.splice(0)));
+    }
+    if (this.#isBidi && scope.response.isFull) return this.#after(() => scope.response.drained());
+    const isInline = length <= SMALL_BYTES && (!this.#isBidi || scope.layer.scheduler.hasTime());
+    if (isInline) return this.#deliver();
+    this.#after(async () => {
+      this.#beginWait();
+      await scope.reserve(workBytes(length));
+      await scope.nextSlice("a large request");
+      this.#deliver();
+    });
+  }
+
+  #after(wait: () => Promise<unknown>): void {
+    this.#isWaiting = true;
+    this.scope.run(async () => {
+      await wait();
+      this.#isWaiting = false;
+      this.#read();
+    });
+  }
+
+  #deliver(): void {
+    const bytes = this.#inbox.shift();
+    if (bytes === undefined || this.isOver) return;
+    const { access, served, format, requests } = this.#target;
+    const { method } = served;
+    requests.scheduler.onWork(served.path);
+    const all = format.decode(method.input, bytes);
+    const messages = this.#isBidi || all.length === 1 ? all : all.slice(0, 1);
+    // Each message is a request. The first one is counted with all bytes.
+    for (let at = 0; at < messages.length; at++) {
+      access.take(method, this.#sender, at === 0 ? bytes.length : 0);
+    }
+    if (!this.#isBidi && access.mayLast(method)) this.#keep(bytes.length);
+    this.isServing = true;
+    for (const message of messages) this.scope.run(() => this.#handle(message));
+    if (!this.#isBidi) return;
+    const left = this.#inboxBytes - bytes.length - MESSAGE_BYTES;
+    this.#inboxBytes = this.#inbox.length === 0 ? 0 : Math.max(0, left);
+    if (bytes.length > SMALL_BYTES) this.scope.settle();
+    this.#count();
+  }
+
+  #handle(message: unknown): unknown {
+    const result = this.isOver ? null : this.#onMessage?.(message as never);
+    if (!this.#isBidi || !(result instanceof Promise)) return result;
+    this.#pending.push(result);
+    return result.then(() => this.#pending[0] === result && void this.#pending.shift());
+  }
+
+  #pace(): void {
+    const isPaused = this.#isExpecting || (this.#isBidi && this.#inbox.length > 0);
+    if (isPaused === this.#isPaused || this.isOver) return;
+    this.#isPaused = isPaused;
+    if (isPaused) this.#transport.pause();
+    else this.#transport.resume();
+  }
+
+  #respond(response: object): Promise<void> | undefined {
+    if (this.isOver) return undefined;
+    const { output } = this.#target.served.method;
+    if (!(Symbol.iterator in response))
+      return this.#respondWith(encoded(output, response as never));
+    const encoding = response as Encoding;
+    const first = encoding.next();
+    if (first.done === true) return this.#respondWith(first.value);
+    return this.#finish(encoding).then((body) => this.#respondWith(body));
+  }
+
+  /** A write is applied by now, so without memory the error must not say that it was refused. */
+  #respondWith(body: Uint8Array | LargeBody): Promise<void> | undefined {
+    if (this.isOver) return undefined;
+    if (body instanceof Uint8Array) {
+      if (!this.scope.bufferResponse(body.length)) throw failure("timeout");
+      this.#hasEnded = true;
+      this.#transport.respond(body);
+      return undefined;
+    }
+    const { format, served } = this.#target;
+    return this.#sendLarge(format.convert(served.method.output, body)).then(
+      () => this.end(null),
+      (error: unknown) => {
+        throw error instanceof ServiceError ? failure("timeout") : error;
+      },
+    );
+  }
+
+  async #finish(encoding: Encoding): Promise<Uint8Array | LargeBody> {
+    for (;;) {
+      await this.scope.nextSlice("a large response");
+      const next = encoding.next();
+      if (next.done === true) return next.value;
+    }
+  }
+
+  async #sendLarge(body: LargeBody): Promise<void> {
+    await this.scope.response.send(body, (length) => {
+      this.#isInMessage = !this.isOver;
+      if (this.#isInMessage) this.#transport.beginMessage(length);
+      return this.#isInMessage;
+    });
+    this.#isInMessage = false;
+  }
+}

@@ -1,0 +1,226 @@
+/**
+ * Encodes the responses that can be large. Their lists are written straight from the stored items
+ * while the response is sent, so a list costs no memory besides its references.
+ */
+import { ByteWriter, type Uint64 } from "../lib/bytes.ts";
+import { bytesOfStored, type KeyValue, type LiveVersion, type Stored } from "../kv/version.ts";
+import { PIECE_BYTES, SMALL_BYTES, WINDOW_BYTES } from "../request/limits.ts";
+import type { LargeBody } from "../request/response-stream.ts";
+import type { Header } from "./backend.ts";
+
+/** A response whose lists are measured in slices. The result is the encoded message. */
+export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
+
+/** Writes fields with numbers below 16. As in proto3, zero and empty values are left out. */
+export interface FieldWriter {
+  number(field: number, value: Uint64): void;
+  /** A string is a byte string. */
+  bytes(field: number, value: Stored): void;
+  message<Item>(field: number, fields: Fields<Item>, item: Item): void;
+}
+
+/** Writes the fields of an item, in the order of their numbers. */
+export type Fields<Item> = (out: FieldWriter, item: Item) => void;
+
+const VARINT = 0;
+const SIZED = 2;
+/** To measure so many items takes less than a millisecond. */
+const SLICE_ITEMS = 8_192;
+
+/** Counts the bytes instead of writing them. */
+class Sizer implements FieldWriter {
+  size = 0;
+
+  number(_field: number, value: Uint64): void {
+    if (value > 0) this.size += 1 + varintBytes(value);
+  }
+
+  bytes(_field: number, { length }: Stored): void {
+    if (length > 0) this.size += 1 + varintBytes(length) + length;
+  }
+
+  message<Item>(_field: number, fields: Fields<Item>, item: Item): void {
+    const before = this.size;
+    fields(this, item);
+    const length = this.size - before;
+    this.size += 1 + varintBytes(length);
+  }
+}
+
+function varintBytes(value: Uint64): number {
+  if (typeof value === "bigint") return Math.ceil(value.toString(2).length / 7);
+  let count = 1;
+  for (let limit = 0x80; value >= limit; limit *= 0x80) count += 1;
+  return count;
+}
+
+type Part = () => Iterable<Uint8Array>;
+
+export class MessageWriter implements FieldWriter {
+  #out: ByteWriter;
+  readonly #sizer = new Sizer();
+  /** What comes before `#out`. Only a message with a long list has parts. */
+  readonly #parts: Part[] = [];
+  #partsLength = 0;
+  /** What the parts hold besides a piece: bytes that are encoded, and the largest item. */
+  #heldBytes = 0;
+
+  constructor(capacity = 256) {
+    this.#out = new ByteWriter(Buffer.allocUnsafe(capacity));
+  }
+
+  get length(): number {
+    return this.#partsLength + this.#out.length;
+  }
+
+  number(field: number, value: Uint64): void {
+    if (value <= 0) return;
+    this.#out.u8((field << 3) | VARINT);
+    this.#out.varint64(value);
+  }
+
+  bytes(field: number, value: Stored): void {
+    if (value.length === 0) return;
+    this.#out.u8((field << 3) | SIZED);
+    if (typeof value === "string") this.#out.sizedString(value);
+    else this.#out.sized(bytesOfStored(value));
+  }
+
+  message<Item>(field: number, fields: Fields<Item>, item: Item): void {
+    this.#sizer.size = 0;
+    fields(this.#sizer, item);
+    this.#begin(field, this.#sizer.size);
+    fields(this, item);
+  }
+
+  /** Writes a repeated field. `element` writes an item with its field number. */
+  *list<Item>(items: readonly Item[], element: Fields<Item>): Generator<undefined, void> {
+    const sizer = new Sizer();
+    let largest = 0;
+    let count = 0;
+    for (const item of items) {
+      const before = sizer.size;
+      element(sizer, item);
+      largest = Math.max(largest, sizer.size - before);
+      if (++count % SLICE_ITEMS === 0) yield;
+    }
+    const { size } = sizer;
+    if (size > SMALL_BYTES) return this.#add([() => piecesOf(items, element, size)], size, largest);
+    for (const item of items) element(this, item);
+  }
+
+  /** Writes a message that may have lists. With `choice`, it is that field of a oneof in between. */
+  nested(field: number, inner: MessageWriter, choice?: number): void {
+    const { length } = inner;
+    if (choice !== undefined) this.#begin(field, 1 + varintBytes(length) + length);
+    this.#begin(choice ?? field, length);
+    if (inner.#parts.length > 0) this.#add(inner.#parts, inner.#partsLength, inner.#heldBytes);
+    this.#out.bytes(inner.#out.finish());
+  }
+
+  /** The bytes of a message for which `list` was not used. */
+  whole(): Uint8Array {
+    return this.#out.finish();
+  }
+
+  finish(): Uint8Array | LargeBody {
+    const { length } = this;
+    if (length <= SMALL_BYTES) return this.whole();
+    this.#add([], 0, 0);
+    const parts = this.#parts;
+    return {
+      length,
+      memoryBytes: Math.min(length, WINDOW_BYTES + this.#heldBytes),
+      *pieces() {
+        for (const part of parts) yield* part();
+      },
+    };
+  }
+
+  #begin(field: number, length: number): void {
+    this.#out.u8((field << 3) | SIZED);
+    this.#out.varint(length);
+  }
+
+  #add(parts: readonly Part[], length: number, heldBytes: number): void {
+    const before = this.whole();
+    if (before.length > 0) this.#parts.push(() => [before]);
+    this.#parts.push(...parts);
+    this.#partsLength += before.length + length;
+    this.#heldBytes += before.length + heldBytes;
+    this.#out = new ByteWriter();
+  }
+}
+
+function* piecesOf<Item>(
+  items: readonly Item[],
+  element: Fields<Item>,
+  length: number,
+): Generator<Uint8Array, void> {
+  let left = length;
+  let out: MessageWriter | null = null;
+  for (const item of items) {
+    out ??= new MessageWriter(Math.min(left, PIECE_BYTES + SMALL_BYTES));
+    element(out, item);
+    if (out.length < Math.min(left, PIECE_BYTES)) continue;
+    left -= out.length;
+    yield out.whole();
+    out = null;
+  }
+}
+
+/** Begins a response. All have the header as their first field. */
+export function withHeader(header: Header): MessageWriter {
+  const out = new MessageWriter();
+  out.message(1, headerFields, header);
+  return out;
+}
+
+function headerFields(out: FieldWriter, header: Header): void {
+  out.number(1, header.clusterId ?? 0);
+  out.number(2, header.memberId ?? 0);
+  out.number(3, header.revision ?? 0);
+  out.number(4, header.raftTerm ?? 0);
+}
+
+/** A response that consists of the header and a list. */
+export function* listResponse<Item>(
+  header: Header,
+  items: readonly Item[],
+  element: Fields<Item>,
+): Encoding {
+  const out = withHeader(header);
+  yield* out.list(items, element);
+  return out.finish();
+}
+
+/** A key with its value, as a copy or as the stored version. */
+export type Entry = KeyValue | LiveVersion;
+
+/** The fields of the message KeyValue. */
+export function entryFields(out: FieldWriter, entry: Entry): void {
+  metadataFields(out, entry);
+  out.bytes(5, "stored" in entry ? entry.stored : entry.value);
+  out.number(6, entry.lease ?? 0);
+}
+
+function keyOnlyFields(out: FieldWriter, entry: Entry): void {
+  metadataFields(out, entry);
+  out.number(6, entry.lease ?? 0);
+}
+
+function metadataFields(out: FieldWriter, entry: Entry): void {
+  out.bytes(1, entry.key);
+  out.number(2, entry.createRevision);
+  out.number(3, entry.modRevision);
+  out.number(4, entry.version);
+}
+
+/** Writes an entry as the second field, where most responses have it. */
+export function entryElement(out: FieldWriter, entry: Entry): void {
+  out.message(2, entryFields, entry);
+}
+
+export function keyOnlyElement(out: FieldWriter, entry: Entry): void {
+  out.message(2, keyOnlyFields, entry);
+}

@@ -1,0 +1,73 @@
+/** Encodes the results of ranges, deletes and transactions. */
+import type { OperationResult, TxnResult } from "../kv/result.ts";
+import type { Header } from "./backend.ts";
+import {
+  type Encoding,
+  type Entry,
+  entryElement,
+  entryFields,
+  keyOnlyElement,
+  type MessageWriter,
+  withHeader,
+} from "./encoding.ts";
+
+type Writing = Generator<undefined, void>;
+
+/** The fields of a RangeResponse after its header. */
+export function* writeRange(
+  out: MessageWriter,
+  {
+    items,
+    more,
+    count,
+  }: { readonly items: readonly Entry[]; readonly more: boolean; readonly count: number },
+  isKeysOnly: boolean,
+): Writing {
+  yield* out.list(items, isKeysOnly ? keyOnlyElement : entryElement);
+  out.number(3, Number(more));
+  out.number(4, count);
+}
+
+/** The fields of a DeleteRangeResponse after its header. */
+export function* writeDeleted(
+  out: MessageWriter,
+  { deleted, previous }: Extract<OperationResult, { readonly type: "delete" }>,
+): Writing {
+  out.number(2, deleted);
+  yield* out.list(previous, (to, entry) => to.message(3, entryFields, entry));
+}
+
+/** `revision`: that of the store after the transaction. */
+export function* txnResponse(header: Header, revision: number, result: TxnResult): Encoding {
+  // A read before the first write has the revision from before.
+  let now = hasWritten(result) ? revision - 1 : revision;
+  function* writeTxn(out: MessageWriter, { succeeded, results }: TxnResult): Writing {
+    out.number(2, Number(succeeded));
+    for (const each of results) {
+      if (each.type !== "txn" && isWrite(each)) now = revision;
+      const response = withHeader(each.type === "txn" ? {} : { revision: BigInt(now) });
+      if (each.type === "get") yield* writeRange(response, each, false);
+      else if (each.type === "delete") yield* writeDeleted(response, each);
+      else if (each.type === "txn") yield* writeTxn(response, each);
+      else if (each.type === "put" && each.previous !== null) {
+        yield* response.list([each.previous], entryElement);
+      }
+      out.nested(3, response, FIELDS[each.type]);
+    }
+  }
+  const out = withHeader(header);
+  yield* writeTxn(out, result);
+  return out.finish();
+}
+
+/** The field of ResponseOp for each kind of result. */
+const FIELDS = { get: 1, put: 2, increment: 2, delete: 3, txn: 4 } as const;
+
+function hasWritten({ results }: TxnResult): boolean {
+  return results.some(isWrite);
+}
+
+function isWrite(result: OperationResult): boolean {
+  if (result.type === "txn") return hasWritten(result);
+  return result.type === "delete" ? result.deleted > 0 : result.type !== "get";
+}

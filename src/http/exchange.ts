@@ -1,0 +1,114 @@
+/** One HTTP request inside the request layer: its body, its user, and the sink of its response. */
+import type { FastifyReply, FastifyRequest } from "fastify";
+import type { Author } from "../kv/auth/users.ts";
+import { must } from "../lib/assert.ts";
+import { abortResponse, Client } from "../net/client.ts";
+import type { RequestHandler, RequestScope } from "../request/scope.ts";
+import type { Gate } from "../service/gate.ts";
+import type { ReceiveBody } from "./body-receiver.ts";
+import { type Failure, HttpError } from "./errors.ts";
+import { authorOf } from "./request.ts";
+import type { Responder } from "./responses.ts";
+
+/**
+ * What a route needs before its handler runs. `service`: a node that serves, and a user. `user`:
+ * only a user. `rpc`: the handler begins a call, which enters the request layer by itself.
+ */
+export type RouteNeed = "service" | "user" | "nothing" | "rpc";
+
+declare module "fastify" {
+  interface FastifyContextConfig {
+    /** Left out: nothing. */
+    needs?: RouteNeed;
+  }
+}
+
+/** What all requests of a route share. */
+export interface RouteTarget {
+  readonly name: string;
+  readonly needs: RouteNeed;
+  readonly gate: Gate;
+  readonly responder: Responder;
+  readonly receiveBody: ReceiveBody;
+  readonly handler: (request: FastifyRequest, reply: FastifyReply) => unknown;
+}
+
+/** The property of a Fastify request that has its HttpExchange. */
+export const EXCHANGE = "exchange";
+
+export function exchangeOf(request: FastifyRequest): HttpExchange {
+  return (request as FastifyRequest & { [EXCHANGE]: HttpExchange })[EXCHANGE];
+}
+
+export class HttpExchange implements RequestHandler {
+  readonly name: string;
+  readonly client: string;
+  readonly isExempt: boolean;
+  /** Null: the client is anonymous. */
+  author: Author | null = null;
+  readonly #target: RouteTarget;
+  readonly #request: FastifyRequest;
+  readonly #reply: FastifyReply;
+  #scope: RequestScope | null = null;
+
+  constructor(target: RouteTarget, request: FastifyRequest, reply: FastifyReply) {
+    this.name = target.name;
+    this.client = Client.of(request.raw.socket).address;
+    this.isExempt = target.needs === "nothing";
+    this.#target = target;
+    this.#request = request;
+    this.#reply = reply;
+    (request as FastifyRequest & { [EXCHANGE]: HttpExchange })[EXCHANGE] = this;
+  }
+
+  get scope(): RequestScope {
+    return must(this.#scope, "a request is admitted before it is served");
+  }
+
+  admit(scope: RequestScope): Promise<unknown> | null {
+    this.#scope = scope;
+    const request = this.#request;
+    const { method, raw, headers } = request;
+    const hasBody = "content-length" in headers || "transfer-encoding" in headers;
+    if (!hasBody || method === "GET" || method === "HEAD") return this.#whenServing();
+    return this.#target.receiveBody(raw, scope).then((body) => {
+      request.body = body;
+      return this.#whenServing();
+    });
+  }
+
+  serve(): unknown {
+    return this.#target.handler(this.#request, this.#reply);
+  }
+
+  isExpected(error: unknown): boolean {
+    return error instanceof HttpError;
+  }
+
+  fail(error: Error): void {
+    const { raw } = this.#reply;
+    if (!raw.headersSent) this.#target.responder.fail(this.#request, this.#reply, error as Failure);
+    else if (!raw.writableEnded) this.abort();
+  }
+
+  write(bytes: Uint8Array): void {
+    this.#reply.raw.write(bytes, () => this.scope.response.sent(bytes.length));
+  }
+
+  abort(): void {
+    abortResponse(this.#reply.raw);
+  }
+
+  #whenServing(): Promise<unknown> | null {
+    const { needs, gate } = this.#target;
+    if (needs !== "service" || gate.catchingUp === null) return this.#identify();
+    return gate.catchingUp().then(() => this.#identify());
+  }
+
+  #identify(): Promise<unknown> | null {
+    const { needs, gate } = this.#target;
+    const service = needs === "service" ? gate.open() : gate.service;
+    if (needs === "nothing" || service?.authenticator.isEnabled !== true) return null;
+    return authorOf(service, this.#request).then((author) => (this.author = author));
+  }
+}

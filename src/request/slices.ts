@@ -1,0 +1,56 @@
+/** Runs the long work of a call in slices, within the call's memory and time. */
+import type { IncrementalRead } from "../kv/range.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
+import type { Call } from "./call.ts";
+import { ServiceError } from "./errors.ts";
+import { SMALL_BYTES } from "./limits.ts";
+import { noMemory } from "./memory.ts";
+import { cancelled } from "./scope.ts";
+
+/** Resolves when the next slice of this kind of work may run. */
+export function nextSlice(scheduler: Scheduler, what: string): Promise<void> {
+  return new Promise((resolve) => scheduler.defer(what, resolve));
+}
+
+/** Reserves memory for a read, and resolves when its first slice may run. */
+export async function takeTurn(scheduler: Scheduler, call: Call, bytes = 0): Promise<void> {
+  const reserved = call.scope?.reserve(bytes, deadlineOf(call)) ?? null;
+  if (reserved !== null) await reserved;
+  await nextSlice(scheduler, "a read");
+  const error = problemOf(scheduler, call);
+  if (error !== null) throw error;
+}
+
+/** Runs one slice at once, and the others in turns. Call it after `takeTurn`. */
+export async function inSlices<Result>(
+  scheduler: Scheduler,
+  call: Call,
+  slices: IncrementalRead<Result>,
+): Promise<Result> {
+  let next = slices.next();
+  while (next.done !== true) {
+    await nextSlice(scheduler, "a long read");
+    const error = problemOf(scheduler, call);
+    next = error === null ? slices.next() : slices.throw(error);
+  }
+  return next.value;
+}
+
+/** Counts a result that is larger than its estimate. Throws the error if there is no room. */
+export function checkEstimate({ scope }: Call, bytes: number, errorOf = noMemory): void {
+  if (scope === undefined || bytes <= Math.max(SMALL_BYTES, scope.reservedBytes)) return;
+  if (!scope.buffer(bytes)) throw errorOf();
+}
+
+/** A client that has set no timeout waits longer for its turn than for the cluster. */
+function deadlineOf({ deadline, scope }: Call): Call["deadline"] {
+  const later = scope?.deadline ?? deadline;
+  return later > deadline ? later : deadline;
+}
+
+function problemOf({ clock }: Scheduler, call: Call): ServiceError | null {
+  if (call.scope?.isClosed === true) return cancelled();
+  if (clock.now() < deadlineOf(call)) return null;
+  const text = "the read did not finish in time: use a smaller range or a longer timeout";
+  return new ServiceError("READ_TIMEOUT", text);
+}

@@ -1,0 +1,45 @@
+/** Creates the request layer of a node, with its log lines and its metrics. */
+import { clientServerLimits } from "../http/limits.ts";
+import { nodeClock } from "../lib/node-clock.ts";
+import { Scheduler } from "../lib/scheduler.ts";
+import type { Turns } from "../lib/turns.ts";
+import { RequestLayer } from "../request/scope.ts";
+import { clientMemoryBytes } from "./limits.ts";
+import type { Log } from "./log.ts";
+import type { Metrics } from "./monitoring/metrics.ts";
+import { throttled } from "./report.ts";
+
+export function createRequestLayer(log: Log, turns: Turns, metrics: Metrics): RequestLayer {
+  const bytesMax = clientMemoryBytes();
+  const requests = new RequestLayer({
+    scheduler: new Scheduler(nodeClock, (what) => turns.begin(what)),
+    memory: { bytesMax, patienceMs: clientServerLimits.patienceMs },
+    onError: throttled((error: unknown, what: string) => {
+      log.error(
+        { err: error },
+        `internal error in ${what}: the node continues; please report this bug`,
+      );
+    }),
+  });
+  metrics.counter(
+    "quorate_internal_errors_total",
+    "Requests that failed by a bug.",
+    () => requests.errorCount,
+  );
+  metrics.gauge(
+    "quorate_open_requests",
+    "Requests and streams in progress.",
+    () => requests.open.taken,
+  );
+  metrics.gauge(
+    "quorate_request_memory_bytes",
+    "The memory that requests hold.",
+    () => requests.memory.bytes,
+  );
+  metrics.gauge(
+    "quorate_request_memory_limit_bytes",
+    "The memory budget for requests.",
+    () => bytesMax,
+  );
+  return requests;
+}

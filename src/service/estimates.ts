@@ -1,0 +1,32 @@
+/** Estimates the size of a result from the present state, so that its memory is reserved first. */
+import type { PlainCommand } from "../kv/command.ts";
+import type { Operation } from "../kv/operation.ts";
+import type { KeyRange } from "../kv/query.ts";
+import type { KvStore } from "../kv/store.ts";
+import { FORMAT } from "../kv/format.ts";
+import { rulesOfFormat } from "../kv/rules.ts";
+
+/** The store refuses a transaction that returns more, so no more is reserved. */
+const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
+
+type Sums = Pick<KvStore, "sumsOf">;
+
+/** The bytes of the first `limit` keys of a range, with values and metadata; 0: of all keys. */
+export function rangeBytes(store: Sums, range: KeyRange, limit = 0): number {
+  const { count, bytes } = store.sumsOf(range);
+  return limit === 0 || limit >= count ? bytes : Math.ceil((bytes / count) * limit);
+}
+
+/** The bytes of the keys that a command or an operation returns. */
+export function returnedBytes(store: Sums, command: PlainCommand | Operation): number {
+  if (command.type === "put" || command.type === "delete") {
+    return command.returnPrevious ? rangeBytes(store, command) : 0;
+  }
+  if (command.type === "get")
+    return command.countOnly ? 0 : rangeBytes(store, command, command.limit);
+  if (command.type !== "txn") return 0;
+  const sum = (list: readonly Operation[]) => {
+    return list.reduce((bytes, each) => bytes + returnedBytes(store, each), 0);
+  };
+  return Math.min(TXN_BYTES_MAX, Math.max(sum(command.success), sum(command.failure)));
+}

@@ -1,0 +1,170 @@
+/**
+ * The queues behind locks and elections, both Quorate's and etcd's. A queue is all keys with a
+ * prefix that ends in a slash, and its oldest key holds the lock.
+ */
+import { DeletedRange } from "../../kv/deleted-range.ts";
+import { type Key, prefixEnd } from "../../kv/key.ts";
+import { prefixRange, type Query } from "../../kv/query.ts";
+import type { KvStore } from "../../kv/store.ts";
+import { isLive, type KeyValue } from "../../kv/version.ts";
+import type { RaftNode } from "../../node/node.ts";
+import { asIndex } from "../../raft/types.ts";
+
+/** A longer queue is not read at once, as to read this one takes a millisecond already. */
+export const QUEUE_KEYS_MAX = 10_000;
+
+export interface LockQueue {
+  /** The oldest key, whose owner holds the lock. Null: the queue is empty. */
+  readonly oldest: KeyValue | null;
+  /** The number of keys. */
+  readonly count: number;
+}
+
+export interface LockQueuesDeps {
+  readonly store: Pick<
+    KvStore,
+    "revision" | "compactRevision" | "changesFrom" | "get" | "read" | "listen"
+  >;
+  readonly node: Pick<RaftNode<unknown>, "whenReached" | "status">;
+}
+
+/** The callbacks of this node's waiting clients, by their keys. */
+type Waiting = Map<Key, Set<() => void>>;
+
+/**
+ * Wakes the waiting clients of this node. They share the work: a queue is only read after one of
+ * its keys was deleted, and then once for all clients in it.
+ */
+export class LockQueues {
+  readonly #deps: LockQueuesDeps;
+  /** By the prefix of the queue's keys. None is empty. */
+  readonly #waiting = new Map<Key, Waiting>();
+  /** Has the length of each of these prefixes, so that few parts of a key are looked up. */
+  readonly #lengths = new Set<number>();
+  /** Changes up to this revision were handled. */
+  #seen = 0;
+  #isWatching = false;
+  /** The queue that was read last; null: the store has changed since. */
+  #last: { readonly prefix: Key; readonly queue: LockQueue | null } | null = null;
+
+  constructor(deps: LockQueuesDeps) {
+    this.#deps = deps;
+    deps.store.listen(() => {
+      this.#last = null;
+    });
+  }
+
+  /** As `queueAt`, but a thousand clients whose wait ends at once share one read. */
+  at(prefix: Key): LockQueue | null {
+    if (this.#last?.prefix !== prefix) {
+      this.#last = { prefix, queue: queueAt(this.#deps.store, prefix) };
+    }
+    return this.#last.queue;
+  }
+
+  has(key: Key): boolean {
+    return this.#deps.store.get(key) !== null;
+  }
+
+  /**
+   * Calls `done` when the key has become the oldest in its queue, or was deleted. May call it
+   * without a reason too. Returns how to cancel.
+   */
+  whenTurn(prefix: Key, key: Key, done: () => void): () => void {
+    if (this.#waiting.size === 0) {
+      this.#seen = this.#deps.store.revision;
+      this.#lengths.clear();
+    }
+    const waiting: Waiting = this.#waiting.get(prefix) ?? new Map();
+    this.#waiting.set(prefix, waiting);
+    this.#lengths.add(prefix.length);
+    const callbacks = waiting.get(key) ?? new Set();
+    waiting.set(key, callbacks.add(done));
+    this.#watch();
+    return () => {
+      callbacks.delete(done);
+      if (callbacks.size === 0 && waiting.get(key) === callbacks) waiting.delete(key);
+      if (waiting.size === 0 && this.#waiting.get(prefix) === waiting) this.#waiting.delete(prefix);
+    };
+  }
+
+  wakeAll(): void {
+    for (const prefix of this.#waiting.keys()) this.#wakeQueue(prefix);
+  }
+
+  #watch(): void {
+    if (this.#isWatching || this.#waiting.size === 0) return;
+    this.#isWatching = true;
+    const { node, store } = this.#deps;
+    node.whenReached(asIndex(node.status().applied + 1), () => {
+      this.#isWatching = false;
+      if (store.revision > this.#seen) this.#look();
+      this.#watch();
+    });
+  }
+
+  #look(): void {
+    const { store } = this.#deps;
+    const from = this.#seen + 1;
+    this.#seen = store.revision;
+    // A snapshot may have replaced the state, without the changes in between.
+    if (from < store.compactRevision) return this.wakeAll();
+    const shorter = new Set<Key>();
+    for (const change of store.changesFrom(from)) {
+      if (change instanceof DeletedRange) {
+        for (const prefix of this.#waiting.keys()) {
+          if (change.countIn(prefix, prefixEnd(prefix)) > 0) this.#wakeQueue(prefix);
+        }
+      } else if (!isLive(change)) {
+        // Only a delete wakes anybody: a new key is the last in its queue.
+        for (const prefix of this.#queuesOf(change.key)) {
+          shorter.add(prefix);
+          this.#wake(prefix, change.key);
+        }
+      }
+    }
+    for (const prefix of shorter) {
+      const first = this.at(prefix)?.oldest?.key ?? this.#oldestWaiting(prefix);
+      if (first !== null) this.#wake(prefix, first);
+    }
+  }
+
+  /** The queues with waiting clients that a key is in. The names of etcd's locks can be nested. */
+  *#queuesOf(key: Key): Generator<Key, void> {
+    for (let end = key.indexOf("/") + 1; end > 0; end = key.indexOf("/", end) + 1) {
+      const prefix = key.slice(0, end) as Key;
+      if (this.#lengths.has(end) && this.#waiting.has(prefix)) yield prefix;
+    }
+  }
+
+  /** If a queue is too long to be read, only this client of this node can be next. */
+  #oldestWaiting(prefix: Key): Key | null {
+    let oldest: KeyValue | null = null;
+    for (const key of this.#waiting.get(prefix)?.keys() ?? []) {
+      const own = this.#deps.store.get(key);
+      if (own !== null && (oldest === null || own.createRevision < oldest.createRevision))
+        oldest = own;
+    }
+    return oldest?.key ?? null;
+  }
+
+  #wakeQueue(prefix: Key): void {
+    for (const key of this.#waiting.get(prefix)?.keys() ?? []) this.#wake(prefix, key);
+  }
+
+  #wake(prefix: Key, key: Key): void {
+    for (const done of this.#waiting.get(prefix)?.get(key) ?? []) done();
+  }
+}
+
+/** The query for the oldest key of a queue. */
+export function oldestQuery(prefix: Key): Query {
+  const order = { by: "createRevision", isReverse: false } as const;
+  return { ...prefixRange(prefix), order, limit: 1, keysOnly: false, countOnly: false };
+}
+
+/** Null: the queue is too long to be read at once. */
+export function queueAt(store: Pick<KvStore, "read">, prefix: Key): LockQueue | null {
+  const found = store.read(oldestQuery(prefix), QUEUE_KEYS_MAX);
+  return found && { oldest: found.items[0] ?? null, count: found.count };
+}

@@ -1,0 +1,16 @@
+/** Runs the encoding of a response to its end. */
+import type { Encoding } from "../../src/etcd/encoding.ts";
+import { complete } from "../../src/kv/range.ts";
+
+export function piecesOfEncoding(encoding: Encoding): Uint8Array[] {
+  const body = complete(encoding);
+  if (body instanceof Uint8Array) return [body];
+  const pieces = [...body.pieces()] as Uint8Array[];
+  const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+  if (length !== body.length) throw new Error(`${body.length} bytes announced, ${length} made`);
+  return pieces;
+}
+
+export function bytesOfEncoding(encoding: Encoding): Uint8Array {
+  return Buffer.concat(piecesOfEncoding(encoding));
+}

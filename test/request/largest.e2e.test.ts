@@ -1,0 +1,14 @@
+/** A seeded part of `npm run largest`. */
+import { expect, test } from "vitest";
+import { Prng } from "../prng.ts";
+import { runLargest } from "./largest.ts";
+import { allTargets } from "./targets.ts";
+
+test("a node with a small heap survives crowds of the largest requests", async () => {
+  const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
+  const random = new Prng(String(seed));
+  const all = allTargets();
+  const always = all.filter(({ name }) => /KV\/Range$|kv\/range$|Lock\/Lock$/.test(name));
+  const targets = [...always, ...Array.from({ length: 4 }, () => random.pick(all))];
+  await expect(runLargest({ targets, clients: 200, keys: 20_000, seed })).resolves.toBeUndefined();
+});

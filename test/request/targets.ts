@@ -1,0 +1,93 @@
+/** Every route and RPC of the client port, and a request to any of them. */
+import { request } from "node:http";
+import type { ClientHttp2Session } from "node:http2";
+import { type DescMethod, toBinary, toJsonString } from "@bufbuild/protobuf";
+import { etcdApi } from "../../src/etcd/api.ts";
+import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
+import type { Description } from "../../src/http/route.ts";
+import { routesOf } from "../../src/http/server.ts";
+import { Gate } from "../../src/service/gate.ts";
+import { messageOf, type Values } from "./messages.ts";
+
+export type Target = { readonly name: string; readonly path: string } & (
+  | { readonly kind: "grpc" | "gateway"; readonly method: DescMethod }
+  | { readonly kind: "http"; readonly verb: string; readonly route: Description }
+);
+
+export function allTargets(): Target[] {
+  const { ofService, ofNode } = routesOf(new Gate(), {});
+  const routes = [...ofService, ...ofNode].flatMap((route) => {
+    return route.methods.map((method) => {
+      const verb = method.toUpperCase();
+      return { kind: "http", name: `${verb} ${route.path}`, path: route.example.url, verb, route };
+    });
+  });
+  const calls = [...etcdApi({}, {})].flatMap(([path, { method }]) => {
+    const paths = (GATEWAY_PATHS[method.parent.typeName]?.[method.name] ?? []).map(
+      (end) => `/v3/${end}`,
+    );
+    const gateway = paths.map((each) => ({ kind: "gateway", name: each, path: each, method }));
+    return [{ kind: "grpc", name: path, path, method }, ...gateway];
+  });
+  return [...routes, ...calls];
+}
+
+/** The body of a call, with generated values. */
+export function bodyOfCall({ kind, method: { input } }: Target, values: Values): Buffer {
+  const message = messageOf(input, values);
+  if (kind === "gateway") return Buffer.from(toJsonString(input, message));
+  const bytes = toBinary(input, message);
+  const head = Buffer.alloc(5);
+  head.writeUInt32BE(bytes.length, 1);
+  return Buffer.concat([head, bytes]);
+}
+
+export interface Sent {
+  /** Resolves to the HTTP status, `grpc N`, or `reset`; and to the end of an HTTP body. */
+  readonly ended: Promise<{ readonly status: string; readonly text: string }>;
+  cancel(): void;
+}
+
+interface Sending {
+  readonly port: number;
+  readonly session: ClientHttp2Session;
+  readonly path?: string;
+  readonly body: Buffer | undefined;
+  /** The client reads nothing. */
+  readonly isDeaf?: boolean;
+}
+
+export function send(
+  target: Target,
+  { port, session, path = target.path, body, isDeaf }: Sending,
+): Sent {
+  const { promise: ended, resolve } = Promise.withResolvers();
+  if (target.kind === "grpc") {
+    const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc" };
+    const stream = session.request(headers).on("error", () => {});
+    let status = "reset";
+    const note = ({ "grpc-status": code }) =>
+      (status = code === undefined ? status : `grpc ${code}`);
+    stream
+      .on("response", note)
+      .on("trailers", note)
+      .on("close", () => resolve({ status, text: "" }));
+    if (!isDeaf) stream.resume();
+    stream.end(body);
+    return { ended, cancel: () => stream.destroy() };
+  }
+  const headers = body && { "content-type": "application/json", "content-length": body.length };
+  const method = target.kind === "http" ? target.verb : "POST";
+  const outgoing = request({ host: "127.0.0.1", port, method, path, headers, agent: false });
+  const reset = () => resolve({ status: "reset", text: "" });
+  outgoing.on("error", reset).on("response", (incoming) => {
+    let text = "";
+    incoming
+      .on("error", reset)
+      .on("end", () => resolve({ status: String(incoming.statusCode), text }));
+    if (!isDeaf)
+      incoming.on("data", (chunk) => (text = (text + chunk.subarray(-500).toString()).slice(-500)));
+  });
+  outgoing.end(body);
+  return { ended, cancel: () => outgoing.destroy() };
+}
