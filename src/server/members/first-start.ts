@@ -144,12 +144,15 @@ function checkOwner(found: NodeIdentity, config: Config): void {
   if (!hasToken || !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
 }
 
+/** The settings that say which node an operator means. */
+export type Owner = Pick<Config, "name"> & Partial<Pick<Config, "etcdName" | "isEtcd" | "peerUrl">>;
+
 /**
  * A node's id differs from its name if another member had that name. A member of etcd can also get
  * another name, as long as it stays at its address: a copy that runs elsewhere must not pass for it.
  */
-function isOwner({ id, bootstrap }: NodeIdentity, config: Config): boolean {
-  const { name, etcdName, isEtcd, peerUrl } = config;
+export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean {
+  const { name, etcdName, isEtcd = false, peerUrl = "" } = config;
   if (id === name) return true;
   const member = memberOf(bootstrap, id);
   if (member === undefined) return false;

@@ -4,7 +4,12 @@ import { decodeCommand, decodeType } from "../../kv/command.ts";
 import { malformedIn } from "../../lib/bytes.ts";
 import { type NodeIdentity, PEERS_FILE, readIdentity, writeIdentity } from "../../node/identity.ts";
 import { type Entry, makeEntry } from "../../raft/entry.ts";
-import { configurationOf, encodeConfiguration, memberOf } from "../../raft/membership.ts";
+import {
+  configurationOf,
+  decodeConfiguration,
+  encodeConfiguration,
+  memberOf,
+} from "../../raft/membership.ts";
 import type { Saved } from "../../raft/options.ts";
 import { asIndex, asTerm, type ClusterTime, type Index } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
@@ -13,7 +18,7 @@ import { segmentSequence } from "../../storage/segment.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import type { Config } from "../config.ts";
 import { SEGMENT_BYTES_MAX } from "../limits.ts";
-import { newClusterId } from "../members/first-start.ts";
+import { isOwner, newClusterId, type Owner } from "../members/first-start.ts";
 import { newIncarnation } from "../members/local-identity.ts";
 import { QUARANTINE_FILE } from "../quarantine.ts";
 import { inspectSnapshot } from "./inspect.ts";
@@ -43,12 +48,13 @@ export interface RecoverOptions {
  * StorageError if the directory is in use, damaged, or belongs to another node.
  */
 export async function recover(
-  { name, dataDir }: Pick<Config, "name" | "dataDir">,
+  config: Owner & Pick<Config, "dataDir">,
   { beforeEntry }: RecoverOptions = {},
 ): Promise<Recovered> {
+  const { dataDir } = config;
   if (!existsSync(dataDir)) throw new StorageError(`there is no ${dataDir}: ${NAME_A_SURVIVOR}`);
   return withDisk(dataDir, async (disk) => {
-    const survivor = survivorIn(disk, { name, dataDir });
+    const survivor = survivorIn(disk, config);
     const wasRecovering = survivor.since === null;
     const recoveringAs = wasRecovering ? survivor.incarnation : null;
     const opened = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
@@ -59,7 +65,7 @@ export async function recover(
     const revision = revisionReached(disk, opened);
     const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
     const at = asIndex(lastIndex + 1);
-    const identity = aloneInNewCluster(survivor, at);
+    const identity = aloneInNewCluster(survivor, saved, at);
     // New members may have the names of the old ones.
     disk.remove(PEERS_FILE);
     await durable((done) => writeIdentity(disk, identity, done));
@@ -116,12 +122,16 @@ function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): numb
  * The node is a member since the entry `at`, as if it had been removed and added again. New members
  * read the old configurations in the log, and must not take the old member for this one.
  */
-function aloneInNewCluster({ id, bootstrap: old }: NodeIdentity, at: Index): NodeIdentity {
-  // If the node has moved since, it corrects the address when it runs.
-  const peerUrl = memberOf(old, id)?.peerUrl ?? "";
+function aloneInNewCluster(survivor: NodeIdentity, saved: Saved, at: Index): NodeIdentity {
+  const { id } = survivor;
+  // With its profile, it keeps the name and the id that clients know.
+  const { peerUrl = "", profile } = lastKnown(survivor, saved) ?? {};
   const incarnation = newIncarnation();
   const member = { id, peerUrl, incarnation, epoch: at, isJoining: false };
-  const bootstrap = { ...configurationOf({ voters: [id] }), members: [member] };
+  const bootstrap = {
+    ...configurationOf({ voters: [id] }),
+    members: [{ ...member, ...(profile && { profile }) }],
+  };
   return {
     cluster: newClusterId(),
     id,
@@ -133,15 +143,24 @@ function aloneInNewCluster({ id, bootstrap: old }: NodeIdentity, at: Index): Nod
   };
 }
 
+/** The survivor as the newest configuration describes it, or else as it has started. */
+function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved) {
+  const entry = entries.findLast(({ kind }) => kind === "config");
+  const newest = entry === undefined ? snapshot?.configuration : decodeConfiguration(entry.data);
+  const [first, last] = [bootstrap, newest ?? bootstrap].map((each) => memberOf(each, id));
+  return last?.epoch === first?.epoch ? last : first;
+}
+
 const NAME_A_SURVIVOR = "name the --data-dir of a node that has survived";
 
-function survivorIn(disk: Disk, { name, dataDir }: Pick<Config, "name" | "dataDir">): NodeIdentity {
+function survivorIn(disk: Disk, config: Owner & Pick<Config, "dataDir">): NodeIdentity {
+  const { dataDir } = config;
   const found = readIdentity(disk);
   const hasLog = disk.list().some((file) => segmentSequence(file) !== null);
   if (found === null || !found.joined || !hasLog) {
     throw new StorageError(`${dataDir} holds no data of a node: ${NAME_A_SURVIVOR}`);
   }
-  if (found.id !== name) {
+  if (!isOwner(found, config)) {
     throw new StorageError(`${dataDir} belongs to node ${found.id}: say --name ${found.id}`);
   }
   if (disk.list().includes(QUARANTINE_FILE)) {

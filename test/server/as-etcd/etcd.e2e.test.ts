@@ -45,11 +45,13 @@ test("--version and --help print what scripts parse", () => {
   expect(print("-h")).toContain("\n  --listen-client-urls ");
 });
 
-test("a node serves all its addresses, and survives alone by --force-new-cluster", async () => {
+test("a node serves all its addresses, and one that has joined survives it by --force-new-cluster", async () => {
   const folder = temporaryFolder();
   linkIn(folder);
-  const ports = await freePorts(5);
-  const [first, second, peer, metrics, lost] = ports.map((port) => `http://127.0.0.1:${port}`);
+  const ports = await freePorts(6);
+  const [first, second, peer, metrics, ownPeer, own] = ports.map(
+    (port) => `http://127.0.0.1:${port}`,
+  );
   const args = [
     `--listen-client-urls=${first},${second}`,
     `--advertise-client-urls=${first}`,
@@ -74,15 +76,28 @@ test("a node serves all its addresses, and survives alone by --force-new-cluster
     async (path) => (await fetch(`${metrics}/${path}`)).status,
   );
   expect(await Promise.all(statuses)).toEqual([200, 200, 200, 404, 404, 404]);
-  const added = await post(`${first}/v3/cluster/member/add`, { peerURLs: [lost], isLearner: true });
-  expect(added.body.members).toHaveLength(2);
+  const added = await post(`${first}/v3/cluster/member/add`, { peerURLs: [ownPeer] });
+  const joining = [
+    "--name=survivor",
+    `--listen-client-urls=${own}`,
+    `--advertise-client-urls=${own}`,
+    `--listen-peer-urls=${ownPeer}`,
+    `--initial-advertise-peer-urls=${ownPeer}`,
+    `--initial-cluster=default=${peer},survivor=${ownPeer}`,
+    "--initial-cluster-state=existing",
+  ];
+  const stopSurvivor = await start(folder, joining);
+  const read = async () => (await post(`${own}/v3/kv/range`, { key: pair.key })).body.kvs;
+  expect(await read()).toMatchObject([pair]);
+  await stopSurvivor();
   await stop();
   expect(readFileSync(join(folder, "etcd.log"), "utf8")).toContain("ready to serve");
 
-  const cluster = `--initial-cluster=default=${peer},lost=${lost}`;
-  const stopAgain = await start(folder, [...args, cluster, "--force-new-cluster"]);
-  expect((await post(`${first}/v3/kv/range`, { key: pair.key })).body.kvs).toMatchObject([pair]);
-  const { members } = (await post(`${first}/v3/cluster/member/list`, {})).body;
-  expect(members).toMatchObject([{ name: "default", peerURLs: [peer] }]);
-  await stopAgain();
-});
+  const expected = [{ ID: added.body.member.ID, name: "survivor", peerURLs: [ownPeer] }];
+  for (const flags of [["--force-new-cluster"], []]) {
+    const stopAgain = await start(folder, [...joining, ...flags]);
+    expect(await read()).toMatchObject([pair]);
+    expect((await post(`${own}/v3/cluster/member/list`, {})).body.members).toMatchObject(expected);
+    await stopAgain();
+  }
+}, 60_000);
