@@ -12,7 +12,7 @@ const allowed = {
   watch: ["lib", "kv"],
   request: ["lib", "kv"],
   http2: ["lib"],
-  net: ["lib", "client", "http2", "request"],
+  net: ["lib", "client", "http2"],
   cluster: ["lib", "kv", "raft", "node", "transport", "request", "service"],
   service: ["lib", "kv", "raft", "node", "transport", "watch", "request", "cluster"],
   http: ["lib", "kv", "watch", "request", "net", "cluster", "service"],

@@ -49,7 +49,8 @@ export class HttpClient {
   constructor(tls: TlsOptions = {}) {
     const secureContext = secureContextOf(tls);
     const connect = { timeout: CONNECT_MS, ...(secureContext !== null && { secureContext }) };
-    this.#agent = new Agent({ connect, headersTimeout: 0 });
+    // A node serves its HTTP API with less work by HTTP/1.1.
+    this.#agent = new Agent({ connect, headersTimeout: 0, allowH2: false });
   }
 
   /**

@@ -40,8 +40,6 @@ export const TIMEOUT_MAX_MS = 60_000;
 /** How long a read may wait for a change. This is shorter than `socketTimeoutMs`. */
 export const WAIT_MAX_MS = 60_000;
 
-/** Requests of all connections that begin in one turn of the event loop: a tenth of a ms each. */
-export const TURN_REQUESTS_MAX = 64;
 /** Requests of one connection in progress at once: a response may have some MiB. */
 export const PIPELINED_MAX = 8;
 /** Waiting requests of one connection: far more than clients send ahead. */

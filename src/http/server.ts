@@ -1,7 +1,6 @@
 /** The HTTP server for clients: limits, access rules, routes and errors. */
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
-import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { RequestStats } from "../lib/request-stats.ts";
@@ -9,7 +8,13 @@ import { ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules, memberOrigins } from "./access.ts";
 import { bodyReceiver, type ReceiveBody } from "./body-receiver.ts";
-import { answerParserError, rawAnswer, refuseExpectations, refuseRequest } from "./connections.ts";
+import {
+  answerParserError,
+  type AnswerTo,
+  rawAnswer,
+  refuseExpectations,
+  refuseRequest,
+} from "./connections.ts";
 import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
 import {
   CHECK_MS,
@@ -19,7 +24,6 @@ import {
   PIPELINED_AHEAD_MAX,
   PIPELINED_MAX,
   PIPELINED_WAITING_MAX,
-  TURN_REQUESTS_MAX,
   URL_CHARS_MAX,
 } from "./limits.ts";
 import { pathOf, urlOf } from "./request.ts";
@@ -46,6 +50,7 @@ import { uiRoutes } from "./routes/ui.ts";
 import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/connection-limits.ts";
+import type { Http2Options } from "../net/http2-server.ts";
 import { Listener } from "../net/listener.ts";
 import { limitPipelines, limitReading } from "../net/pipelining.ts";
 import { onResponseClosed } from "../net/client.ts";
@@ -59,14 +64,20 @@ export interface ClientServerOptions {
   readonly limits: ClientServerLimits;
   readonly requests: RequestLayer;
   readonly access: AccessRules;
-  /** Gets the connections that begin as HTTP/2. */
-  readonly onHttp2?: (socket: Socket) => void;
+  /** gRPC shares the port. All other requests by HTTP/2 come to this server. */
+  readonly grpc: Pick<Http2Options, "grpcOf" | "onRefused">;
   /** Returns where the requests of a route are counted. */
   readonly statsOf: (method: string, route: string) => RequestStats;
 }
 
 /** Responds to a request that the access rules forbid, and returns whether it did. */
 type IsRefused = (request: FastifyRequest, reply: FastifyReply) => boolean;
+
+const PIPELINES = {
+  atWorkMax: PIPELINED_MAX,
+  aheadMax: PIPELINED_AHEAD_MAX,
+  waitingMax: PIPELINED_WAITING_MAX,
+};
 
 export interface ClientServer {
   readonly app: FastifyInstance;
@@ -105,14 +116,12 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
       if (!isRefused(request, reply)) answerError(error, request, reply);
     },
   });
-  limitPipelines(app.server, {
-    turnMax: TURN_REQUESTS_MAX,
-    atWorkMax: PIPELINED_MAX,
-    aheadMax: PIPELINED_AHEAD_MAX,
-    waitingMax: PIPELINED_WAITING_MAX,
-  });
+  limitPipelines(app.server, PIPELINES, requests.scheduler);
   refuseExpectations(app.server, answerTo);
-  const receiveBody = bodyReceiver(JSON_BODY_BYTES_MAX, limitReading(app.server));
+  const receiveBody = bodyReceiver(
+    JSON_BODY_BYTES_MAX,
+    limitReading(app.server, requests.scheduler),
+  );
   runHandlers(app, options, { gate, responder, receiveBody });
   app.setErrorHandler(answerError);
   app.setNotFoundHandler(() => {
@@ -120,15 +129,26 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
   });
   checkRequests(app, responder, isRefused);
   addRoutes(app, { gate, responder }, about);
-  const limit = clientLimit(limits.connectionsMax, (why) =>
-    rawAnswer(new ServiceError("OVERLOADED", why), answerTo),
-  );
-  const { onHttp2 } = options;
-  return {
+  return { app, receiveBody, listener: listenerOf(app, options, answerTo) };
+}
+
+function listenerOf(
+  app: FastifyInstance,
+  { gate, grpc, limits, requests }: ClientServerOptions,
+  answerTo: AnswerTo,
+): Listener {
+  const refusal = (why: string) => rawAnswer(new ServiceError("OVERLOADED", why), answerTo);
+  return new Listener({
     app,
-    receiveBody,
-    listener: new Listener({ app, limit, onHttp2, silenceMs: limits.headersTimeoutMs }),
-  };
+    http2: {
+      ...grpc,
+      whenStarted: (run) => gate.whenStarted(run),
+      report: (error, what) => requests.report(error, what),
+    },
+    scheduler: requests.scheduler,
+    limit: clientLimit(limits.connectionsMax, refusal),
+    silenceMs: limits.headersTimeoutMs,
+  });
 }
 
 /** All routes, in the order of the OpenAPI document. */

@@ -165,10 +165,7 @@ export class Connection {
     if (elapsedMs.writing > limits.stallTimeoutMs) {
       return this.fail(ErrorCode.internal, "the client does not read");
     }
-    for (const stream of streams.sender.waiting) {
-      // Clients of etcd resume a watch after INTERNAL_ERROR, but not after most other codes.
-      if ((stream.stalledMs += ms) > limits.stallTimeoutMs) stream.reset(ErrorCode.internal);
-    }
+    streams.onTime(ms, limits.stallTimeoutMs);
   }
 
   /**

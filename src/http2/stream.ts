@@ -111,4 +111,12 @@ export class StreamState implements Stream {
   reset(code: ErrorCode): void {
     if (!this.isClosed) this.link.reset(this, code);
   }
+
+  /** Closes the stream for the application. Calling it again does nothing. */
+  release(): void {
+    const { handler } = this;
+    this.isClosed = true;
+    this.handler = IGNORE;
+    handler.onClose();
+  }
 }

@@ -4,12 +4,15 @@ import type { FloodGuard } from "./flood-guard.ts";
 import { checkSize, type Frame, unpadded } from "./frame-reader.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { HeaderBlock } from "./header-blocks.ts";
-import { ConnectionError, demand, ErrorCode, Flag, uint31At } from "./protocol.ts";
+import { ConnectionError, demand, ErrorCode, Flag, uint31At, WINDOW_BYTES } from "./protocol.ts";
 import { Sender } from "./sender.ts";
 import { type Stream, type StreamLink, StreamState } from "./stream.ts";
 
 /** Frames for a stream that this side has reset may be on their way, and are no error. */
 const RECENT_RESETS_MAX = 1_024;
+/** After an early response, so many requests may go on for so long: see `onEnded`. */
+const LINGERING_MAX = 16;
+const LINGER_MS = 1_000;
 
 export interface StreamsOptions {
   readonly writer: FrameWriter;
@@ -28,6 +31,8 @@ export class Streams implements StreamLink {
   /** Streams with a higher id are ignored, as GOAWAY has announced. */
   idMax = Number.POSITIVE_INFINITY;
   private readonly options: StreamsOptions;
+  /** Open streams that the application has closed, with the time since. */
+  private readonly lingering = new Map<StreamState, number>();
   private readonly recentResets = new Set<number>();
 
   constructor(options: StreamsOptions) {
@@ -51,7 +56,7 @@ export class Streams implements StreamLink {
     stream.isRequestComplete = block.isEndStream;
     this.open.set(id, stream);
     this.options.onStream(stream);
-    if (block.isEndStream && !stream.isClosed) stream.handler.onEnd();
+    if (block.isEndStream) this.onRequestEnd(stream);
   }
 
   onData(frame: Frame): void {
@@ -70,8 +75,11 @@ export class Streams implements StreamLink {
     stream.isRequestComplete = isEnd;
     // The application opens the window for data, and knows nothing of padding.
     if (payload !== bytes && !isEnd) this.grant(stream, payload.length - bytes.length);
-    if (bytes.length > 0) stream.handler.onData(bytes);
-    if (isEnd && !stream.isClosed) stream.handler.onEnd();
+    if (bytes.length > 0 && !stream.isClosed) stream.handler.onData(bytes);
+    if (isEnd) this.onRequestEnd(stream);
+    else if (stream.receiveWindow < WINDOW_BYTES / 2 && this.lingering.has(stream)) {
+      this.grant(stream, WINDOW_BYTES);
+    }
   }
 
   onRstStream(frame: Frame): void {
@@ -94,6 +102,17 @@ export class Streams implements StreamLink {
     if (increment === 0) this.fail(stream.id, ErrorCode.protocol);
     else if (!this.sender.widenStream(stream, increment))
       this.fail(stream.id, ErrorCode.flowControl);
+  }
+
+  onTime(elapsedMs: number, stallTimeoutMs: number): void {
+    for (const stream of this.sender.waiting) {
+      // Clients of etcd resume a watch after INTERNAL_ERROR, but not after most other codes.
+      if ((stream.stalledMs += elapsedMs) > stallTimeoutMs) this.reset(stream, ErrorCode.internal);
+    }
+    for (const [stream, ms] of this.lingering) {
+      if (ms + elapsedMs > LINGER_MS) this.reset(stream, ErrorCode.none);
+      else this.lingering.set(stream, ms + elapsedMs);
+    }
   }
 
   closeAll(): void {
@@ -145,13 +164,24 @@ export class Streams implements StreamLink {
     const isValid = isEndStream && fields?.every(({ role }) => role === "regular") === true;
     if (!isValid || !fitsLength(stream, isEndStream)) return this.fail(id, ErrorCode.protocol);
     stream.isRequestComplete = true;
-    stream.handler.onEnd();
+    this.onRequestEnd(stream);
   }
 
-  /** The rest of the request is not needed after a complete response (RFC 9113, section 8.1). */
+  private onRequestEnd(stream: StreamState): void {
+    if (stream.isClosed) this.close(stream);
+    else stream.handler.onEnd();
+  }
+
+  /**
+   * The rest of a request is not needed after a complete response (RFC 9113, section 8.1). It is
+   * still read and dropped for a moment, as some clients hang if they are reset while they send.
+   */
   private onEnded(stream: StreamState): void {
-    if (!stream.isRequestComplete) this.sendReset(stream.id, ErrorCode.none);
-    this.close(stream);
+    if (stream.isRequestComplete) return this.close(stream);
+    if (this.lingering.size >= LINGERING_MAX) return this.reset(stream, ErrorCode.none);
+    this.lingering.set(stream, 0);
+    this.grant(stream, WINDOW_BYTES);
+    stream.release();
   }
 
   /** Undefined: the stream is closed. Throws ConnectionError if it was never opened. */
@@ -182,9 +212,10 @@ export class Streams implements StreamLink {
 
   private close(stream: StreamState): void {
     stream.isClosed = true;
-    if (!this.open.delete(stream.id)) return;
+    this.open.delete(stream.id);
+    if (this.lingering.size > 0) this.lingering.delete(stream);
     this.sender.discard(stream);
-    stream.handler.onClose();
+    stream.release();
   }
 }
 

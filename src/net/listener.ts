@@ -5,15 +5,20 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { FastifyInstance } from "fastify";
+import { nodeClock } from "../lib/node-clock.ts";
+import { Scheduler } from "../lib/scheduler.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
+import { type Http2Options, Http2Server } from "./http2-server.ts";
 import { startTimeouts } from "./node-internals.ts";
 import { handshaker, notePlain, type TlsOptions } from "./tls.ts";
 
 export interface ListenerOptions {
   /** Serves HTTP/1, and must not listen itself. Closing it closes the listener. */
   readonly app: FastifyInstance;
-  /** Serves HTTP/2. Without it, every connection is taken for HTTP/1. */
-  readonly onHttp2?: ((socket: Socket) => void) | undefined;
+  /** Without it, every connection is taken for HTTP/1. */
+  readonly http2?: Http2Options | undefined;
+  /** Paces handshakes. By default the listener has its own, so peers never wait behind clients. */
+  readonly scheduler?: Scheduler;
   readonly limit: ConnectionLimit;
   /** How long a client may wait before it sends its first bytes. */
   readonly silenceMs: number;
@@ -27,8 +32,6 @@ export type Binding = { readonly host: string; readonly port: number } | { reado
  */
 const PROBE_MS = 60_000;
 const HANDSHAKE_MS = 10_000;
-/** Each takes a millisecond or two, and thousands of clients may connect after a restart. */
-const HANDSHAKES_PER_TURN = 8;
 /** The first byte of a handshake. No request in plain text begins with it. */
 const HANDSHAKE_BYTE = 0x16;
 /** How HTTP/2 begins (RFC 9113, section 3.4). */
@@ -36,6 +39,8 @@ const PREFACE = Buffer.from("PRI * HTTP/2.0");
 
 export class Listener {
   readonly #options: ListenerOptions;
+  readonly #scheduler: Scheduler;
+  readonly #http2: Http2Server | null;
   readonly #servers: Server[] = [];
   readonly #open = new Set<Socket>();
   /** Connections that no protocol has taken yet, with the timers that close them. */
@@ -43,7 +48,14 @@ export class Listener {
   readonly #handshakes: { readonly tcp: Socket; readonly start: (tcp: Socket) => void }[] = [];
 
   constructor(options: ListenerOptions) {
+    const { http2, scheduler = new Scheduler(nodeClock) } = options;
+    // Each stream counts as a connection, so a client has the same limits by both versions.
+    const serveHttp1 = (socket: Socket) => {
+      if (this.#admit(socket, "plain")) this.#pass(socket, socket, null);
+    };
     this.#options = options;
+    this.#scheduler = scheduler;
+    this.#http2 = http2 === undefined ? null : new Http2Server({ ...http2, scheduler, serveHttp1 });
     options.app.addHook("preClose", async () => void this.close());
   }
 
@@ -66,10 +78,11 @@ export class Listener {
     return (server.address() as Partial<AddressInfo>).port ?? 0;
   }
 
-  /** Stops listening. Resolves when the protocols have closed their connections. */
+  /** Stops listening, and sends GOAWAY. Resolves when the protocols have closed their connections. */
   async close(): Promise<void> {
     for (const server of this.#servers.splice(0)) server.close();
     for (const tcp of this.#pending.keys()) tcp.destroy();
+    this.#http2?.shutDown();
     await Promise.all([...this.#open].map((tcp) => new Promise((done) => tcp.once("close", done))));
   }
 
@@ -90,11 +103,12 @@ export class Listener {
 
   /** Returns the TLS step for the connections of an address. */
   #secure(tls: TlsOptions): (tcp: Socket) => void {
-    const { onHttp2, silenceMs } = this.#options;
-    const protocols = onHttp2 === undefined ? ["http/1.1"] : ["http/1.1", "h2"];
+    const { silenceMs } = this.#options;
+    // A proxy that offers both may pass gRPC on, which needs HTTP/2.
+    const protocols = this.#http2 === null ? ["http/1.1"] : ["h2", "http/1.1"];
     const start = handshaker(tls, protocols, (socket, tcp) => {
       socket.on("error", () => socket.destroy());
-      if (socket.alpnProtocol === "h2") this.#pass(socket, tcp, onHttp2);
+      if (socket.alpnProtocol === "h2") this.#pass(socket, tcp, this.#http2);
       else this.#detect(socket, tcp);
     });
     return (tcp) => {
@@ -106,40 +120,37 @@ export class Listener {
         }
         return () => {
           this.#closeAfter(tcp, HANDSHAKE_MS);
-          if (this.#handshakes.push({ tcp, start }) === 1) setImmediate(() => this.#shakeHands());
+          this.#handshakes.push({ tcp, start });
+          this.#scheduler.defer("a TLS handshake", this.#shakeHands);
         };
       });
     };
   }
 
-  /** The newest come first: clients that have waited for long may have given up. */
-  #shakeHands(): void {
-    for (let count = 0; count < HANDSHAKES_PER_TURN; ) {
-      const next = this.#handshakes.pop();
-      if (next === undefined) return;
-      if (next.tcp.destroyed) continue;
-      count += 1;
-      next.start(next.tcp);
-    }
-    if (this.#handshakes.length > 0) setImmediate(() => this.#shakeHands());
-  }
+  /**
+   * Thousands of clients may connect after a restart. The newest come first, as those that have
+   * waited for long may have given up.
+   */
+  readonly #shakeHands = (): void => {
+    const next = this.#handshakes.pop();
+    if (next?.tcp.destroyed === false) next.start(next.tcp);
+  };
 
   #detect(socket: Socket, tcp: Socket): void {
-    const { onHttp2, silenceMs } = this.#options;
-    if (onHttp2 === undefined) return this.#pass(socket, tcp, undefined);
-    this.#closeAfter(tcp, silenceMs);
+    if (this.#http2 === null) return this.#pass(socket, tcp, null);
+    this.#closeAfter(tcp, this.#options.silenceMs);
     peek(socket, (head) => {
       const length = Math.min(head.length, PREFACE.length);
       const isHttp2 = PREFACE.compare(head, 0, length, 0, length) === 0;
       if (isHttp2 && length < PREFACE.length) return null;
-      return () => this.#pass(socket, tcp, isHttp2 ? onHttp2 : undefined);
+      return () => this.#pass(socket, tcp, isHttp2 ? this.#http2 : null);
     });
   }
 
-  #pass(socket: Socket, tcp: Socket, onHttp2: ListenerOptions["onHttp2"]): void {
+  #pass(socket: Socket, tcp: Socket, http2: Http2Server | null): void {
     this.#settle(tcp);
-    if (onHttp2 === undefined) this.#options.app.server.emit("connection", socket);
-    else onHttp2(socket);
+    if (http2 === null) this.#options.app.server.emit("connection", socket);
+    else http2.accept(socket);
   }
 
   #closeAfter(tcp: Socket, ms: number): void {

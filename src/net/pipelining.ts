@@ -9,33 +9,29 @@
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import type { Scheduler } from "../lib/scheduler.ts";
 import { Shares } from "../lib/shares.ts";
 import { Client } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
-/** After this time, no other connection is read in the same turn. */
-const READING_MS = 20;
+type Budget = Pick<Scheduler, "hasTime" | "defer">;
 
 /**
- * Limits how long a server reads from its clients in one turn of the event loop. It notices
+ * Stops reading from the clients of a server when the time of an iteration is used up. It notices
  * requests by itself. Returns a function to call for each part of a request body.
  */
-export function limitReading(server: Server, turnMs = READING_MS): () => void {
+export function limitReading(server: Server, scheduler: Budget): () => void {
   const open = new Set<Socket>();
-  const paused: Socket[] = [];
-  let beganAt: number | null = null;
-  const endTurn = () => {
-    beganAt = null;
-    for (const socket of paused.splice(0)) socket.resume();
+  let paused: Socket[] | null = null;
+  const resume = () => {
+    for (const socket of paused ?? []) socket.resume();
+    paused = null;
   };
   const onRead = () => {
-    if (beganAt === null) {
-      beganAt = performance.now();
-      setImmediate(endTurn);
-    } else if (paused.length === 0 && performance.now() - beganAt > turnMs) {
-      paused.push(...[...open].filter((socket) => !socket.isPaused()));
-      for (const socket of paused) socket.pause();
-    }
+    if (paused !== null || scheduler.hasTime()) return;
+    paused = [...open].filter((socket) => !socket.isPaused());
+    for (const socket of paused) socket.pause();
+    scheduler.defer("reading from clients", resume);
   };
   server.on("connection", (socket) => {
     open.add(socket);
@@ -46,8 +42,6 @@ export function limitReading(server: Server, turnMs = READING_MS): () => void {
 }
 
 export interface PipelineLimits {
-  /** Requests of all connections that begin in one turn of the event loop. */
-  readonly turnMax: number;
   /** Requests of one connection in progress at once. Others wait. */
   readonly atWorkMax: number;
   /**
@@ -61,13 +55,12 @@ export interface PipelineLimits {
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
 
 /** Limits pipelined requests. The server must have exactly one `request` listener. */
-export function limitPipelines(server: Server, limits: PipelineLimits): void {
+export function limitPipelines(server: Server, limits: PipelineLimits, scheduler: Budget): void {
   const [handle] = server.listeners("request") as Handler[];
   server.removeAllListeners("request");
   const pipelines = new WeakMap<Socket, Pipeline>();
-  const queue = new Queue(limits.turnMax);
   const begin = (response: ServerResponse) => handle?.call(server, response.req, response);
-  const room = { ...limits, queue, waiting: new Shares(limits.waitingMax), begin };
+  const room = { ...limits, scheduler, waiting: new Shares(limits.waitingMax), begin };
   server.on("request", (request, response) => {
     const { socket } = request;
     let pipeline = pipelines.get(socket);
@@ -79,57 +72,8 @@ export function limitPipelines(server: Server, limits: PipelineLimits): void {
   });
 }
 
-/**
- * Begins only some of the waiting requests in each turn of the event loop, so that heartbeats go
- * out in between. The connections take turns.
- */
-class Queue {
-  readonly #turnMax: number;
-  readonly #connections = new Set<Pipeline>();
-  /** Requests that may still begin in this turn. */
-  #left: number;
-  #isScheduled = false;
-
-  constructor(turnMax: number) {
-    this.#turnMax = turnMax;
-    this.#left = turnMax;
-  }
-
-  /** Returns whether a new request may begin now, and counts it if so. */
-  admits(): boolean {
-    this.#schedule();
-    if (this.#left === 0 || this.#connections.size > 0) return false;
-    this.#left -= 1;
-    return true;
-  }
-
-  /** Calls `beginNext` of the connection when it is its turn. */
-  add(connection: Pipeline): void {
-    this.#connections.add(connection);
-    this.#schedule();
-  }
-
-  #schedule(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
-    setImmediate(() => this.#beginTurn());
-  }
-
-  #beginTurn(): void {
-    this.#isScheduled = false;
-    this.#left = this.#turnMax;
-    // A connection with more requests joins the end of the queue.
-    for (const connection of this.#connections) {
-      if (this.#left === 0) return this.#schedule();
-      this.#left -= 1;
-      this.#connections.delete(connection);
-      connection.beginNext();
-    }
-  }
-}
-
 interface Room extends PipelineLimits {
-  readonly queue: Queue;
+  readonly scheduler: Budget;
   /** By addresses of clients. */
   readonly waiting: Shares;
   /** Handles the request of this response. */
@@ -143,6 +87,7 @@ class Pipeline {
   readonly #room: Room;
   readonly #waiting: ServerResponse[] = [];
   #atWork = 0;
+  #isQueued = false;
   readonly #leave = () => {
     this.#atWork -= 1;
     if (this.#socket.destroyed) this.#forget();
@@ -161,9 +106,9 @@ class Pipeline {
 
   /** Begins when it is the request's turn; never, if the connection is closed before. */
   enter(response: ServerResponse): void {
-    const { queue, atWorkMax, aheadMax, waiting } = this.#room;
+    const { scheduler, atWorkMax, aheadMax, waiting } = this.#room;
     const ahead = this.#waiting.length;
-    if (ahead === 0 && this.#atWork < atWorkMax && queue.admits()) {
+    if (ahead === 0 && this.#atWork < atWorkMax && scheduler.hasTime()) {
       return this.#begin(response);
     }
     if (ahead > aheadMax || (ahead > 0 && !waiting.hasRoom(this.#address))) {
@@ -177,7 +122,8 @@ class Pipeline {
   }
 
   /** Begins the request that has waited longest. */
-  beginNext(): void {
+  #beginNext(): void {
+    this.#isQueued = false;
     // The client is gone, so its waiting requests are dropped.
     if (this.#socket.destroyed) return this.#forget();
     const next = this.#waiting.shift();
@@ -196,8 +142,11 @@ class Pipeline {
   }
 
   #queueUp(): void {
-    const { atWorkMax, queue } = this.#room;
-    if (this.#waiting.length > 0 && this.#atWork < atWorkMax) queue.add(this);
+    const { atWorkMax, scheduler } = this.#room;
+    if (this.#isQueued || this.#waiting.length === 0 || this.#atWork >= atWorkMax) return;
+    // One request at a time, so that the connections take turns.
+    this.#isQueued = true;
+    scheduler.defer("a request that has waited", () => this.#beginNext());
   }
 
   /** Only closed connections give their room back, or one could take all of it in a turn. */

@@ -4,13 +4,11 @@ import { CallAccess } from "../etcd/access.ts";
 import { etcdApi } from "../etcd/api.ts";
 import { Backend, ETCD_VERSION } from "../etcd/backend.ts";
 import { addGateway } from "../etcd/gateway.ts";
-import { GrpcServer } from "../grpc/server.ts";
+import { GrpcServer, messageBytesFor } from "../grpc/server.ts";
 import type { AccessRules } from "../http/access.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
 import { type ClientServer, createClientServer } from "../http/server.ts";
-import { addressOf } from "../lib/node-network.ts";
-import { tlsConnectionOf } from "../lib/node-tls.ts";
 import type { TlsOptions } from "../net/tls.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
@@ -37,7 +35,6 @@ export interface ClientListenerOptions extends Pick<About, "cluster"> {
 const HEALTHY_MS = 5_000;
 
 export class ClientListener {
-  readonly #grpc: GrpcServer;
   readonly #http: ClientServer;
   readonly #metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
   readonly #drain: (timeoutMs: number) => Promise<void>;
@@ -55,9 +52,14 @@ export class ClientListener {
     const access = new CallAccess(gate);
     const { metrics } = options.monitoring;
     const rpcMethods = rpcMethodsOf(methods, { requests, access });
-    this.#grpc = new GrpcServer({ methods: rpcMethods });
-    addGrpcMetrics(metrics, rpcMethods, this.#grpc);
-    this.#http = httpServer(gate, options, this.#grpc);
+    const messageBytesMax = messageBytesFor(config.valueBytes);
+    const grpc = new GrpcServer({
+      methods: rpcMethods,
+      messageBytesMax,
+      scheduler: requests.scheduler,
+    });
+    addGrpcMetrics(metrics, rpcMethods, grpc);
+    this.#http = httpServer(gate, options, grpc);
     const { app, receiveBody } = this.#http;
     addGateway(app, {
       methods,
@@ -84,10 +86,11 @@ export class ClientListener {
   /** Takes no new requests, and closes all connections when the running ones are done. */
   async close(timeoutMs: number): Promise<void> {
     const closed = this.#http.listener.close();
-    this.#grpc.close(timeoutMs);
+    const timer = setTimeout(() => this.cut(), timeoutMs);
     await this.#drain(timeoutMs);
     this.#metrics.cut();
     await Promise.all([closed, this.#metrics.close()]);
+    clearTimeout(timer);
   }
 }
 
@@ -115,15 +118,7 @@ function httpServer(
     gate,
     requests,
     statsOf: addHttpMetrics(monitoring.metrics),
-    onHttp2: (socket) => {
-      const refusal = tlsConnectionOf(socket)?.refusal ?? null;
-      if (refusal !== null) {
-        tellRefused(addressOf(socket), refusal.text);
-        return void socket.destroy();
-      }
-      // Clients of etcd give up a write that is refused, so they wait while the node starts.
-      gate.whenStarted(() => grpc.accept(socket));
-    },
+    grpc: { grpcOf: (socket) => grpc.accept(socket), onRefused: tellRefused },
     limits: { ...clientServerLimits, connectionsMax },
     access: accessRules(config),
   });

@@ -1,14 +1,11 @@
 /** All front ends of a node in this process. */
-import { randomInt } from "node:crypto";
-import { once } from "node:events";
 import { request } from "node:http";
 import { type ClientHttp2Session, connect } from "node:http2";
-import { createServer, type Server } from "node:net";
 import { CallAccess } from "../../src/etcd/access.ts";
 import { etcdApi } from "../../src/etcd/api.ts";
 import { Backend } from "../../src/etcd/backend.ts";
 import { addGateway } from "../../src/etcd/gateway.ts";
-import { GrpcServer } from "../../src/grpc/server.ts";
+import { GrpcServer, messageBytesFor } from "../../src/grpc/server.ts";
 import { Site } from "../http/site.ts";
 import type { LabOptions } from "../service/lab.ts";
 import { rpcMethodsOf } from "../../src/etcd/call.ts";
@@ -24,11 +21,13 @@ export async function startEtcdSite(options: LabOptions = {}) {
   const backend = new Backend({ gate, cluster: () => "test" });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
   const shared = { methods, requests, access: new CallAccess(gate) };
-  const grpc = new GrpcServer({ methods: rpcMethodsOf(methods, shared) });
+  site.grpc = new GrpcServer({
+    methods: rpcMethodsOf(methods, shared),
+    messageBytesMax: messageBytesFor(0),
+    scheduler: requests.scheduler,
+  });
   addGateway(app, { ...shared, gate, receiveBody, metrics: async () => new Uint8Array() });
-  await app.ready();
-  const listener = createServer({ noDelay: true }, (socket) => grpc.accept(socket));
-  const [grpcPort, port] = [await listen(listener), await site.listen()];
+  const port = await site.listen();
   return {
     service: node.service,
     site,
@@ -36,7 +35,7 @@ export async function startEtcdSite(options: LabOptions = {}) {
     fatal,
     /** A connection for gRPC. */
     session(): ClientHttp2Session {
-      return connect(`http://${HOST}:${grpcPort}`).on("error", () => {});
+      return connect(`http://${HOST}:${port}`).on("error", () => {});
     },
     /** Begins a request of HTTP on a connection of its own. */
     request(method: string, path: string, headers: Record<string, string> = {}) {
@@ -44,8 +43,6 @@ export async function startEtcdSite(options: LabOptions = {}) {
       return request(options).on("error", () => {});
     },
     async close(): Promise<void> {
-      listener.close();
-      grpc.cut();
       try {
         await site.close();
       } finally {
@@ -53,17 +50,4 @@ export async function startEtcdSite(options: LabOptions = {}) {
       }
     },
   };
-}
-
-/** Below the ports of `freePorts`, which nodes of other tests need again after a restart. */
-async function listen(server: Server): Promise<number> {
-  for (;;) {
-    const port = randomInt(10_000, 12_000);
-    try {
-      await once(server.listen(port, HOST), "listening");
-      return port;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
-    }
-  }
 }

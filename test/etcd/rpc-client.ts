@@ -14,11 +14,8 @@ import {
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { FrameReader, frameOf } from "../../src/grpc/frames.ts";
+import { FrameReader, frameOf } from "../grpc/frames.ts";
 import { until } from "../integration/until.ts";
-
-/** What clients take at most, unless they are told to take more. */
-const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** How a call ended, by its trailers. */
 export interface Status {
@@ -59,7 +56,7 @@ export class RpcStream<In extends DescMessage, Out extends DescMessage> {
       te: "trailers",
       ...headers,
     });
-    const frames = new FrameReader({ bytesMax: RESPONSE_BYTES_MAX });
+    const frames = new FrameReader();
     this.stream.on("data", (chunk: Buffer) => {
       for (const bytes of frames.read(chunk)) this.received.push(fromBinary(method.output, bytes));
     });

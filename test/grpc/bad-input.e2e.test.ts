@@ -2,7 +2,7 @@
 import { gzipSync } from "node:zlib";
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { frameOf } from "../../src/grpc/frames.ts";
+import { frameOf } from "./frames.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, RangeRequestSchema } from "../../src/etcd/proto/etcd_pb.ts";
 import { Requests } from "../../src/grpc/requests.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { DescMessage } from "@bufbuild/protobuf";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { frameOf } from "../../src/grpc/frames.ts";
+import { frameOf } from "./frames.ts";
 import { KV, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { clientMemoryBytes } from "../../src/server/limits.ts";

@@ -1,14 +1,15 @@
 /** The server of gRPC alone, with a service that answers when the test says so. */
-import { createServer } from "node:net";
+import Fastify from "fastify";
 import { expect, onTestFinished, test } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
 import { type Handlers, type Served, served } from "../../src/etcd/exchange.ts";
-import { frameOf } from "../../src/grpc/frames.ts";
+import { frameOf } from "./frames.ts";
 import { KV, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
+import { clientLimit } from "../../src/net/connection-limits.ts";
+import { Listener } from "../../src/net/listener.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
 import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
@@ -19,10 +20,22 @@ async function listening(methods: Iterable<readonly [string, Served]>, gate = ne
   const requests = testLayer({ bytesMax: 2_000_000, patienceMs: 60_000 });
   const { memory } = requests;
   const access = new CallAccess(gate);
-  const server = new GrpcServer({ methods: rpcMethodsOf(new Map(methods), { requests, access }) });
-  const [port] = await freePorts(1);
-  const listener = createServer((socket) => server.accept(socket)).listen(port, "127.0.0.1");
-  onTestFinished(() => void listener.close());
+  const rpcMethods = rpcMethodsOf(new Map(methods), { requests, access });
+  const grpc = new GrpcServer({
+    methods: rpcMethods,
+    messageBytesMax: 2 ** 21,
+    scheduler: requests.scheduler,
+  });
+  const http2 = {
+    grpcOf: (socket) => grpc.accept(socket),
+    whenStarted: (run) => run(),
+    onRefused() {},
+    report: (error, what) => requests.report(error, what),
+  };
+  const app = Fastify();
+  const server = new Listener({ app, http2, limit: clientLimit(99, String), silenceMs: 60_000 });
+  const port = await server.listen({ host: "127.0.0.1", port: 0 });
+  onTestFinished(() => app.close());
   return { server, memory, url: `http://127.0.0.1:${port}` };
 }
 

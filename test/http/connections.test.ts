@@ -65,7 +65,6 @@ describe("what is no request", () => {
     ["a greeting of TLS", Buffer.from("160301020001000", "hex")],
     ["the PROXY protocol", "PROXY TCP4 10.0.0.1 10.0.0.2 5 4001\r\nGET /livez HTTP/1.1\r\n\r\n"],
     ["another protocol", "SSH-2.0-OpenSSH_9\r\n"],
-    ["HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"],
     ["an unknown method", "BREW /keys/k/ HTTP/1.1\r\nhost: x\r\n\r\n"],
     ["a line that ends wrongly", "GET /keys/k/ HTTP/1.1\nhost: x\n\n"],
     ["a header without a name", "GET /keys/k/ HTTP/1.1\r\n: x\r\n\r\n"],
@@ -166,10 +165,7 @@ describe("a whole request before something that is none", () => {
 describe("what comes slowly", () => {
   test("a connection that says nothing is closed", async () => {
     const connection = await connect();
-    expect(errorIn(await connection.untilClosed())).toMatchObject({
-      status: 408,
-      code: "REQUEST_TIMEOUT",
-    });
+    expect(await connection.untilClosed()).toBe("");
   });
 
   test("headers must come in time", async () => {

@@ -5,6 +5,8 @@ import { connect } from "node:net";
 import Fastify from "fastify";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { PIPELINED_MAX } from "../../src/http/limits.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitPipelines } from "../../src/net/pipelining.ts";
 import type { Backup } from "../../src/service/backups.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
@@ -75,7 +77,11 @@ test("requests that wait share a listener, and no warning tells of many", async 
 
 test("a connection that brings too many at once is closed, and others are not", async () => {
   const app = Fastify();
-  limitPipelines(app.server, { turnMax: 9, atWorkMax: 1, aheadMax: 9, waitingMax: 4 });
+  limitPipelines(
+    app.server,
+    { atWorkMax: 1, aheadMax: 9, waitingMax: 4 },
+    new Scheduler(nodeClock),
+  );
   const begun = vi.fn<() => Promise<never>>(() => new Promise(() => {}));
   app.get("/", begun);
   const port = Number(new URL(await app.listen({ host: "127.0.0.1", port: 0 })).port);
@@ -101,23 +107,22 @@ test("a connection that brings too many at once is closed, and others are not", 
   await app.close();
 });
 
-test("only some requests begin in a turn, and one of each connection after the other", async () => {
+test("without time in an iteration, requests wait, and the connections take turns", async () => {
   const app = Fastify();
-  limitPipelines(app.server, { turnMax: 3, atWorkMax: 8, aheadMax: 9, waitingMax: 99 });
-  const turns: string[][] = [[]];
-  app.get("/:name", ({ url }) => {
-    if (turns.at(-1)?.length === 0) setImmediate(() => turns.push([]));
-    turns.at(-1)?.push(url);
-    return new Promise(() => {});
-  });
+  const slices: (() => void)[] = [];
+  const scheduler = { hasTime: () => false, defer: (_what, run) => void slices.push(run) };
+  limitPipelines(app.server, { atWorkMax: 8, aheadMax: 9, waitingMax: 99 }, scheduler);
+  const [begun, parsed] = [[] as string[], vi.fn()];
+  app.get("/:name", ({ url }) => new Promise(() => begun.push(url)));
+  app.server.on("request", parsed);
   const port = Number(new URL(await app.listen({ host: "127.0.0.1", port: 0 })).port);
-  const clients = [connect(port, "127.0.0.1"), connect(port, "127.0.0.1")];
-  await eventually(async () => expect(await connectionsOf(app.server)).toBe(2));
-  for (const [at, client] of clients.entries()) client.write(get(`/${at}`).repeat(8));
-  await eventually(() => expect(turns.flat()).toHaveLength(16));
-  // Three that come in the turn, and three of those that wait already.
-  expect(Math.max(...turns.map(({ length }) => length))).toBeLessThanOrEqual(6);
-  expect(new Set(turns.flat().slice(3, 5)).size).toBe(2);
+  for (const at of [0, 1]) {
+    connect(port, "127.0.0.1").write(get(`/${at}`).repeat(3));
+    await eventually(() => expect(parsed).toHaveBeenCalledTimes(3 * at + 3));
+  }
+  expect(begun).toEqual([]);
+  for (const run of slices) run();
+  await eventually(() => expect(begun).toEqual(["/0", "/1", "/0", "/1", "/0", "/1"]));
   app.server.closeAllConnections();
   await app.close();
 });

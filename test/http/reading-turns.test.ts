@@ -2,6 +2,8 @@
 import { createServer, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { expect, test } from "vitest";
+import { nodeClock } from "../../src/lib/node-clock.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitReading } from "../../src/net/pipelining.ts";
 import { eventually } from "../eventually.ts";
 import { connectionsOf } from "./site.ts";
@@ -18,7 +20,7 @@ async function turnsFor(ms: number): Promise<number[]> {
     while (performance.now() < until);
     response.end();
   });
-  limitReading(server, 5);
+  limitReading(server, new Scheduler(nodeClock));
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const { port } = server.address() as { port: number };
   const sockets: Socket[] = [];
@@ -33,6 +35,6 @@ async function turnsFor(ms: number): Promise<number[]> {
 }
 
 test("a turn ends when reading has taken long, and others are read in the next ones", async () => {
-  const turns = await turnsFor(10);
+  const turns = await turnsFor(25);
   expect(Math.max(...turns)).toBeLessThanOrEqual(2);
 });

@@ -6,6 +6,7 @@ import { text as readAll } from "node:stream/consumers";
 import { promisify } from "node:util";
 import type { FastifyInstance } from "fastify";
 import { expect, vi } from "vitest";
+import { GrpcServer } from "../../src/grpc/server.ts";
 import { must } from "../../src/lib/assert.ts";
 import type { AccessRules } from "../../src/http/access.ts";
 import { type ClientServerLimits, clientServerLimits } from "../../src/http/limits.ts";
@@ -44,6 +45,8 @@ export class Site {
   readonly requests;
   /** All that the server has. */
   readonly routes: { method: string; url: string }[] = [];
+  /** Serves the gRPC calls of new connections. */
+  grpc: GrpcServer;
   readonly receiveBody;
   /** Called with each contained exception. `close` fails if there was one. */
   readonly fatal = vi.fn<(error: unknown) => void>();
@@ -55,6 +58,8 @@ export class Site {
   ) {
     const { patienceMs } = { ...clientServerLimits, ...limits };
     this.requests = testLayer({ bytesMax, patienceMs, onError: this.fatal });
+    const { scheduler } = this.requests;
+    this.grpc = new GrpcServer({ methods: new Map(), messageBytesMax: 0, scheduler });
     const server = createClientServer({
       about: {
         name,
@@ -73,6 +78,7 @@ export class Site {
       gate: this.gate,
       limits: { ...clientServerLimits, ...limits },
       requests: this.requests,
+      grpc: { grpcOf: (socket) => this.grpc.accept(socket), onRefused() {} },
       access: { hosts: [], allowPrivateHosts: true, origins: [], ...access },
     });
     this.app = server.app;

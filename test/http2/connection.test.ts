@@ -83,9 +83,18 @@ describe("output", () => {
     stream.discard();
     stream.end(encodeFields([["grpc-status", "14"]]));
     const frames = wire.exchange();
-    expect(frames.map(({ type, flags }) => `${type}/${flags}`)).toEqual(["1/4", "1/5", "3/0"]);
+    expect(frames.map(({ type, flags }) => `${type}/${flags}`)).toEqual(["1/4", "1/5", "8/0"]);
     expect([onSent.mock.calls.length, wire.closedCount]).toEqual([1, 1]);
-    expect(wire.exchange(data(1, bytes(10)))).toEqual([]);
+  });
+
+  test("after an early response, the rest of the request is dropped, and soon reset", () => {
+    const wire = new Wire();
+    for (const id of [1, 3]) wire.respond(id, 0).end();
+    const upload = Array<Frame>(20).fill(data(1, bytes(16_000)));
+    expect(errorsIn(wire.exchange(...upload, data(3, bytes(1), Flag.endStream)))).toEqual([]);
+    wire.pass(2);
+    expect(errorsIn(wire.exchange(...upload))).toEqual(["reset 1: 0"]);
+    expect(wire.closedCount).toBe(2);
   });
 
   test("only the acknowledgement of a PING may wait", () => {
@@ -257,7 +266,12 @@ test("a shutdown serves the requests that were on their way, and no later ones",
   const first = wire.exchange();
   expect(errorsIn(first)).toEqual([`goaway ${UINT31_MAX}: 0`]);
   const ack = { ...(ofType(first, FrameType.ping)[0] as Frame), flags: Flag.ack };
-  const second = wire.exchange(headers(1), ack, headers(3), data(3, bytes(1)));
+  const second = wire.exchange(
+    headers(1, requestBlock(), Flag.endStream),
+    ack,
+    headers(3),
+    data(3, bytes(1)),
+  );
   expect(errorsIn(second)).toEqual(["goaway 1: 0"]);
   expect([wire.streams.length, wire.connection.isFinished]).toEqual([1, false]);
   wire.streams[0]?.end(OK);

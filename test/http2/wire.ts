@@ -86,10 +86,11 @@ export class Wire {
   closedCount = 0;
   #now = 0;
 
-  constructor(limits: Partial<Http2Limits> = {}) {
+  constructor(limits: Partial<Http2Limits> = {}, serve = (_stream: Stream) => {}) {
     const onStream = (stream: Stream) => {
       this.streams.push(stream);
       stream.handler = { onData() {}, onEnd() {}, onClose: () => void (this.closedCount += 1) };
+      serve(stream);
     };
     const host = { onStream, onOutput: (when: string) => void this.wanted.push(when) };
     this.connection = new Connection(host, { ...LIMITS, ...limits }, 0);

@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { gzipSync } from "node:zlib";
 import { residentMiB } from "../../bench/cluster.ts";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { frameOf } from "../../src/grpc/frames.ts";
+import { frameOf } from "../grpc/frames.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { Auth, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";

@@ -157,7 +157,7 @@ function originOf(url: string) {
   return { origin, path: pathname };
 }
 
-test("clients of gRPC get HTTP/2, and those that know both get HTTP/1.1", async () => {
+test("a client that offers HTTP/2 gets it", async () => {
   const offers = [["h2"], ["h2", "http/1.1"], ["http/1.1"]];
   const chosen = offers.map(async (ALPNProtocols) => {
     const options = { ...own.identity("alice"), ALPNProtocols, port: clients, host: "localhost" };
@@ -166,7 +166,7 @@ test("clients of gRPC get HTTP/2, and those that know both get HTTP/1.1", async 
     socket.destroy();
     return socket.alpnProtocol;
   });
-  expect(await Promise.all(chosen)).toEqual(["h2", "http/1.1", "http/1.1"]);
+  expect(await Promise.all(chosen)).toEqual(["h2", "h2", "http/1.1"]);
 });
 
 test("a slow key exchange is only for clients that know no other", async () => {

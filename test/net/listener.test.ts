@@ -6,7 +6,10 @@ import { setImmediate } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import Fastify from "fastify";
 import { afterEach, expect, test } from "vitest";
+import { FrameType } from "../../src/http2/protocol.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
 import { tlsConnectionOf } from "../../src/lib/node-tls.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
 import { clientLimit } from "../../src/net/connection-limits.ts";
 import { Listener } from "../../src/net/listener.ts";
 import { nextResponseOf, stopParser } from "../../src/net/node-internals.ts";
@@ -26,12 +29,15 @@ afterEach(async () => {
 function start({ max = 100, headersTimeout = 60_000 } = {}) {
   const app = Fastify({ http: { headersTimeout, connectionsCheckingInterval: 10 } });
   app.get("/", ({ raw }) => tlsConnectionOf(raw.socket)?.refusal?.code ?? "served");
-  const onHttp2 = (socket: Socket) => {
-    let received = "";
-    socket.on("data", (chunk) => (received += String(chunk)) === PREFACE && socket.end("h2"));
+  const http2 = {
+    grpcOf: () => () => {},
+    whenStarted: (run) => run(),
+    onRefused() {},
+    report() {},
   };
   const limit = clientLimit(max, (why) => why);
-  const listener = new Listener({ app, onHttp2, limit, silenceMs: 60_000 });
+  const scheduler = new Scheduler(nodeClock);
+  const listener = new Listener({ app, http2, scheduler, limit, silenceMs: 60_000 });
   closers.push(() => listener.cut());
   closers.push(() => app.close());
   return { app, listener };
@@ -40,6 +46,12 @@ function start({ max = 100, headersTimeout = 60_000 } = {}) {
 function exchange(socket: Socket, request: string): Promise<string> {
   socket.write(request);
   return text(socket);
+}
+
+async function expectSettings(socket: Socket): Promise<void> {
+  const [frame] = await once(socket, "data");
+  socket.destroy();
+  expect(frame[3]).toBe(FrameType.settings);
 }
 
 test("one server has plain and TLS addresses, each with both protocols", async () => {
@@ -54,7 +66,9 @@ test("one server has plain and TLS addresses, each with both protocols", async (
     () => connectTls({ host, port: mixed, ca }),
   ]) {
     expect(await exchange(open(), GET)).toMatch(/served$/);
-    expect(await exchange(open(), PREFACE)).toBe("h2");
+    const socket = open();
+    socket.write(PREFACE);
+    await expectSettings(socket);
   }
   expect(await exchange(connect(port, host), GET)).toMatch(/TLS_REQUIRED$/);
 });
@@ -63,7 +77,7 @@ test("the preface of HTTP/2 may arrive byte by byte", async () => {
   const socket = connect({ host, port: await start().listener.listen({ host, port: 0 }) });
   await once(socket.setNoDelay(), "connect");
   for (const byte of PREFACE) await setImmediate(socket.write(byte));
-  expect(await text(socket)).toBe("h2");
+  await expectSettings(socket);
 });
 
 test("all addresses share the connection limit, which counts unfinished handshakes", async () => {

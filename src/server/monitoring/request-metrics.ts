@@ -36,10 +36,10 @@ export function addGrpcMetrics(
     return durationsOf(kinds);
   });
   metrics.counter("etcd_network_client_grpc_received_bytes_total", "From clients of gRPC.", () => {
-    return server.traffic().received;
+    return server.traffic.received;
   });
   metrics.counter("etcd_network_client_grpc_sent_bytes_total", "To clients of gRPC.", () => {
-    return server.traffic().sent;
+    return server.traffic.sent;
   });
 }
 

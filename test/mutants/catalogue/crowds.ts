@@ -104,8 +104,8 @@ export const crowds: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/pipelining.ts",
-        from: "performance.now() - beganAt > turnMs",
-        to: "beganAt < 0",
+        from: "paused !== null || scheduler.hasTime()",
+        to: "paused === null",
       },
     ],
     tests: ["test/http/reading-turns.test.ts"],
@@ -116,7 +116,7 @@ export const crowds: readonly Mutation[] = [
     edits: [
       {
         file: "src/net/pipelining.ts",
-        from: "if (this.#left === 0 || this.#connections.size > 0) return false;",
+        from: " && scheduler.hasTime()",
         to: "",
       },
     ],
@@ -181,9 +181,9 @@ export const crowds: readonly Mutation[] = [
     breaks: "A stranger sends a few bytes, and the call keeps half a megabyte of headers.",
     edits: [
       {
-        file: "src/grpc/server.ts",
-        from: "bytesOf(headers) > HEADER_BYTES_MAX",
-        to: "bytesOf(headers) < -HEADER_BYTES_MAX",
+        file: "src/http2/hpack.ts",
+        from: "return bytes <= this.listBytesMax ? fields : null;",
+        to: "return fields;",
       },
     ],
     tests: ["test/grpc/server.test.ts"],

@@ -33,12 +33,12 @@ export const etcd: readonly Mutation[] = [
     breaks: "A connection of gRPC is closed when it has cancelled a thousand calls.",
     edits: [
       {
-        file: "src/grpc/server.ts",
-        from: "      streamResetBurst: CANCELLED_MAX,\n",
-        to: "",
+        file: "src/http2/flood-guard.ts",
+        from: "ALLOWANCE_MAX = 10_000",
+        to: "ALLOWANCE_MAX = 1_000",
       },
     ],
-    tests: ["test/grpc/bounds.e2e.test.ts"],
+    tests: ["test/http2/connection.test.ts"],
   },
   {
     id: "R1-etcd-reads-are-stale",

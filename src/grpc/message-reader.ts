@@ -1,0 +1,116 @@
+/** Finds the messages in the data of a stream: each is `[uint8 compressed, uint32 length]` and bytes. */
+import { SMALL_BYTES } from "../request/limits.ts";
+import type { RpcCall } from "./rpc.ts";
+import { Code, RpcError } from "./status.ts";
+
+export const PREFIX_BYTES = 5;
+
+export interface ReaderOptions {
+  /** Larger messages are refused. */
+  readonly messageBytesMax: number;
+  /** Throws RpcError. Null: compressed messages are refused. */
+  readonly decompress: ((message: Uint8Array) => Uint8Array) | null;
+}
+
+type Receiver = Pick<RpcCall, "expect" | "buffered" | "received" | "message">;
+
+/** A message may stay a view of the connection's input if that is at most so much larger. */
+const SHARED_BYTES_MAX = 8 * 1024;
+const EMPTY = new Uint8Array(0);
+
+export class MessageReader {
+  /** While the call is paused, it may not have the memory for a message that is announced. */
+  isPaused = false;
+  readonly #options: ReaderOptions;
+  #prefixBytes = 0;
+  #isCompressed = false;
+  #length = 0;
+  /** Has the first `#filled` bytes of a message that arrives in parts. */
+  #buffer: Uint8Array = EMPTY;
+  #filled = 0;
+  /** The size of the buffer, if no reservation covers it. */
+  #bufferedBytes = 0;
+
+  constructor(options: ReaderOptions) {
+    this.#options = options;
+  }
+
+  get isInMessage(): boolean {
+    return this.#prefixBytes > 0;
+  }
+
+  /** The bytes that the current message still lacks. */
+  get missingBytes(): number {
+    return this.#prefixBytes === PREFIX_BYTES ? this.#length - this.#filled : 0;
+  }
+
+  /** Throws RpcError. */
+  read(data: Uint8Array, call: Receiver): void {
+    for (let at = 0; at < data.length; ) {
+      if (this.#prefixBytes < PREFIX_BYTES) at = this.#readPrefix(data, at, call);
+      if (this.#prefixBytes < PREFIX_BYTES) return;
+      const part = data.subarray(at, at + this.missingBytes);
+      at += part.length;
+      if (part.length === this.#length) this.#deliver(this.#detached(part), call);
+      else if (part.length > 0) this.#append(part, call);
+    }
+  }
+
+  #readPrefix(data: Uint8Array, start: number, call: Receiver): number {
+    let at = start;
+    for (; at < data.length && this.#prefixBytes < PREFIX_BYTES; at++) {
+      const byte = data[at] ?? 0;
+      if (this.#prefixBytes++ === 0) this.#isCompressed = byte !== 0;
+      else this.#length = this.#length * 256 + byte;
+    }
+    if (this.#prefixBytes < PREFIX_BYTES) return at;
+    const { messageBytesMax } = this.#options;
+    if (this.#length > messageBytesMax) {
+      const text = `grpc: received message larger than max (${this.#length} vs. ${messageBytesMax})`;
+      throw new RpcError(Code.resourceExhausted, text);
+    }
+    if (this.#length > SMALL_BYTES) call.expect(this.#length);
+    return at;
+  }
+
+  #append(part: Uint8Array, call: Receiver): void {
+    const filled = this.#filled + part.length;
+    const isLarge = this.#length > SMALL_BYTES;
+    if (filled > this.#buffer.length) {
+      const isReserved = isLarge && !this.isPaused;
+      const size = isLarge && !isReserved ? Math.min(this.#length, 2 * filled) : this.#length;
+      const larger = Buffer.allocUnsafeSlow(size);
+      if (this.#filled > 0) larger.set(this.#buffer.subarray(0, this.#filled));
+      this.#buffer = larger;
+      this.#setBuffered(isReserved ? 0 : size, call);
+    }
+    this.#buffer.set(part, this.#filled);
+    this.#filled = filled;
+    if (filled === this.#length) this.#deliver(this.#buffer, call);
+    else call.received(part.length);
+  }
+
+  #deliver(message: Uint8Array, call: Receiver): void {
+    const { decompress } = this.#options;
+    this.#prefixBytes = 0;
+    this.#length = 0;
+    this.#filled = 0;
+    this.#buffer = EMPTY;
+    this.#setBuffered(0, call);
+    if (!this.#isCompressed) return call.message(message);
+    if (decompress !== null) return call.message(decompress(message));
+    throw new RpcError(Code.internal, "grpc: compressed flag set with identity or empty encoding");
+  }
+
+  #setBuffered(bytes: number, call: Receiver): void {
+    if (bytes === this.#bufferedBytes) return;
+    this.#bufferedBytes = bytes;
+    call.buffered(bytes);
+  }
+
+  /** A message may wait for long, and a view would keep all that was read together with it. */
+  #detached(message: Uint8Array): Uint8Array {
+    const isWasteful = message.buffer.byteLength - message.length > SHARED_BYTES_MAX;
+    return isWasteful || this.isPaused ? message.slice() : message;
+  }
+}

@@ -1,0 +1,80 @@
+/** The headers and trailers of gRPC. Those of a successful call are encoded only once. */
+import type { RequestHead } from "../http2/fields.ts";
+import { encodeFields } from "../http2/hpack.ts";
+import type { RpcCaller } from "./rpc.ts";
+import type { RpcError } from "./status.ts";
+
+const RESPONSE = [
+  [":status", "200"],
+  ["content-type", "application/grpc"],
+] as const;
+export const HEADERS = encodeFields(RESPONSE);
+const OK = encodeFields([["grpc-status", "0"]]);
+/** Clients limit the size of trailers, some to 8 KiB, and a byte can take three characters. */
+const MESSAGE_BYTES_MAX = 2_000;
+
+const MS_OF_UNIT: Readonly<Record<string, number>> = {
+  H: 3_600_000,
+  M: 60_000,
+  S: 1_000,
+  m: 1,
+  u: 1e-3,
+  n: 1e-6,
+};
+const TIMEOUT = /^\d{1,8}[HMSmun]$/;
+/** The longest time that timers support. With more, they would fire at once. */
+const TIMEOUT_MAX_MS = 2 ** 31 - 1;
+
+export interface Metadata extends RpcCaller {
+  /** Of requests. Responses are never compressed. */
+  readonly encoding: string;
+}
+
+export function metadataOf(
+  { fields }: RequestHead,
+  { client, certificate }: Pick<RpcCaller, "client" | "certificate">,
+): Metadata {
+  let token: string | undefined;
+  let authorization: string | undefined;
+  let timeoutMs: number | null = null;
+  let needsLeader = false;
+  let encoding = "identity";
+  for (const { role, name, value } of fields) {
+    if (role !== "regular") continue;
+    if (name === "grpc-timeout") timeoutMs = timeoutOf(value);
+    else if (name === "token") token ??= value;
+    else if (name === "authorization") authorization ??= value;
+    else if (name === "hasleader") needsLeader = value === "true";
+    else if (name === "grpc-encoding") encoding = value;
+  }
+  return { client, certificate, token, authorization, timeoutMs, needsLeader, encoding };
+}
+
+/** The trailers after a message. Null: the status is OK. */
+export function trailersOf(error: RpcError | null): Uint8Array {
+  return error === null ? OK : encodeFields(statusOf(error));
+}
+
+/** The only header block of a response without messages. */
+export function statusOnly(error: RpcError | null): Uint8Array {
+  return Buffer.concat([HEADERS, trailersOf(error)]);
+}
+
+function statusOf({ code, message }: RpcError): [string, string][] {
+  const text = Array.from(Buffer.from(message).subarray(0, MESSAGE_BYTES_MAX), (byte) => {
+    const isPlain = byte >= 0x20 && byte <= 0x7e && byte !== 0x25;
+    return isPlain ? String.fromCharCode(byte) : `%${byte.toString(16).padStart(2, "0")}`;
+  });
+  return [
+    ["grpc-status", String(code)],
+    // HTTP/2 forbids a space at either end of a value.
+    ["grpc-message", text.join("").replace(/^ | $/g, "%20")],
+  ];
+}
+
+/** Milliseconds; null: the text is no timeout. */
+function timeoutOf(text: string): number | null {
+  if (!TIMEOUT.test(text)) return null;
+  const unitMs = MS_OF_UNIT[text.charAt(text.length - 1)] ?? 1;
+  return Math.min(Number.parseInt(text, 10) * unitMs, TIMEOUT_MAX_MS);
+}

@@ -1,0 +1,133 @@
+/** Serves HTTP/2 connections, and routes each request: to gRPC, or to the HTTP API. */
+import type { Socket } from "node:net";
+import { Connection, type Http2Limits } from "../http2/connection.ts";
+import { type RequestHead, valueOf } from "../http2/fields.ts";
+import type { Stream } from "../http2/stream.ts";
+import { addressOf } from "../lib/node-network.ts";
+import { tlsConnectionOf } from "../lib/node-tls.ts";
+import { Sessions, type SessionsOptions } from "./http2-sessions.ts";
+import { socketOf } from "./stream-socket.ts";
+
+export interface Http2Options extends Pick<SessionsOptions, "report"> {
+  /** Returns what serves the gRPC calls of a connection. */
+  readonly grpcOf: (socket: Socket) => (stream: Stream) => void;
+  /** Calls `run` when gRPC can be served, which may be at once. */
+  readonly whenStarted: (run: () => void) => void;
+  /** Called when a gRPC client is disconnected, as it lacks TLS or a valid certificate. */
+  readonly onRefused: (address: string, why: string) => void;
+}
+
+export interface Http2ServerOptions extends Http2Options, Pick<SessionsOptions, "scheduler"> {
+  /** Serves an HTTP/1 connection that stands for one stream. */
+  readonly serveHttp1: (socket: Socket) => void;
+}
+
+const LIMITS: Http2Limits = {
+  // An API server of Kubernetes has all its watches on a few connections.
+  streamsMax: 20_000,
+  // As for HTTP/1.
+  headerBytesMax: 16 * 1024,
+  headersTimeoutMs: 75_000,
+  // Longer than a pause of a virtual machine. When memory is short, the budget acts much sooner.
+  stallTimeoutMs: 120_000,
+  // As for HTTP/1: longer than balancers keep an idle connection.
+  idleTimeoutMs: 3_660_000,
+};
+
+/** How long a connection without valid TLS may take to show that it is not for gRPC. */
+const REFUSED_MS = 500;
+/** A held connection is read this far. The first request of a client comes much earlier. */
+const HELD_BYTES_MAX = 16 * 1024;
+/** What a chunk of input takes beside its bytes. */
+const CHUNK_BYTES = 200;
+
+export class Http2Server {
+  readonly #options: Http2ServerOptions;
+  readonly #sessions: Sessions;
+  readonly #held = new Set<Socket>();
+
+  constructor(options: Http2ServerOptions) {
+    this.#options = options;
+    this.#sessions = new Sessions({ ...options, limits: LIMITS });
+  }
+
+  /**
+   * gRPC clients use a connection once they have the server's SETTINGS, and give up a write that it
+   * refuses. So while gRPC cannot be served, a connection gets no SETTINGS, and its client tries
+   * other nodes. Other clients send their request first, and are served at once.
+   */
+  accept(socket: Socket): void {
+    const held: Buffer[] = [];
+    let heldBytes = 0;
+    let timer: NodeJS.Timeout | undefined;
+    const release = () => {
+      if (!this.#held.delete(socket)) return;
+      clearTimeout(timer);
+      socket
+        .off("data", onData)
+        .off("end", onEnd)
+        .pause()
+        .unshift(Buffer.concat(held.splice(0)));
+      this.#serve(socket);
+    };
+    const hasPlainRequest = plainRequestDetector();
+    const onData = (chunk: Buffer) => {
+      held.push(chunk);
+      heldBytes += chunk.length + CHUNK_BYTES;
+      if (hasPlainRequest(chunk.subarray(0, HELD_BYTES_MAX))) release();
+      else if (heldBytes > HELD_BYTES_MAX) socket.pause();
+    };
+    const onEnd = () => socket.destroy();
+    this.#held.add(socket);
+    socket.on("data", onData).on("end", onEnd);
+    socket.once("close", () => this.#held.delete(socket));
+    if (refusalOf(socket) === null) return this.#options.whenStarted(release);
+    // The client may be gone by then, and its address with it.
+    const address = addressOf(socket);
+    timer = setTimeout(() => this.#refuse(socket, address), REFUSED_MS).unref();
+  }
+
+  /** Sends GOAWAY. Each connection closes when its streams have ended. */
+  shutDown(): void {
+    for (const socket of this.#held) socket.destroy();
+    this.#sessions.shutDown();
+  }
+
+  #serve(socket: Socket): void {
+    if (socket.destroyed) return;
+    const { grpcOf, serveHttp1, scheduler } = this.#options;
+    const serveGrpc = refusalOf(socket) === null ? grpcOf(socket) : () => this.#refuse(socket);
+    this.#sessions.add(socket, (stream) => {
+      if (isGrpc(stream.head)) serveGrpc(stream);
+      else serveHttp1(socketOf(stream, socket, scheduler));
+    });
+  }
+
+  #refuse(socket: Socket, address = addressOf(socket)): void {
+    this.#options.onRefused(address, refusalOf(socket) ?? "");
+    socket.destroy();
+  }
+}
+
+function refusalOf(socket: Socket): string | null {
+  return tlsConnectionOf(socket)?.refusal?.text ?? null;
+}
+
+/** gRPC-Web, whose type begins alike, is another protocol. */
+function isGrpc(head: RequestHead): boolean {
+  const type = valueOf(head, "content-type") ?? "";
+  if (head.method !== "POST") return false;
+  return type === "application/grpc" || /^application\/grpc($|[+;])/i.test(type);
+}
+
+/** Returns a function that takes the input, and says whether it has had a request without gRPC. */
+function plainRequestDetector(): (chunk: Buffer) => boolean {
+  let isFound = false;
+  let connection: Connection | undefined;
+  const onStream = ({ head }: Stream) => void (isFound ||= !isGrpc(head));
+  return (chunk) => {
+    connection ??= new Connection({ onStream, onOutput() {} }, LIMITS, 0);
+    connection.receive(chunk);
+    return isFound;
+  };
+}

@@ -1,0 +1,159 @@
+/**
+ * Presents an HTTP/2 stream as an HTTP/1.0 connection with one request. So the one HTTP server, with
+ * all its checks, limits and timeouts, serves both versions. HTTP/1.0 responses are never chunked:
+ * their body passes through unchanged.
+ */
+import type { Socket } from "node:net";
+import { Duplex } from "node:stream";
+import { CONNECTION_FIELDS, valueOf } from "../http2/fields.ts";
+import { encodeFields } from "../http2/hpack.ts";
+import { ErrorCode } from "../http2/protocol.ts";
+import type { Stream } from "../http2/stream.ts";
+import { noteTlsConnection, tlsConnectionOf } from "../lib/node-tls.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
+
+const CRLF = "\r\n";
+const CONTINUE = encodeFields([[":status", "100"]]);
+/** `host` is written first. With `te`, Node.js would chunk the response. */
+const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect"]);
+/** The window of an upload grows with what the server has taken of it, up to this size. */
+const WINDOW_BYTES_MAX = 1024 * 1024;
+
+type Deferrer = Pick<Scheduler, "defer">;
+type Done = (error?: Error | null) => void;
+
+/** `carrier` is the connection of the stream. The result has its address and its certificate. */
+export function socketOf(stream: Stream, carrier: Socket, scheduler: Deferrer): Socket {
+  const socket = new StreamSocket(stream, carrier.remoteAddress, scheduler) as Duplex as Socket;
+  const tls = tlsConnectionOf(carrier);
+  if (tls !== null) noteTlsConnection(socket, tls);
+  return socket;
+}
+
+class StreamSocket extends Duplex {
+  readonly remoteAddress: string | undefined;
+  readonly #stream: Stream;
+  readonly #isChunked: boolean;
+  #receivedBytes = 0;
+  #widenAt = 0;
+  /** The start of the response. Null: its headers are sent. */
+  #head: string | null = "";
+  /** By `content-length`, so that the end of the stream leaves with the last data. */
+  #unsentBytes = Number.POSITIVE_INFINITY;
+  #hasEnded = false;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(stream: Stream, remoteAddress: string | undefined, scheduler: Deferrer) {
+    super();
+    this.remoteAddress = remoteAddress;
+    this.#stream = stream;
+    this.#isChunked = !stream.isRequestComplete && stream.head.contentLength === null;
+    stream.handler = {
+      onData: (bytes) => this.#onData(bytes),
+      onEnd: () => void (this.#isChunked && this.push(`0${CRLF}${CRLF}`)),
+      onClose: () => {
+        // Thousands of streams are cancelled at once when their connection closes.
+        if (!this.#hasEnded) scheduler.defer("a cancelled request", () => this.destroy());
+      },
+    };
+    if (valueOf(stream.head, "expect") === "100-continue") stream.sendHeaders(CONTINUE);
+    this.push(this.#requestHead(), "latin1");
+    this.once("finish", () => this.destroy());
+  }
+
+  /** As for a socket: emits `timeout` after so much silence. 0 turns that off. */
+  setTimeout(ms: number): this {
+    clearTimeout(this.#timer);
+    const isOn = ms > 0 && !this.destroyed;
+    this.#timer = isOn ? setTimeout(() => this.emit("timeout"), ms).unref() : undefined;
+    return this;
+  }
+
+  override _read(): void {
+    const bytes = Math.min(this.#receivedBytes, WINDOW_BYTES_MAX);
+    if (this.#receivedBytes < this.#widenAt) return this.#stream.openWindow();
+    this.#widenAt = this.#receivedBytes + bytes / 2;
+    this.#stream.openWindow(bytes);
+  }
+
+  override _writev(writes: readonly { readonly chunk: Buffer }[], done: Done): void {
+    const onSent = () => {
+      this.#timer?.refresh();
+      // The stream may call this from within another of its methods.
+      process.nextTick(done);
+    };
+    const body = writes.map(({ chunk }) => this.#bodyIn(chunk)).filter(({ length }) => length > 0);
+    const last = body.pop();
+    for (const bytes of body) this.#stream.write(bytes);
+    if (last === undefined) onSent();
+    else this.#stream.write(last, onSent);
+    if (this.#unsentBytes === 0) this.#end();
+  }
+
+  override _final(done: Done): void {
+    if (this.#head === null) this.#end();
+    done();
+  }
+
+  override _destroy(error: Error | null, done: Done): void {
+    this.setTimeout(0);
+    // The client may repeat a request that the server has not read.
+    const code = this.readableDidRead ? ErrorCode.internal : ErrorCode.refusedStream;
+    if (!this.#hasEnded || this.writableLength > 0) this.#stream.reset(code);
+    done(error);
+  }
+
+  /** The transport has checked that no field has a line break, and that the body has its length. */
+  #requestHead(): string {
+    const { head } = this.#stream;
+    const lines = [`${head.method} ${head.path} HTTP/1.0`];
+    const host = head.authority ?? valueOf(head, "host");
+    if (host !== undefined) lines.push(`host: ${host}`);
+    for (const { name, value } of head.fields) {
+      if (!name.startsWith(":") && !OMITTED.has(name)) lines.push(`${name}: ${value}`);
+    }
+    if (this.#isChunked) lines.push("transfer-encoding: chunked");
+    return lines.join(CRLF) + CRLF + CRLF;
+  }
+
+  #onData(bytes: Uint8Array): void {
+    if (this.destroyed) return;
+    this.#timer?.refresh();
+    this.#receivedBytes += bytes.length;
+    const size = this.#isChunked ? bytes.length.toString(16) + CRLF : "";
+    // A copy, as a paused request would keep all that was read from the connection with it.
+    this.push(Buffer.concat([Buffer.from(size), bytes, Buffer.from(size.slice(-CRLF.length))]));
+  }
+
+  /** Sends the headers once they are complete, and returns what follows them. */
+  #bodyIn(chunk: Buffer): Buffer {
+    let body = chunk;
+    if (this.#head !== null) {
+      const text = this.#head + chunk.toString("latin1");
+      const end = text.indexOf(CRLF + CRLF);
+      body = chunk.subarray(end < 0 ? chunk.length : end + 2 * CRLF.length - this.#head.length);
+      this.#head = end < 0 ? text : null;
+      if (end >= 0) this.#sendHeaders(text.slice(0, end));
+    }
+    this.#unsentBytes -= body.length;
+    return body;
+  }
+
+  #sendHeaders(head: string): void {
+    const [statusLine = "", ...lines] = head.split(CRLF);
+    const fields: [string, string][] = [[":status", statusLine.split(" ")[1] ?? ""]];
+    for (const line of lines) {
+      const colon = line.indexOf(":");
+      const name = line.slice(0, colon).toLowerCase();
+      const value = line.slice(colon + 1).trim();
+      if (name === "content-length") this.#unsentBytes = Number(value);
+      if (!CONNECTION_FIELDS.has(name)) fields.push([name, value]);
+    }
+    this.#stream.sendHeaders(encodeFields(fields));
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.#stream.end();
+  }
+}
