@@ -9,8 +9,8 @@ import { fileURLToPath } from "node:url";
 /** What can be resolved in a package, and the file that is wanted, relative to it. */
 type PackageFile = readonly [anchor: string, file?: string];
 
-/** The packages of the editor. Each is one ES module, which imports only others of this list. */
-const EDITOR_PACKAGES = [
+/** Each of these is one ES module, which imports only others of this list. */
+const MODULES = [
   "@codemirror/commands",
   "@codemirror/lang-json",
   "@codemirror/lang-yaml",
@@ -25,6 +25,9 @@ const EDITOR_PACKAGES = [
   "@lezer/yaml",
   "@marijn/find-cluster-break",
   "crelt",
+  "htm",
+  "preact",
+  "preact/hooks",
   "style-mod",
   "w3c-keyname",
 ];
@@ -33,7 +36,6 @@ const EDITOR_PACKAGES = [
 export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, PackageFile>([
   ["swagger-ui-bundle.js", ["@fastify/swagger-ui/package.json", "static/swagger-ui-bundle.js"]],
   ["swagger-ui.css", ["@fastify/swagger-ui/package.json", "static/swagger-ui.css"]],
-  ["lib/preact.js", ["htm", "../preact/standalone.module.js"]],
   ["lib/uplot.js", ["uplot/package.json", "dist/uPlot.esm.js"]],
   ["lib/uplot.css", ["uplot/package.json", "dist/uPlot.min.css"]],
   ["lib/parse.js", ["eventsource-parser/package.json", "dist/parse.js"]],
@@ -41,7 +43,7 @@ export const PACKAGE_FILES: ReadonlyMap<string, PackageFile> = new Map<string, P
   ["lib/diff/array.js", ["diff", "diff/array.js"]],
   ["lib/diff/base.js", ["diff", "diff/base.js"]],
   ["lib/util/yield.js", ["diff", "util/yield.js"]],
-  ...EDITOR_PACKAGES.map((name) => [`lib/${fileNameOf(name)}`, [name]] as const),
+  ...MODULES.map((name) => [`lib/${fileNameOf(name)}`, [name]] as const),
 ]);
 
 /** The files of `/ui`. The others come from packages. */
@@ -55,7 +57,7 @@ export async function readAsset(name: string): Promise<Uint8Array | null> {
   if (place !== undefined) {
     const [anchor, file = ""] = place;
     const bytes = await readFile(fileURLToPath(new URL(file, import.meta.resolve(anchor))));
-    return EDITOR_PACKAGES.includes(anchor) ? withRelativeImports(bytes) : bytes;
+    return MODULES.includes(anchor) ? withRelativeImports(bytes) : bytes;
   }
   if (!UI_FILE.test(name)) return null;
   try {
@@ -76,7 +78,7 @@ function fileNameOf(packageName: string): string {
  * that the Content-Security-Policy forbids.
  */
 function withRelativeImports(module: Buffer): Uint8Array {
-  const imports = /^((?:import|export) [^;"']* from )["']([^"']+)["']/gm;
+  const imports = /^((?:import|export)\b[^;"']*\bfrom ?)["']([^"']+)["']/gm;
   const text = module.toString().replace(imports, (_, start: string, name: string) => {
     return `${start}"./${fileNameOf(name)}"`;
   });

@@ -1,5 +1,5 @@
 /** Signing in and out, and the switch between read-only and editing. */
-import { html, useState } from "./lib/preact.js";
+import { html, useState } from "./html.js";
 import { hasSession, signIn, signInWithToken, signOut } from "./api.js";
 import { loadCodeEditor } from "./editor.js";
 import { visible } from "./exact-text.js";

@@ -1,5 +1,5 @@
 /** Rates and latencies of the last three minutes, as small charts. */
-import { html, useLayoutEffect, useRef } from "./lib/preact.js";
+import { html, useLayoutEffect, useRef } from "./html.js";
 import uPlot from "./lib/uplot.js";
 import { count, millis, NONE } from "./format.js";
 import { state } from "./store.js";

@@ -1,5 +1,5 @@
 /** The Cluster tab, with the size of the store and the download of a backup. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { send } from "./api.js";
 import { Charts } from "./charts.js";
 import { Events } from "./events.js";

@@ -1,6 +1,6 @@
 /** Two values side by side, with the lines that differ highlighted. */
 import { diffArrays } from "./lib/diff/array.js";
-import { html, useMemo } from "./lib/preact.js";
+import { html, useMemo } from "./html.js";
 import { hexDump, textOf } from "./bytes.js";
 import { indented, jsonTree, visible } from "./exact-text.js";
 import { plural } from "./format.js";

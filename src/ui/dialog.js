@@ -1,5 +1,5 @@
 /** Modal dialogs, one at a time. Escape cancels them. */
-import { html, useLayoutEffect, useRef, useState } from "./lib/preact.js";
+import { html, useLayoutEffect, useRef, useState } from "./html.js";
 import { sentence } from "./format.js";
 import { change } from "./store.js";
 

@@ -1,5 +1,5 @@
 /** The form that edits the draft of a key, and saves it unless the key has changed meanwhile. */
-import { html, useLayoutEffect, useMemo, useRef, useState } from "./lib/preact.js";
+import { html, useLayoutEffect, useMemo, useRef, useState } from "./html.js";
 import { bytesOfArray, labelOf } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import {

@@ -1,5 +1,5 @@
 /** Cluster events, such as elections and failures. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { clock } from "./format.js";
 import { useSlice } from "./hooks.js";
 import { Card, Pager } from "./parts.js";

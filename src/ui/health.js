@@ -1,5 +1,5 @@
 /** The health of the cluster, and how many more members can fail. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { originOf } from "./failover.js";
 import { clock, NONE, plural, sentence, span } from "./format.js";
 import { Facts } from "./parts.js";

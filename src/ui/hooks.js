@@ -1,5 +1,5 @@
 /** Hooks that read data for a view, and that page through lists. */
-import { useLayoutEffect, useRef, useState } from "./lib/preact.js";
+import { useLayoutEffect, useRef, useState } from "./html.js";
 import { state } from "./store.js";
 
 const PERIOD_MS = 3_000;

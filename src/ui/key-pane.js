@@ -1,5 +1,5 @@
 /** The selected key: its value, its history, and what can be done with it. */
-import { html, useRef } from "./lib/preact.js";
+import { html, useRef } from "./html.js";
 import { arrayOf, labelOf } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";

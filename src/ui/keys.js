@@ -1,5 +1,5 @@
 /** The Keys tab: the revision that is shown, the tree, and the selected key or prefix. */
-import { html, useState } from "./lib/preact.js";
+import { html, useState } from "./html.js";
 import { request } from "./api.js";
 import { periodically, useRead } from "./hooks.js";
 import { KeyPane } from "./key-pane.js";

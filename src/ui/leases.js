@@ -1,5 +1,5 @@
 /** The tab for leases and locks. They are read through the leader, so they need a quorum. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { namePath, request, write } from "./api.js";
 import { bytesOfText, decodedName } from "./bytes.js";
 import { openDialog } from "./dialog.js";

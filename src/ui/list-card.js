@@ -1,5 +1,5 @@
 /** What the lists of users, roles and tokens have in common. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { namePath, write } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { visible } from "./exact-text.js";

@@ -1,5 +1,5 @@
 /** The console: its frame, and the view of each tab. */
-import { html, render } from "./lib/preact.js";
+import { html, render } from "./html.js";
 import { LockButton, SignIn, User } from "./access.js";
 import { labelOf } from "./bytes.js";
 import { Cluster } from "./cluster.js";

@@ -1,5 +1,5 @@
 /** The table of members, with buttons that transfer leadership. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { write } from "./api.js";
 import { originOf } from "./failover.js";
 import { bytes, count, millis, NONE, sentence, span } from "./format.js";

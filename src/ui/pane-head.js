@@ -1,5 +1,5 @@
 /** The heading of a key or a prefix, with links to its folders. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { foldersOf, labelOf } from "./bytes.js";
 import { curlOf } from "./curl.js";
 import { copy } from "./parts.js";

@@ -1,5 +1,5 @@
 /** Small components and browser actions that several views use. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { labelOf } from "./bytes.js";
 import { openDialog } from "./dialog.js";
 import { sentence, span } from "./format.js";

@@ -1,5 +1,5 @@
 /** The keys below the selected prefix, now or at an earlier revision. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { labelOf } from "./bytes.js";
 import { openDialog } from "./dialog.js";
 import { newDraft } from "./draft.js";

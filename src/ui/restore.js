@@ -1,5 +1,5 @@
 /** Compares a prefix at an earlier revision with its current state, and restores it. */
-import { html, useRef, useState } from "./lib/preact.js";
+import { html, useRef, useState } from "./html.js";
 import { labelOf } from "./bytes.js";
 import { Comparison } from "./comparison.js";
 import { openDialog } from "./dialog.js";

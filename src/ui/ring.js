@@ -1,5 +1,5 @@
 /** A picture of the members, with what they send to each other, such as votes. */
-import { html, useEffect, useRef } from "./lib/preact.js";
+import { html, useEffect, useRef } from "./html.js";
 import { millis } from "./format.js";
 import { animate, leaderOf, roleOf, state } from "./store.js";
 

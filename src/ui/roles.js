@@ -1,5 +1,5 @@
 /** Roles and their permissions. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { namePath, write } from "./api.js";
 import { decoded, labelOf } from "./bytes.js";
 import { openDialog } from "./dialog.js";

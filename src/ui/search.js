@@ -1,5 +1,5 @@
 /** Finds keys that contain a text, by scanning their names until a page of results is full. */
-import { html, useLayoutEffect, useState } from "./lib/preact.js";
+import { html, useLayoutEffect, useState } from "./html.js";
 import { bytesOfText, labelOf } from "./bytes.js";
 import { count, plural } from "./format.js";
 import { listKeys, readableKeys, scanKeys } from "./key-api.js";

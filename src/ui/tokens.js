@@ -1,5 +1,5 @@
 /** Tokens, with which programs sign in. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { basic, hasSession, isOwnToken, namePath, write } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { visible } from "./exact-text.js";

@@ -1,5 +1,5 @@
 /** The keys as a tree of folders. Each open folder reads one page at a time. */
-import { html, useRef } from "./lib/preact.js";
+import { html, useRef } from "./html.js";
 import { foldersOf, labelOf } from "./bytes.js";
 import { plural } from "./format.js";
 import { usePages, whenKeysChange } from "./hooks.js";

@@ -1,5 +1,5 @@
 /** The Users tab: whether authentication is enabled, and the users. */
-import { html } from "./lib/preact.js";
+import { html } from "./html.js";
 import { namePath, request, signIn, write } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { visible } from "./exact-text.js";

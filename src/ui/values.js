@@ -1,5 +1,5 @@
 /** The views of a value: a Kubernetes object, foldable JSON, text and hex. */
-import { html, useMemo, useState } from "./lib/preact.js";
+import { html, useMemo, useState } from "./html.js";
 import { hexDump, hexOf, textOf } from "./bytes.js";
 import { jsonTree, visible } from "./exact-text.js";
 import { useSlice } from "./hooks.js";

@@ -1,6 +1,6 @@
 /** Live changes of the selected key or prefix, from one watch. */
 import { createParser } from "./lib/parse.js";
-import { html, useLayoutEffect } from "./lib/preact.js";
+import { html, useLayoutEffect } from "./html.js";
 import { send } from "./api.js";
 import { decoded, textOf } from "./bytes.js";
 import { clock, sentence } from "./format.js";
