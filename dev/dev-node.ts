@@ -3,6 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
 import { createInterface } from "node:readline";
+import { machineBytes } from "../src/server/heap-limit.ts";
 import type { DevCerts } from "./dev-certs.ts";
 
 export interface DevNodeOptions {
@@ -62,7 +63,9 @@ export class DevNode {
       "status-seconds": "0",
     };
     const flags = Object.entries(settings).flatMap(([flag, value]) => [`--${flag}`, value]);
-    const args = ["--import", "./dev/with-parent.ts", "src/main.ts", "serve", ...flags];
+    // A process with a channel to its parent cannot raise the limit of its heap by itself.
+    const heap = `--max-old-space-size=${Math.floor(machineBytes() / 2 ** 20)}`;
+    const args = [heap, "--import", "./dev/with-parent.ts", "src/main.ts", "serve", ...flags];
     // In a group of its own: Ctrl-C is for the one who started it, who then ends all in order.
     const child = spawn(process.execPath, args, {
       detached: true,

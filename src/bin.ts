@@ -9,4 +9,5 @@ try {
 }
 // Before the program is loaded, as the process may start again.
 (await import("./server/heap-limit.ts")).ensureHeapLimit();
+(await import("./server/compile-cache.ts")).useCompileCache();
 await import("./main.ts");

@@ -55,7 +55,7 @@ export function transportLimits(heartbeatMs: number): TransportLimits {
     outbox: { messages: 1024, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
     batchBytesMax: 1024 * 1024, // A heartbeat waits for one batch at most.
     backoffMinMs: heartbeatMs / 2,
-    backoffMaxMs: 5 * heartbeatMs,
+    backoffMaxMs: 2 * heartbeatMs,
     callConnectionsMax: 16,
     snapshotChunkBytesMax: SNAPSHOT_CHUNK_BYTES_MAX,
     snapshotProgressTimeoutMs: 30_000,

@@ -1,0 +1,35 @@
+/** Keeps compiled code between starts, which saves about a quarter of the time of each. */
+import { lstatSync, mkdirSync } from "node:fs";
+import { enableCompileCache } from "node:module";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+/** `NODE_COMPILE_CACHE` chooses another directory, and `NODE_DISABLE_COMPILE_CACHE=1` none. */
+export function useCompileCache(): void {
+  const { NODE_COMPILE_CACHE: chosen, NODE_DISABLE_COMPILE_CACHE: disabled } = process.env;
+  if (chosen || disabled) return;
+  const directory = privateDirectoryIn(tmpdir());
+  if (directory !== null) enableCompileCache(directory);
+}
+
+/**
+ * A directory that no other user can change or replace, as its files are run as code. Node's
+ * default directory is not checked for that. Null: there can be none.
+ */
+export function privateDirectoryIn(parent: string): string | null {
+  const uid = process.getuid?.();
+  if (uid === undefined) return null;
+  const path = join(parent, `quorate-cache-${uid}`);
+  try {
+    const outer = lstatSync(`${parent}/`);
+    const isShared = (outer.mode & 0o022) !== 0;
+    const isSticky = (outer.mode & 0o1000) !== 0;
+    if ((isShared && !isSticky) || (outer.uid !== uid && outer.uid !== 0)) return null;
+    mkdirSync(path, { mode: 0o700, recursive: true });
+    const found = lstatSync(path);
+    return found.isDirectory() && found.uid === uid && (found.mode & 0o077) === 0 ? path : null;
+  } catch {
+    // The file system is read-only or full, and the program starts without a cache.
+    return null;
+  }
+}
