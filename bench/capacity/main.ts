@@ -5,18 +5,20 @@
  * make bench-capacity [ONLY=cluster|single] [MIB=256]
  * ```
  *
- * At full size it needs 14 GiB of memory and 20 GiB of disk. It exits with 1 if there was an
- * election, or if a node took more than 1.5 times its data. Below a gigabyte the second is normal.
+ * At full size it needs 10 GiB of memory and 20 GiB of disk. It exits with 1 if there was an
+ * election, or if a node took more than 1.5 times its data.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { bundle } from "../../dev/bundle.ts";
-import { restoreGenerated } from "./backup.ts";
+import { generateState } from "./generate.ts";
 import { fill, OBJECT_BYTES, overwrite } from "./load.ts";
 import { Node, until } from "./node.ts";
 
 const MIB = 1024 * 1024;
 const MEMORY_RATIO_MAX = 1.5;
+/** With less data, the memory of the program itself decides the ratio. */
+const JUDGED_BYTES_MIN = 2048 * MIB;
 const PORT = Number(process.env["PORT"] || 7600);
 const only = process.env["ONLY"] || null;
 const folder = mkdtempSync(join(import.meta.dirname, "../..", ".bench-"));
@@ -38,15 +40,18 @@ function check(holds: boolean, what: string): void {
 /** The data are the values of the live keys. Their history is a part of the memory. */
 async function reportMemory(nodes: readonly Node[], objects: number): Promise<void> {
   for (const node of nodes) {
-    const { keys, history_bytes: history } = await node.status();
+    await until(async () => (await node.status()).keys === objects);
+    const { history_bytes: history } = await node.status();
     const peak = node.peakBytes();
     const ratio = peak / (objects * OBJECT_BYTES);
     console.log(
-      `    ${node.name}: at most ${Math.round(peak / MIB)} MiB resident, ${ratio.toFixed(2)} times ` +
-        `the data, with ${Math.round(history / MIB)} MiB of history`,
+      `    ${node.name}: at most ${Math.round(peak / MIB)} MiB resident, ` +
+        `${ratio.toFixed(2)} times the data, with ${Math.round(history / MIB)} MiB of history`,
     );
-    check(keys >= objects, `${node.name} has only ${keys} keys`);
-    check(ratio < MEMORY_RATIO_MAX, `${node.name} took too much memory`);
+    check(
+      ratio < MEMORY_RATIO_MAX || objects * OBJECT_BYTES < JUDGED_BYTES_MIN,
+      `${node.name} took too much memory`,
+    );
   }
 }
 
@@ -64,7 +69,10 @@ async function cluster(program: string, objects: number): Promise<void> {
     });
   });
   running.push(...nodes);
-  await Promise.all(nodes.map((node) => node.start()));
+  // The rest is enough to make the nodes take a snapshot while it is written.
+  const generated = (objects * 3) / 4;
+  await timed("generate three quarters of the data", () => generateState(nodes, generated));
+  await timed("start", () => Promise.all(nodes.map((node) => node.start())));
   const { term, leader: leaderName } = await nodes[0].status();
   const leader = nodes[names.indexOf(leaderName)];
   const follower = nodes[(names.indexOf(leaderName) + 1) % names.length];
@@ -76,7 +84,7 @@ async function cluster(program: string, objects: number): Promise<void> {
     console.log(`    meanwhile: ${await stop()}`);
   };
 
-  console.log(`    ${await timed("write all objects", () => fill(leader.url, 0, objects))}`);
+  console.log(`    ${await timed("write the rest", () => fill(leader.url, generated, objects))}`);
   await reportMemory(nodes, objects);
   await follower.kill();
   follower.wipe();
@@ -104,7 +112,7 @@ async function single(program: string, objects: number): Promise<void> {
   const node = new Node({ program, folder, name: "single", port: PORT, flags });
   running.push(node);
   const written = Math.floor(objects / 64);
-  await timed("restore a backup", () => restoreGenerated(node, objects - written));
+  await timed("generate the data", () => generateState([node], objects - written));
   await timed("start", () => node.start());
   console.log(
     `    ${await timed("write the rest", () => fill(node.url, objects - written, objects))}`,

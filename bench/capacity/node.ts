@@ -20,31 +20,25 @@ interface NodeOptions {
 export class Node {
   readonly name: string;
   readonly url: string;
+  readonly dataDir: string;
   readonly #options: NodeOptions;
   #child: ChildProcess | null = null;
 
   constructor(options: NodeOptions) {
     this.#options = options;
     this.name = options.name;
+    this.dataDir = join(options.folder, options.name);
     this.url = `http://127.0.0.1:${options.port}`;
-  }
-
-  /** Runs a command of the program on the data directory of this node. */
-  spawn(...command: readonly string[]): ChildProcess {
-    const { program, folder, name, port } = this.#options;
-    const args = [program, ...command, "--name", name, "--data-dir", join(folder, name)];
-    args.push("--peer-url", `http://127.0.0.1:${port + 5}`);
-    const output = command[0] === "serve" ? "inherit" : "ignore";
-    this.#child = spawn(process.execPath, args, { stdio: ["pipe", output, "inherit"] });
-    return this.#child;
   }
 
   /** Resolves when the node is ready. */
   async start(): Promise<void> {
-    const { port, flags } = this.#options;
-    const args = ["--log-level", process.env["LOG_LEVEL"] || "error", ...flags];
+    const { program, port, flags } = this.#options;
+    const args = [program, "serve", "--name", this.name, "--data-dir", this.dataDir, ...flags];
     args.push("--client-listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${port + 5}`);
-    const child = this.spawn("serve", ...args);
+    args.push("--log-level", process.env["LOG_LEVEL"] || "error");
+    const child = spawn(process.execPath, args, { stdio: "inherit" });
+    this.#child = child;
     await until(async () => {
       if (child.exitCode !== null || child.signalCode !== null)
         throw new Error(`${this.name} exited`);
@@ -59,7 +53,7 @@ export class Node {
   }
 
   wipe(): void {
-    rmSync(join(this.#options.folder, this.name), { recursive: true, force: true });
+    rmSync(this.dataDir, { recursive: true, force: true });
   }
 
   status() {

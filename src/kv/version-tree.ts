@@ -29,6 +29,14 @@ export interface Cut extends Range {
 export class VersionTree<V extends Version> {
   private owner = {};
   private root: Node<V>;
+  /**
+   * The key of the last search, what was found, and its place in each node from the root down. A
+   * write asks for its key several times, and to compare keys is most of its work in the tree.
+   * Null: the tree has changed since.
+   */
+  private lastKey: Key | null = null;
+  private lastFound: V | null = null;
+  private readonly lastPath: number[] = [];
 
   constructor(root = emptyNode<V>({})) {
     this.root = root;
@@ -44,10 +52,19 @@ export class VersionTree<V extends Version> {
   }
 
   get(key: Key): V | null {
+    if (key === this.lastKey) return this.lastFound;
     let node = this.root;
-    while (!node.isLeaf) node = node.child(node.childWith(key));
+    let depth = 0;
+    for (; !node.isLeaf; depth++) {
+      const child = node.childWith(key);
+      this.lastPath[depth] = child;
+      node = node.child(child);
+    }
     const at = placeOf(node.keys, key);
-    return node.keys[at] === key ? (node.versions[at] ?? null) : null;
+    this.lastPath[depth] = at;
+    this.lastKey = key;
+    this.lastFound = node.keys[at] === key ? (node.versions[at] ?? null) : null;
+    return this.lastFound;
   }
 
   /** The version at this place in the order of keys, from 0 on; null: there are not so many. */
@@ -66,9 +83,9 @@ export class VersionTree<V extends Version> {
 
   /** Returns the version that it replaces. */
   set(version: V): V | null {
-    const root = this.owned(this.root);
-    const before = this.setIn(root, version, new Sums());
-    this.root = root;
+    const before = this.get(version.key);
+    const root = this.ownedRoot();
+    this.setIn(root, version, 0);
     if (root.keys.length <= ENTRIES_MAX) return before;
     this.root = emptyNode(this.owner);
     this.root.push(FIRST_KEY, root);
@@ -81,9 +98,8 @@ export class VersionTree<V extends Version> {
    * nodes full but the last of each height.
    */
   append(version: V): void {
-    const root = this.owned(this.root);
+    const root = this.ownedRoot();
     const next = this.appendIn(root, version);
-    this.root = root;
     if (next === null) return;
     this.root = emptyNode(this.owner);
     this.root.push(FIRST_KEY, root);
@@ -93,8 +109,7 @@ export class VersionTree<V extends Version> {
   /** Returns whether it was there. */
   delete(key: Key): boolean {
     if (this.get(key) === null) return false;
-    this.root = this.owned(this.root);
-    this.deleteIn(this.root, key);
+    this.deleteIn(this.ownedRoot(), key);
     this.root = withoutIdle(this.root);
     return true;
   }
@@ -109,7 +124,7 @@ export class VersionTree<V extends Version> {
   /** Takes these keys out, and returns them as a tree of their own. */
   cut(cut: Cut): VersionTree<V> {
     if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree<V>();
-    const root = this.owned(this.root);
+    const root = this.ownedRoot();
     const taken = this.cutIn(root, cut);
     this.root = withoutIdle(root);
     return new VersionTree(withoutIdle(taken));
@@ -167,6 +182,13 @@ export class VersionTree<V extends Version> {
     return new VersionTree(this.root);
   }
 
+  /** Every change begins here. */
+  private ownedRoot(): Node<V> {
+    this.lastKey = null;
+    this.root = this.owned(this.root);
+    return this.root;
+  }
+
   private owned(node: Node<V>): Node<V> {
     return node.owner === this.owner ? node : node.copyFor(this.owner);
   }
@@ -195,22 +217,22 @@ export class VersionTree<V extends Version> {
     return last === node ? null : last;
   }
 
-  /** Adds to `delta` what all of the tree is more than before. */
-  private setIn(node: Node<V>, version: V, delta: Sums): V | null {
-    const { key } = version;
-    let before: V | null = null;
-    if (node.isLeaf) {
-      before = putIn(node, version);
-      delta.change(version, 1);
-      if (before !== null) delta.change(before, -1);
-    } else {
-      const at = node.childWith(key);
+  /** Follows the path of the last search, which was for the key of `version`. */
+  private setIn(node: Node<V>, version: V, depth: number): void {
+    const at = must(this.lastPath[depth], "the search has reached a leaf");
+    const before = this.lastFound;
+    if (!node.isLeaf) {
       const child = this.ownedChild(node, at);
-      before = this.setIn(child, version, delta);
-      if (child.keys.length > ENTRIES_MAX) this.split(node, at, key);
+      this.setIn(child, version, depth + 1);
+      if (child.keys.length > ENTRIES_MAX) this.split(node, at, version.key);
+    } else if (before === null) {
+      node.keys.splice(at, 0, version.key);
+      node.versions.splice(at, 0, version);
+    } else {
+      node.versions[at] = version;
     }
-    node.changeAll(delta, 1);
-    return before;
+    node.change(version, 1);
+    if (before !== null) node.change(before, -1);
   }
 
   /**
@@ -311,7 +333,8 @@ export class VersionTree<V extends Version> {
     let kept = 0;
     for (const [at, version] of leaf.versions.entries()) {
       if (at >= from && at < to && version.lease === lease) {
-        putIn(taken, version);
+        taken.keys.push(version.key);
+        taken.versions.push(version);
         taken.change(version, 1);
       } else {
         leaf.keys[kept] = version.key;
@@ -323,17 +346,6 @@ export class VersionTree<V extends Version> {
     leaf.changeAll(taken, -1);
     return taken;
   }
-}
-
-/** Puts a version into a leaf, and returns the one that it replaces. */
-function putIn<V extends Version>({ keys, versions }: Node<V>, version: V): V | null {
-  const at = placeOf(keys, version.key);
-  const before = keys[at] === version.key ? (versions[at] ?? null) : null;
-  if (before === null) {
-    keys.splice(at, 0, version.key);
-    versions.splice(at, 0, version);
-  } else versions[at] = version;
-  return before;
 }
 
 /** The topmost node that has more than one child, or is a leaf. */

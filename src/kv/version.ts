@@ -1,6 +1,6 @@
 /** One state of one key, and what callers see of it. */
-import { bytesOf, type Uint64 } from "../lib/bytes.ts";
-import { type Key, keyOf } from "./key.ts";
+import { bytesOf, copyOfString, type Uint64 } from "../lib/bytes.ts";
+import type { Key } from "./key.ts";
 import { FIXED } from "./rules.ts";
 import type { SlabValue } from "./slab.ts";
 
@@ -65,7 +65,7 @@ export const VERSION_BYTES = FIXED.versionBytes;
  * collector walks over all of that while everything waits: 45 ms with a million keys.
  */
 export function storedKey(key: Key): Key {
-  return keyOf(bytesOf(key));
+  return copyOfString(key) as Key;
 }
 
 export function isLive(version: Version): version is LiveVersion {

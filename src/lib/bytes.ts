@@ -313,6 +313,16 @@ export function bytesOf(text: string): Uint8Array {
   return bytes;
 }
 
+/** A new byte array for each string would take ten times as long as the copy. */
+const scratch = new Uint8Array(4096);
+
+/** An equal byte string that shares nothing with `text`. */
+export function copyOfString(text: string): string {
+  if (text.length > scratch.length) return byteString(bytesOf(text));
+  prototype.latin1Write.call(scratch, text, 0, text.length);
+  return prototype.latin1Slice.call(scratch, 0, text.length);
+}
+
 /** Writes a byte string. Characters above 255 are a bug. */
 function putString(bytes: Uint8Array, at: number, text: string): void {
   // The platform takes as long for a short one.

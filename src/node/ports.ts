@@ -61,7 +61,7 @@ export interface FrozenState {
 
 /** Builds a state from the chunks of a snapshot. */
 export interface Restorer {
-  /** Takes the next chunk, exactly as `chunks()` made it, and may keep it. Throws MalformedError. */
+  /** Takes the next chunk as `chunks()` made it, and may keep it. Throws MalformedError. */
   feed(chunk: Uint8Array): void;
   /** Replaces the state of the state machine by the one that was read. */
   commit(): void;

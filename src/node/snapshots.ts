@@ -207,8 +207,8 @@ export class Snapshots {
 
   /**
    * A snapshot is not due before the log has a share of the size of the last one, so that a large
-   * state is not written too often. It is due at the latest when the log is half full, so that there is room
-   * for writes while the snapshot is saved.
+   * state is not written too often. It is due at the latest when the log is half full, so that
+   * there is room for writes while the snapshot is saved.
    */
   private isDue({ core }: Raft): boolean {
     const { log, snapshot, options } = core;

@@ -84,8 +84,8 @@ function memoryQuotaBytes(): number {
 export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | null {
   const bytes = config.quotaBytes;
   const available = availableBytes();
-  const most = Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX);
-  if (bytes === null || bytes <= Math.max(most, QUOTA_BYTES_MIN)) return null;
+  const most = Math.max(Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX), QUOTA_BYTES_MIN);
+  if (bytes === null || bytes <= most) return null;
   const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE_MAX) / MIB);
   const isHeapShort = needed * MIB <= machineBytes();
   const remedy = isHeapShort
@@ -93,7 +93,7 @@ export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | nul
     : "give the machine or container more memory";
   return (
     `--quota-bytes ${bytes} may be too much for this node's memory: it needs ${needed} MiB, and ` +
-    `has ${Math.floor(available / MIB)}. Use ${Math.max(most, QUOTA_BYTES_MIN)} or less, or ${remedy}`
+    `has ${Math.floor(available / MIB)}. Use ${most} or less, or ${remedy}`
   );
 }
 

@@ -1,5 +1,5 @@
 /** The addresses of `--metrics-listen`, which serve metrics and probes, and no data. */
-import { createServer, type RequestListener } from "node:http";
+import type { RequestListener } from "node:http";
 import Fastify from "fastify";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
@@ -11,6 +11,8 @@ const REQUEST_MS = 10_000;
 
 /** `serve` is the handler of the client port, so that both give the same responses. */
 export function metricsListener(serve: RequestListener): Listener {
+  // An import would also load the WebSocket client of that module, which delays each start.
+  const { createServer } = process.getBuiltinModule("node:http");
   const server = createServer({ requestTimeout: REQUEST_MS }, (request, response) => {
     const { method, url = "" } = request;
     if ((method === "GET" || method === "HEAD") && PATHS.test(url)) return serve(request, response);

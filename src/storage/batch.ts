@@ -25,7 +25,15 @@
  * before, which shows whether one was left out, repeated or exchanged. See docs/WAL.md.
  */
 import { assert, must } from "../lib/assert.ts";
-import { ByteReader, ByteWriter, MalformedError, malformedIn, NewerError } from "../lib/bytes.ts";
+import {
+  ByteReader,
+  ByteWriter,
+  MalformedError,
+  malformedIn,
+  NewerError,
+  putU32,
+  putU64,
+} from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import { decodeEntry, type Entry, entryLength, entryMemory } from "../raft/entry.ts";
 import { asIndex, asTerm, type HardState, isNodeId, type Position } from "../raft/types.ts";
@@ -224,11 +232,11 @@ function damaged(offset: number, what: string): ReadBatch {
 
 /** The tag of the sectors of a batch. It depends on the location, and on the batch before. */
 function tagAt(location: Location): number {
-  const writer = new ByteWriter(20);
-  writer.u64(location.segment);
-  writer.u64(location.offset);
-  writer.u32(location.chain);
-  return asTag(crc32c(writer.finish()));
+  const bytes = new Uint8Array(20);
+  putU64(bytes, 0, location.segment);
+  putU64(bytes, 8, location.offset);
+  putU32(bytes, 16, location.chain);
+  return asTag(crc32c(bytes));
 }
 
 interface Header {

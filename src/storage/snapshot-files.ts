@@ -30,8 +30,8 @@ export interface FoundSnapshots {
 /** How much is handled in one turn. This limits the time that the event loop is blocked. */
 export const SLICE_BYTES = 1024 * 1024;
 /**
- * How much is loaded at once. Values stay in these buffers, except those of a chunk that is in two of
- * them: they are copied, and their first place is unused. In 4 MiB that is less than 1 percent.
+ * How much is loaded at once. Values stay in these buffers, except those of a chunk that is in two
+ * of them: they are copied, and their first place is unused. In 4 MiB that is less than 1 percent.
  */
 const READ_BYTES = 4 * 1024 * 1024;
 

@@ -27,11 +27,11 @@ test("long inputs are reduced, and have the checksum of the tables at any length
 });
 
 test("is the same in a process without WebAssembly", () => {
-  const file = JSON.stringify(new URL("../../src/lib/crc32c.ts", import.meta.url));
+  const urlOf = (name: string) => JSON.stringify(new URL(`../../src/lib/${name}`, import.meta.url));
   // Node.js itself needs WebAssembly to load TypeScript, and keeps it after the first file.
-  const script = `await import(${JSON.stringify(new URL("../../src/lib/assert.ts", import.meta.url))});
+  const script = `await import(${urlOf("assert.ts")});
     delete globalThis.WebAssembly;
-    const { crc32c } = await import(${file});
+    const { crc32c } = await import(${urlOf("crc32c.ts")});
     process.stdout.write(String(crc32c(new Uint8Array(5000).fill(7))));`;
   const printed = execFileSync(process.execPath, ["--input-type=module", "--eval", script]);
   expect(Number(String(printed))).toBe(crc32c(new Uint8Array(5000).fill(7)));

@@ -356,5 +356,5 @@ test("close cuts all, at once and for good", async () => {
 });
 
 test("the limits follow the heartbeat", () => {
-  expect(transportLimits(50)).toMatchObject({ messageTimeoutMs: 500, backoffMaxMs: 250 });
+  expect(transportLimits(50)).toMatchObject({ messageTimeoutMs: 500, backoffMaxMs: 100 });
 });

@@ -204,7 +204,7 @@ export const replication: readonly Mutation[] = [
   {
     id: "L15-message-without-bound",
     breaks: "All that a follower lacks goes into one message.",
-    edits: [{ file: log, from: "if (full && end > first) break;", to: "void full;" }],
+    edits: [{ file: log, from: "(full || isNewer) && end", to: "isNewer && end" }],
   },
   {
     id: "L18-numbers-beyond-exact",

@@ -23,7 +23,7 @@ export const room: readonly Mutation[] = [
     edits: [
       {
         file: "src/server/limits.ts",
-        from: "bytes <= usual) return null;",
+        from: "bytes <= most) return null;",
         to: "bytes > 0) return null;",
       },
     ],

@@ -51,8 +51,8 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: sending,
-        from: "    const frozen = machine.freeze();\n",
-        to: "    const frozen = machine.freeze();\n    wal.release(meta.index);\n",
+        from: "    let frozen: FrozenState | null = machine.freeze();\n",
+        to: "    let frozen: FrozenState | null = machine.freeze();\n    wal.release(meta.index);\n",
       },
     ],
   },

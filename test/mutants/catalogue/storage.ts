@@ -169,11 +169,11 @@ export const storage: readonly Mutation[] = [
     edits: [
       {
         file: batch,
-        from: `  writer.u64(location.segment);
-  writer.u64(location.offset);
-  writer.u32(location.chain);
+        from: `  putU64(bytes, 0, location.segment);
+  putU64(bytes, 8, location.offset);
+  putU32(bytes, 16, location.chain);
   return asTag`,
-        to: "  writer.u32(MAGIC);\n  void location;\n  return asTag",
+        to: "  putU32(bytes, 0, MAGIC);\n  void location;\n  return asTag",
       },
       {
         file: batch,
@@ -191,7 +191,11 @@ export const storage: readonly Mutation[] = [
     id: "W8-chain-is-not-checked",
     breaks: "A batch does not say which one it follows, so one may be left out unnoticed.",
     edits: [
-      { file: batch, from: "  writer.u32(location.chain);\n  return asTag", to: "  return asTag" },
+      {
+        file: batch,
+        from: "  putU32(bytes, 16, location.chain);\n  return asTag",
+        to: "  return asTag",
+      },
       {
         file: batch,
         from: "if (reader.u32() !== chain) return null;",

@@ -1,0 +1,64 @@
+/** Fills data directories with a generated snapshot, which is much faster than writing the keys. */
+import { Digest } from "../../src/kv/digest.ts";
+import { IdempotencyTable } from "../../src/kv/idempotency.ts";
+import type { Key } from "../../src/kv/key.ts";
+import { Keyspace } from "../../src/kv/keyspace.ts";
+import { Leases } from "../../src/kv/leases.ts";
+import { NO_QUOTA } from "../../src/kv/quota.ts";
+import { encodeSnapshot } from "../../src/kv/snapshot.ts";
+import { bytesOf } from "../../src/lib/bytes.ts";
+import { readIdentity } from "../../src/node/identity.ts";
+import { SEGMENT_BYTES_MAX } from "../../src/server/limits.ts";
+import { durable, withDisk } from "../../src/server/offline/offline-disk.ts";
+import { openStorage } from "../../src/storage/open.ts";
+import { keyOf, VALUE } from "./load.ts";
+import type { Node } from "./node.ts";
+
+/** Beyond all that a new cluster has in its log. */
+const POSITION = { index: 1_000, term: 100, time: 600_000 };
+
+/** Starts the nodes as a new cluster, stops them, and replaces their state. */
+export async function generateState(nodes: readonly Node[], objects: number): Promise<void> {
+  await Promise.all(nodes.map((node) => node.start()));
+  await Promise.all(nodes.map((node) => node.kill()));
+  const keyspace = keyspaceOf(objects);
+  const replace = async (disk) => {
+    const { snapshots, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
+    await durable((done) => wal.write(null, done));
+    const meta = { ...POSITION, configuration: readIdentity(disk).bootstrap };
+    const source = { meta, chunks: chunksOf(keyspace), now: () => performance.now() };
+    const file = await new Promise((resolve) => snapshots.save(source, resolve));
+    if (file === null) throw new Error("the disk is full");
+    const hardState = { term: meta.term, vote: null };
+    await durable((done) => wal.write({ number: 0, hardState, reset: meta, entries: [] }, done));
+  };
+  await Promise.all(nodes.map((node) => withDisk(node.dataDir, replace)));
+}
+
+/** All keys share one value here, so this process needs little memory. */
+function keyspaceOf(objects: number): Keyspace {
+  const stored = bytesOf(VALUE);
+  const keyspace = new Keyspace(2);
+  for (let object = 0; object < objects; object++) {
+    const key = keyOf(object) as Key;
+    keyspace.load({ key, stored, version: 1, createRevision: 2, modRevision: 2, prev: null });
+  }
+  keyspace.put(keyOf(0) as Key, stored, { revision: 3, lease: undefined });
+  keyspace.compact(3);
+  return keyspace;
+}
+
+function chunksOf(keyspace: Keyspace): Iterator<Uint8Array> {
+  return encodeSnapshot(keyspace.freeze(), {
+    commands: 0,
+    hash: new Digest(),
+    time: 0,
+    nextLease: 1,
+    leases: new Leases().freeze(),
+    responses: new IdempotencyTable().freeze(),
+    users: [],
+    quota: NO_QUOTA,
+    format: 1,
+    clusterIds: null,
+  });
+}
