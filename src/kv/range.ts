@@ -72,6 +72,11 @@ const BYTES_PER_STEP = 256;
 /** The steps that it takes to find what a changed key was. */
 const CHANGED_KEY_STEPS = 4;
 
+/** The steps that it takes to copy or compare so many bytes. */
+export function stepsFor(bytes: number): number {
+  return Math.ceil(bytes / BYTES_PER_STEP);
+}
+
 /** Counts the steps of a reader, which must yield whenever a slice is done. */
 export class SliceBudget {
   private steps = 0;
@@ -106,7 +111,7 @@ export function* readPage(
     bytes += size;
     if (prefix !== null) prefixes.push(prefix);
     else items.push(limits.isKeysOnly ? keyOnly(version) : keyValueOf(version));
-    return Math.ceil(size / BYTES_PER_STEP);
+    return stepsFor(size);
   });
   return { items, prefixes, next };
 }
@@ -196,7 +201,7 @@ export function* readKeys(
     bytes += size;
     if (bytes > bytesMax) return null;
     found.push(version === null ? null : keyValueOf(version));
-    if (budget.spend(index.placesAt(revision) + Math.ceil(size / BYTES_PER_STEP))) yield;
+    if (budget.spend(index.placesAt(revision) + stepsFor(size))) yield;
   }
   return found;
 }
@@ -217,7 +222,7 @@ export function* readQuery(
   const comparesValues = query.order?.by === "value";
   yield* scan(index, range, (version) => {
     if (!selected.take(version) || selected.bytes > bytesMax) return null;
-    return comparesValues ? Math.ceil(version.stored.length / BYTES_PER_STEP) : 0;
+    return comparesValues ? stepsFor(version.stored.length) : 0;
   });
   if (selected.bytes > bytesMax) return null;
   return { versions: selected.versions(), bytes: selected.bytes, count, more: selected.more };

@@ -45,7 +45,7 @@ import type { Txn } from "./operation.ts";
 import { type KeyRange, type Query, spanOf } from "./query.ts";
 import { type Retention, Timeline } from "./retention.ts";
 import { FIXED } from "./rules.ts";
-import { isReadOnly } from "./txn.ts";
+import { TxnReader } from "./txn-reader.ts";
 import { type KeyValue, keyValueOf } from "./version.ts";
 
 export type { KvRefusal, KvResult } from "./result.ts";
@@ -261,12 +261,14 @@ export class KvStore {
     return this.state.users;
   }
 
-  /** A transaction that is read-only. `author`: null where the client is anonymous. */
-  readTxn(txn: Txn, author: Author | null = null): KvResult {
-    assert(isReadOnly(txn), "this transaction would write");
-    const command = { type: "txn", ...txn } as const;
-    const whole: Command = author === null ? command : { type: "as", author, command };
-    return applyCommand(this.state, whole, this.time);
+  /** Runs a read-only transaction, a slice at a time. `author`: null if the client is anonymous. */
+  *readTxn(txn: Txn, author: Author | null, bytesMax: number): IncrementalRead<KvResult> {
+    const { keyspace, revision } = this;
+    const result =
+      refusalOfCommand(this.state, { type: "txn", ...txn }, author) ??
+      (yield* keyspace.pinned(revision, new TxnReader(keyspace, bytesMax).read(txn)));
+    if (typeof result === "string") return { ok: false, code: result, revision, current: null };
+    return { ok: true, revision, current: null, previous: null, deleted: 0, txn: result };
   }
 
   /**

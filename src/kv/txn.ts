@@ -8,6 +8,7 @@ import { bytesOf, byteString } from "../lib/bytes.ts";
 import { answer, itemOf, type RangeResult } from "./answer.ts";
 import { type Keys, problemOfPut, putKey, removeRange } from "./changes.ts";
 import { holds } from "./compare.ts";
+import type { Keyspace } from "./keyspace.ts";
 import type { Operation, Txn } from "./operation.ts";
 import type { Query } from "./query.ts";
 import { complete, readQuery } from "./range.ts";
@@ -103,7 +104,7 @@ function problemOf(keys: Keys, step: Step): TxnProblem | null {
     case "txn":
       return problemIn(keys, step.plan);
     case "get":
-      return step.revision === undefined ? null : revisionProblem(keys, step.revision);
+      return step.revision === undefined ? null : revisionProblem(keys.keyspace, step.revision);
     case "delete":
       return null;
     default:
@@ -111,7 +112,7 @@ function problemOf(keys: Keys, step: Step): TxnProblem | null {
   }
 }
 
-function revisionProblem({ keyspace }: Keys, revision: number): TxnProblem | null {
+export function revisionProblem(keyspace: Keyspace, revision: number): TxnProblem | null {
   if (revision > keyspace.revision) return "REVISION_IN_FUTURE";
   return revision < keyspace.compactRevision ? "REVISION_COMPACTED" : null;
 }

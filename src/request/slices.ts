@@ -36,6 +36,11 @@ export async function inSlices<Result>(
   return next.value;
 }
 
+/** The largest result that may be built as a whole: the node's memory for large requests. */
+export function resultBytesMax({ scope }: Call): number {
+  return scope?.layer.memory.sizeOf("work") ?? 0;
+}
+
 /** Counts a result that is larger than its estimate. Throws the error if there is no room. */
 export function checkEstimate({ scope }: Call, bytes: number, errorOf = noMemory): void {
   if (scope === undefined || bytes <= Math.max(SMALL_BYTES, scope.reservedBytes)) return;

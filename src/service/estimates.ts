@@ -7,7 +7,7 @@ import { FORMAT } from "../kv/format.ts";
 import { rulesOfFormat } from "../kv/rules.ts";
 
 /** The store refuses a transaction that returns more, so no more is reserved. */
-const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
+export const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
 
 type Sums = Pick<KvStore, "sumsOf">;
 
@@ -18,7 +18,11 @@ export function rangeBytes(store: Sums, range: KeyRange, limit = 0): number {
 }
 
 /** The bytes of the keys that a command or an operation returns. */
-export function returnedBytes(store: Sums, command: PlainCommand | Operation): number {
+export function returnedBytes(
+  store: Sums,
+  command: PlainCommand | Operation,
+  bytesMax = TXN_BYTES_MAX,
+): number {
   if (command.type === "put" || command.type === "delete") {
     return command.returnPrevious ? rangeBytes(store, command) : 0;
   }
@@ -26,7 +30,7 @@ export function returnedBytes(store: Sums, command: PlainCommand | Operation): n
     return command.countOnly ? 0 : rangeBytes(store, command, command.limit);
   if (command.type !== "txn") return 0;
   const sum = (list: readonly Operation[]) => {
-    return list.reduce((bytes, each) => bytes + returnedBytes(store, each), 0);
+    return list.reduce((bytes, each) => bytes + returnedBytes(store, each, bytesMax), 0);
   };
-  return Math.min(TXN_BYTES_MAX, Math.max(sum(command.success), sum(command.failure)));
+  return Math.min(bytesMax, Math.max(sum(command.success), sum(command.failure)));
 }

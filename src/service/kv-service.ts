@@ -27,7 +27,7 @@ import { Freshness, type FreshnessDeps } from "../cluster/read-barrier.ts";
 import { forwardCalls, readIndexCalls } from "../cluster/leader-calls.ts";
 import type { Leadership, LeaderWatch } from "../cluster/leader-watch.ts";
 import { Renewals, startExpiry } from "./leases.ts";
-import { mustFit, type ServiceLimits } from "./limits.ts";
+import type { ServiceLimits } from "./limits.ts";
 import { Load } from "../cluster/load.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "../cluster/members.ts";
@@ -169,6 +169,7 @@ export class KvService {
       spaceAlarm,
       load: this.load,
       limits: limits.writes,
+      valueBytesMax: limits.valueBytesMax,
     });
     this.#renewals = new Renewals({ writer, clock });
     this.#writer = writer;
@@ -232,7 +233,6 @@ export class KvService {
     // Nodes compact without an author, so this state must know whether clients need one.
     if (command.type === "compact") await this.#freshness.catchUp(call);
     else if (!call.mayForward) await this.#freshness.admit(call);
-    mustFit(command, this.#deps.limits.valueBytesMax);
     const { idempotencyKey: key, deadline } = call;
     const whole = key === null ? command : ({ type: "once", key, command } as const);
     const reserved = call.scope?.reserve(

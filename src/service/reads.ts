@@ -27,8 +27,8 @@ import { ContentHash } from "./node-content-hash.ts";
 import { mustHave, refusalError } from "./refusals.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { listBytes, WINDOW_BYTES, workBytes } from "../request/limits.ts";
-import { checkEstimate, inSlices, takeTurn } from "../request/slices.ts";
-import { rangeBytes, returnedBytes } from "./estimates.ts";
+import { checkEstimate, inSlices, resultBytesMax, takeTurn } from "../request/slices.ts";
+import { rangeBytes, returnedBytes, TXN_BYTES_MAX } from "./estimates.ts";
 
 export interface RangeAt {
   readonly range: ListRange;
@@ -222,9 +222,10 @@ export class Reads {
     const { freshness, store, permissions, scheduler } = this.#deps;
     await freshness.catchUp(call);
     const command = { type: "txn", ...txn } as const;
-    await takeTurn(scheduler, call, workBytes(returnedBytes(store, command)));
+    const bytesMax = Math.max(TXN_BYTES_MAX, resultBytesMax(call));
+    await takeTurn(scheduler, call, workBytes(returnedBytes(store, command, bytesMax)));
     permissions.authorize(call, "user");
-    const result = store.readTxn(txn, userOf(call));
+    const result = await inSlices(scheduler, call, store.readTxn(txn, userOf(call), bytesMax));
     permissions.recordResult(call, command, result);
     if (!result.ok) throw refusalError(result);
     checkEstimate(call, resultBytes(result));

@@ -3,11 +3,12 @@
  * from this node's own state when that applies the entry. If a write fails, the client learns
  * whether it may have been applied: "not applied" is only said if that is certain, now and later.
  */
-import { decodeCommand, encodeCommand, type Once, type PlainCommand } from "../kv/command.ts";
+import { decodeCommand, encodeValid, type Once, type PlainCommand } from "../kv/command.ts";
 import { formatOf } from "../kv/format.ts";
 import { withOldTtl } from "../kv/old-ttl.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
+import { validateCommand } from "../kv/validate.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Outcome } from "../node/waiters.ts";
 import { memberOf } from "../raft/membership.ts";
@@ -41,6 +42,7 @@ export interface WriterDeps {
   readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "ask">;
   readonly clock: Clock;
   readonly limits: WriteLimits;
+  readonly valueBytesMax: number;
   readonly spaceAlarm: Pick<SpaceAlarm, "rearm">;
   readonly load: Load;
   readonly permissions: Permissions;
@@ -77,16 +79,16 @@ export class Writer {
 
   /**
    * Writes a command in the name of its author, by whose rights it is judged when it is applied.
-   * Rejects as `write` does, and also if the command is forbidden.
+   * Rejects as `write` does, and also if the command is invalid or forbidden.
    */
   async propose(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
     const { permissions } = this.#deps;
     permissions.authorize(actor, "user");
     const author = userOf(actor);
-    const applied = this.write(
-      encodeCommand(author === null ? command : { type: "as", author, command }),
-      deadline,
-    );
+    const whole = author === null ? command : ({ type: "as", author, command } as const);
+    const problem = validateCommand(whole, this.#deps.valueBytesMax);
+    if (problem !== null) throw new ServiceError(problem.code, problem.message);
+    const applied = this.write(encodeValid(whole), deadline);
     const plain = command.type === "once" ? command.command : command;
     const written =
       plain === command ? applied : applied.then((result) => checkedReplay(plain, result));
@@ -297,7 +299,7 @@ function isReadable(command: Uint8Array, { format }: Pick<KvStore, "format">): b
 /** The command as the first release can read it. Null: it needs no change. */
 function forOlder(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
   if (!mayHaveFirstRelease(store)) return null;
-  const older = encodeCommand(withOldTtl(decodeCommand(command)));
+  const older = encodeValid(withOldTtl(decodeCommand(command)));
   return older.every((byte, at) => byte === command[at]) ? null : older;
 }
 

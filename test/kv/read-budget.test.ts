@@ -73,17 +73,17 @@ describe("a transaction that would read too much is refused, and writes nothing"
       expect(apply(store, txn(operation))).toMatchObject({
         txn: { results: [{ count: TXN_KEYS_MAX }] },
       });
-      expect(store.readTxn(txn(operation))).toMatchObject({ ok: true });
+      expect(apply(store, txn(operation))).toMatchObject({ ok: true });
       const one = get("k/0");
       expectRefused(store, txn(marker, operation, one));
-      expect(store.readTxn(txn(operation, one))).toMatchObject({ code: "TXN_TOO_LARGE" });
+      expect(apply(store, txn(operation, one))).toMatchObject({ code: "TXN_TOO_LARGE" });
       const inner: Operation = { ...txn(one), type: "txn" };
       expectRefused(store, txn(marker, inner, operation));
     }
     const compare: Compare = { ...ALL, target: "version", relation: ">", number: 0 };
     const compares = { ...txn(marker), compares: [compare, compare] };
     expectRefused(store, compares);
-    expect(store.readTxn({ ...compares, success: [] })).toMatchObject({ code: "TXN_TOO_LARGE" });
+    expect(apply(store, { ...compares, success: [] })).toMatchObject({ code: "TXN_TOO_LARGE" });
     expect(apply(store, { ...compares, compares: [compare] })).toMatchObject({ ok: true });
   });
 
@@ -105,9 +105,9 @@ describe("a transaction that would read too much is refused, and writes nothing"
     const store = new KvStore();
     const size = TXN_READ_BYTES_MAX / 8 - READ_KEY_BYTES - "k/a".length;
     for (const name of "abcdefgh") apply(store, txn(putOf(`k/${name}`, new Uint8Array(size))));
-    expect(store.readTxn(txn(get("k/")))).toMatchObject({ ok: true });
+    expect(apply(store, txn(get("k/")))).toMatchObject({ ok: true });
     apply(store, txn(putOf("k/h", new Uint8Array(size + 1))));
-    expect(store.readTxn(txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
+    expect(apply(store, txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
   });
 
   test("what it has written itself counts, and so does what comes into a page by a delete", () => {
@@ -129,13 +129,13 @@ describe("a transaction that would read too much is refused, and writes nothing"
       return repeated(count, { ...value, relation: "<" as const, value: large.slice(0, size) });
     };
     const whole = { ...value, value: large };
-    expect(store.readTxn({ ...txn(), compares: repeated(4, whole) })).toMatchObject({
+    expect(apply(store, { ...txn(), compares: repeated(4, whole) })).toMatchObject({
       txn: { succeeded: true },
     });
-    expect(store.readTxn({ ...txn(), compares: repeated(5, whole) })).toMatchObject({ ok: false });
+    expect(apply(store, { ...txn(), compares: repeated(5, whole) })).toMatchObject({ ok: false });
     // The first decides, and no more is looked at than it takes.
     const short = { ...txn(), compares: compares(20, 10) };
-    expect(store.readTxn(short)).toMatchObject({ txn: { succeeded: false } });
+    expect(apply(store, short)).toMatchObject({ txn: { succeeded: false } });
   });
 });
 
@@ -147,7 +147,7 @@ describe("reads of the past", () => {
     const { revision } = store;
     const again = encodeCommand(txn(putOf("other")));
     for (let at = 0; at < TXN_REVISIONS_MAX; at++) store.apply(again, store.clusterTime);
-    expect(store.readTxn(txn(counted("k/", revision)))).toMatchObject({
+    expect(apply(store, txn(counted("k/", revision)))).toMatchObject({
       txn: { results: [{ count: 1 }] },
     });
     const both = txn(marker, counted("k/", revision), counted("k/", store.revision - 1));
@@ -206,16 +206,16 @@ test("every node counts alike, whatever it has purged, and so does a restored on
   apply(store, txn(remove("k/")));
   const counts = txn(...repeated(DELETED_COUNTS, get("k/", { countOnly: true })));
   for (const each of [store, restored(chunksOf(store))]) {
-    expect(each.readTxn(counts)).toMatchObject({ ok: true });
+    expect(apply(each, counts)).toMatchObject({ ok: true });
   }
   apply(store, txn(marker));
   apply(store, compact(store.revision));
   // One has purged next to nothing yet, the other has nothing to purge.
   for (const each of [store, restored(chunksOf(store))]) {
-    expect(each.readTxn(counts)).toMatchObject({ ok: true });
+    expect(apply(each, counts)).toMatchObject({ ok: true });
   }
   expect(store.purge(1e9)).toBeGreaterThan(TXN_KEYS_MAX);
-  expect(store.readTxn(counts)).toMatchObject({ ok: true });
+  expect(apply(store, counts)).toMatchObject({ ok: true });
 });
 
 describe("from format 3 on, a read counts only the keys that it looks at", () => {

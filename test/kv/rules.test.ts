@@ -110,6 +110,7 @@ const OTHER_NUMBERS = {
   "they are local to a node": [
     "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",
     "result.ts: RESULT_BYTES",
+    "txn-reader.ts: SEEK_STEPS",
     "retention.ts: SAMPLE_MS SAMPLES_MAX",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",
   ],

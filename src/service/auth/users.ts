@@ -7,7 +7,6 @@ import { type Call, userOf } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Freshness } from "../../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
-import { checkChange } from "./checks.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { byteName, textOfName, tokenId } from "./names.ts";
 import { hashPassword, hashToken, newToken, PASSWORD_CHARS_MAX } from "./node-secrets.ts";
@@ -58,7 +57,6 @@ export class UserAdmin {
   /** Resolves when the change holds on all reachable members. Names in it are byte strings. */
   async change(change: AuthChange, call: Call): Promise<void> {
     const { freshness, writer, propagation } = this.#deps;
-    checkChange(change);
     await freshness.admit(call);
     // Without the idempotency key of the call: to make the same change again does no harm.
     const result = await writer.propose({ type: "auth", change }, call, call.deadline);

@@ -93,9 +93,9 @@ export const etcd: readonly Mutation[] = [
     breaks: "A transaction that compares too long a key ends the node.",
     edits: [
       {
-        file: "src/service/limits.ts",
-        from: "    for (const compare of change.compares) mustFitKey(compare);\n",
-        to: "",
+        file: "src/kv/validate.ts",
+        from: "first(compares, (each) => ofKey(each) ?? (",
+        to: "first(compares, (each) => (",
       },
     ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],

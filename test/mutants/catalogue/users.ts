@@ -45,7 +45,7 @@ export const userRights: readonly Mutation[] = [
     breaks:
       "User names have no limit of length, and a write by a user with a very long name ends nodes.",
     edits: [
-      { file: "src/service/auth/checks.ts", from: "name.length <= USER_BYTES_MAX", to: "true" },
+      { file: "src/kv/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" },
     ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
