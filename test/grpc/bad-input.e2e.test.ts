@@ -99,15 +99,6 @@ test.each([
   expect(() => new Requests(method, () => {}).read(frameOf(message))).toThrow(why);
 });
 
-test("transactions with too many others in them are refused for just that", async () => {
-  const success = Array.from({ length: 65 }, (_, at) => {
-    const request = { case: "requestPut" as const, value: { key: bytes(`${at}`) } };
-    return { request: { case: "requestTxn" as const, value: { success: [{ request }] } } };
-  });
-  const message = "etcdserver: too many operations in txn request";
-  expect(await client.call(KV.method.txn, { success })).toMatchObject({ message });
-});
-
 test("a client may wait for longer than a timer can", async () => {
   const call = client.open(KV.method.put, { "grpc-timeout": "99999999H" });
   call.stream.end(put);

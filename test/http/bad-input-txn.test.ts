@@ -150,13 +150,13 @@ describe("POST /v1/txn", () => {
     });
   });
 
-  test("what would read more than 8 MiB is refused", async () => {
+  test("what would read more than 16 MiB is refused", async () => {
     const value = "x".repeat(MIB / 4);
     for (const name of ["cut/a", "cut/b", "cut/c"]) {
       const reply = await refusals.ask(`/v1/kv/${name}`, { method: "PUT", body: { value } });
       expect(reply.status).toBe(201);
     }
-    const gets = list(10, () => '{"get":{"prefix":"cut/"}}');
+    const gets = list(21, () => '{"get":{"prefix":"cut/"}}');
     const remove = '{"delete_prefix":{"prefix":"cut/","prev":true}}';
     const body = `{"success":[${gets.slice(1, -1)},${remove}]}`;
     await txn(body, { code: "VALUE_TOO_LARGE" });

@@ -118,15 +118,13 @@ describe("transactions", () => {
     const text = "v".repeat(1024 * 1024);
     for (const name of ["a", "b", "c"]) await put(name, text);
     const before = await revision();
-    const gets = Array.from({ length: 3 }, () => ({ get: { prefix } }));
-    for (const success of [gets, [op(`${prefix}d`), ...gets]]) {
-      const reply = await txn({ success });
-      const failure = { status: 413, code: "VALUE_TOO_LARGE", outcome: "not_applied" };
-      expect(failureIn(reply)).toMatchObject(failure);
-      expect(reply.text).toMatch(/use a list/);
-    }
+    const gets = Array.from({ length: 6 }, () => ({ get: { prefix } }));
+    const reply = await txn({ success: [op(`${prefix}d`), ...gets] });
+    const failure = { status: 413, code: "VALUE_TOO_LARGE", outcome: "not_applied" };
+    expect(failureIn(reply)).toMatchObject(failure);
+    expect(reply.text).toMatch(/use a list/);
     expect(await revision()).toBe(before);
-    expect((await txn({ success: gets.slice(1) })).status).toBe(200);
+    expect((await txn({ success: gets.slice(3) })).status).toBe(200);
   });
 
   test("bytes that are no text travel as base64", async () => {

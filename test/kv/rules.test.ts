@@ -94,7 +94,7 @@ const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
     "command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
-    "format.ts: FORMAT FORMAT_WITH_IDS",
+    "format.ts: FORMAT FORMAT_WITH_IDS FORMAT_WITH_PROFILES",
     "operation.ts: RETURN_PREVIOUS VALUE_STAYS",
     "query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
   ],
@@ -105,7 +105,8 @@ const OTHER_NUMBERS = {
     "keyspace.ts: DELETED_SINGLY_MAX PAUSE_KEYS",
     "store.ts: SETTLED_AT_ONCE PURGE_PER_COMMAND",
     "version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
-    "version.ts: STRING_BYTES_MAX",
+    "value-store.ts: KIB MIB FILL_MAX FILL_SPREAD SHARED_BYTES_MAX SLAB_BYTES_MIN",
+    "value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_SHARE",
   ],
   "they are local to a node": [
     "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",

@@ -57,8 +57,9 @@ export const txnRoutes = [
     description:
       "At most 128 operations, 8 MiB in all; one entry of the log, and one revision. A compare " +
       "names exactly one of version, mod_revision, create_revision, lease, value and exists; a " +
-      "get names a key or a prefix. What would read more than 20,000 keys or 8 MiB is refused " +
-      "as a whole: use a list. An answer that comes again, under an Idempotency-Key, repeats no " +
+      "get names a key or a prefix. A transaction that can write is refused as a whole if it " +
+      "would read more than 50,000 keys or 16 MiB: use a list. " +
+      "An answer that comes again, under an Idempotency-Key, repeats no " +
       "values that were read: more says where there were some.",
     query: { ...anyParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
     body: txnBody,
