@@ -44,9 +44,7 @@ export const userRights: readonly Mutation[] = [
     id: "X12-names-of-any-length",
     breaks:
       "User names have no limit of length, and a write by a user with a very long name ends nodes.",
-    edits: [
-      { file: "src/kv/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" },
-    ],
+    edits: [{ file: "src/kv/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
