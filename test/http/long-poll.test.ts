@@ -122,6 +122,15 @@ describe("lists", () => {
   const bodyOf = ({ text }: Reply) =>
     JSON.parse(text) as { items: { key: string }[]; revision: number };
 
+  test("have their whole timeout for the read after the wait", async () => {
+    const waiting = list(`&since=${node.store.revision}&wait=30s&timeout=300ms`);
+    const reply = await meanwhile(waiting, async () => {
+      await new Promise((resolve) => setTimeout(resolve, 350));
+      await put("1");
+    });
+    expect(reply.status).toBe(200);
+  });
+
   test("wait for a change of a key with the prefix, and say what changed", async () => {
     await put("1");
     const since = node.store.revision;
