@@ -167,6 +167,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
 
   admit(scope: RequestScope): Promise<void> | null {
     this.#scope = scope;
+    scope.timeoutMs = this.#caller.timeoutMs ?? PATIENCE_MS;
     return this.#target.access.admit(this.#target.served.method, this.#sender);
   }
 
@@ -290,7 +291,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   /** Gives the call its whole time again. Returns the present time. */
   #beginWait(): number {
     const now = this.#target.requests.scheduler.clock.now();
-    this.scope.deadline = (now + (this.#caller.timeoutMs ?? PATIENCE_MS)) as Millis;
+    this.scope.deadline = (now + this.scope.timeoutMs) as Millis;
     return now;
   }
 

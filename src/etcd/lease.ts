@@ -115,6 +115,7 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
       last = last.then(send, send);
       return last;
     },
-    () => last.then(() => exchange.end(null)),
+    // A renewal that has failed ends the call by itself.
+    () => last.then(() => exchange.end(null), () => {}),
   );
 }

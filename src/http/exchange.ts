@@ -7,6 +7,7 @@ import type { RequestHandler, RequestScope } from "../request/scope.ts";
 import type { Gate } from "../service/gate.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";
+import { TIMEOUT_MAX_MS } from "./limits.ts";
 import { authorOf } from "./request.ts";
 import type { Responder } from "./responses.ts";
 
@@ -71,6 +72,9 @@ export class HttpExchange implements RequestHandler {
     const { method, raw, headers } = request;
     const hasBody = "content-length" in headers || "transfer-encoding" in headers;
     if (!hasBody || method === "GET" || method === "HEAD") return this.#whenServing();
+    // An invalid timeout is refused later, with the other parameters.
+    const timeoutMs = Number(headers["quorate-timeout-ms"]);
+    if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MAX_MS) scope.timeoutMs = timeoutMs;
     return this.#target.receiveBody(raw, scope).then((body) => {
       request.body = body;
       return this.#whenServing();

@@ -81,8 +81,10 @@ export function runRequest(layer: RequestLayer, handler: RequestHandler): Reques
 
 export class RequestScope {
   readonly layer: RequestLayer;
-  /** How long the request may wait for memory. Null: the default timeout, from each wait on. */
+  /** Until when the request may wait for memory. Null: it is still being received. */
   deadline: Millis | null = null;
+  /** How long each wait for memory may take while there is no deadline. */
+  timeoutMs = TIMEOUT_DEFAULT_MS;
   readonly #handler: RequestHandler;
   // Small requests need none of the next four.
   #reservation: Reservation | null = null;
@@ -181,7 +183,7 @@ export class RequestScope {
     if (bytes <= SMALL_BYTES || bytes <= this.reservedBytes) return null;
     if (this.#isClosed) return Promise.reject(cancelled());
     const { memory } = this.layer;
-    return memory.reserve(this.#held, bytes, deadline ?? memory.clock.now() + TIMEOUT_DEFAULT_MS);
+    return memory.reserve(this.#held, bytes, deadline ?? memory.clock.now() + this.timeoutMs);
   }
 
   /** Releases what was reserved and retained. A stream calls it after each large message. */

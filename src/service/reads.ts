@@ -166,13 +166,11 @@ export class Reads {
         lastContactMs,
       };
     }
-    const memory = () => {
-      if (countOnly) return 0;
-      const { count } = store.sumsOf(query);
-      // Any write since may have deleted a key. `checkEstimate` covers those that deleted many.
-      const most = count + (at === null ? 0 : Math.max(0, store.revision - at));
-      return listBytes(limit === 0 ? most : Math.min(limit, most));
-    };
+    const most = countOnly ? 0 : limit || Number.POSITIVE_INFINITY;
+    // The range may have had many more keys than it has now.
+    const mustCount = at !== null && query.end !== undefined && listBytes(most) > 0;
+    const past = mustCount ? await this.query({ ...query, countOnly: true }, 0, call) : null;
+    const memory = () => listBytes(Math.min(most, (past?.found ?? store.sumsOf(query)).count));
     const { found, ...listing } = await this.#read(
       { call, revision: at, needs: [needFor(query, "read")], memory },
       (revision) => store.answer(query, revision, bytesMax),

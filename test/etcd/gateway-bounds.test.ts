@@ -19,7 +19,7 @@ async function started(options: LabOptions = {}): Promise<EtcdSite> {
 async function post(site: EtcdSite, path: string, messages: readonly object[]) {
   const body = messages.map((message) => JSON.stringify(message)).join("");
   const [response] = await once(site.request("POST", `/v3/${path}`).end(body), "response");
-  return response as IncomingMessage;
+  return (response as IncomingMessage).on("error", () => {});
 }
 
 /** The first lines, as a stream may never end. */

@@ -1,6 +1,6 @@
 /**
  * Sends routes and RPCs at their largest sizes and counts, many at once, to a node with a heap of
- * 256 MB. `npm run largest -- [clients] [seed]` sends all of them.
+ * 256 MB. `npm run largest -- [clients] [seed] [stayMs]` sends all of them.
  */
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
@@ -14,11 +14,13 @@ import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
 const MIB = 1024 * 1024;
 const VALUE_BYTES = 1.5 * MIB - 8_192;
 const KEY_BYTES = 4_096;
-const LEASE = 7;
+/** It has all small keys. Requests that revoke a lease name another one. */
+const LEASE = 77;
 /** What the clients of one target send together: more than the node's whole budget. */
 const UPLOAD_BYTES = 96 * MIB;
-/** How long the clients of a target stay, as some never read and some wait by design. */
-const STAY_MS = 700;
+/** How long clients stay that read nothing, or that wait by design. */
+const IDLE_MS = 1_500;
+const WAITING = /watch|observe|lock\/lock|campaign/i;
 
 export interface Run {
   readonly targets: readonly Target[];
@@ -26,6 +28,8 @@ export interface Run {
   /** The number of small keys. */
   readonly keys: number;
   readonly seed: number;
+  /** The longest time that the clients of a target wait for their responses. */
+  readonly stayMs: number;
   readonly report?: (line: string) => void;
 }
 
@@ -70,7 +74,7 @@ function pathFor({ route, verb, path }: Target): string {
   const place = route.path.includes("{key}")
     ? route.path.replace("{key}", isRead ? "l/0" : "d/0")
     : path;
-  const url = new URL(place, "http://node");
+  const url = new URL(isRead ? place.replace("/leases/7", `/leases/${LEASE}`) : place, "http://node");
   for (const [name, value] of given) url.searchParams.set(name, String(value));
   if (url.searchParams.has("initial")) url.searchParams.delete("since");
   return `${url.pathname}${url.search}`;
@@ -135,7 +139,7 @@ async function metric(url: string, name: string): Promise<number> {
 }
 
 /** One client in four reads nothing. Resolves to how the requests ended. */
-async function crowd(url: string, target: Target, { clients, random }): Promise<string> {
+async function crowd(url: string, target: Target, { clients, random, stayMs }): Promise<string> {
   const isHttp = target.kind === "http";
   const body = isHttp ? bodyFor(target, random) : bodyOfCall(target, valuesFor(target, random));
   const count = Math.min(clients, Math.ceil(UPLOAD_BYTES / (body?.length ?? 1)));
@@ -156,7 +160,10 @@ async function crowd(url: string, target: Target, { clients, random }): Promise<
     const { status } = await sent.ended;
     statuses[status] = (statuses[status] ?? 0) + 1;
   });
-  await Promise.race([Promise.all(ended.filter((_, at) => at % 4 !== 3)), sleep(STAY_MS)]);
+  const read = Promise.all(ended.filter((_, at) => at % 4 !== 3));
+  await Promise.race([read, sleep(IDLE_MS)]);
+  for (const sent of all.filter((_, at) => at % 4 === 3)) sent.cancel();
+  if (!WAITING.test(target.name)) await Promise.race([read, sleep(stayMs, null, { ref: false })]);
   const line = `${count} x ${body?.length ?? 0} bytes: ${JSON.stringify(statuses)}`;
   for (const session of sessions) session.destroy();
   for (const sent of all) sent.cancel();
@@ -164,14 +171,14 @@ async function crowd(url: string, target: Target, { clients, random }): Promise<
 }
 
 /** Rejects unless the node serves after each target, and holds no memory for requests at the end. */
-export async function runLargest({ targets, clients, keys, seed, report }: Run): Promise<void> {
+export async function runLargest({ targets, clients, keys, seed, stayMs, report }: Run): Promise<void> {
   const random = new Prng(String(seed));
   const cluster = await startNode();
   try {
     const { url, process: node } = await cluster.leader();
     await fill(url, keys);
     for (const target of targets) {
-      const line = await crowd(url, target, { clients, random });
+      const line = await crowd(url, target, { clients, random, stayMs });
       const served = await fetch(`${url}/keys/k/0/?timeout=60s`).catch(() => null);
       await served?.text();
       if (served?.status !== 200)
@@ -193,7 +200,7 @@ export async function runLargest({ targets, clients, keys, seed, report }: Run):
 }
 
 if (import.meta.main) {
-  const [clients = 1_000, seed = 1] = process.argv.slice(2).map(Number);
-  await runLargest({ targets: allTargets(), clients, keys: 130_000, seed, report: console.info });
+  const [clients = 1_000, seed = 1, stayMs = 20_000] = process.argv.slice(2).map(Number);
+  await runLargest({ targets: allTargets(), clients, keys: 130_000, seed, stayMs, report: console.info });
   console.info("the node has served all of it");
 }

@@ -136,3 +136,12 @@ test("an exception while a scope closes keeps no memory, and is reported", async
   scope.close();
   expect([onError.mock.calls.length, layer.errorCount, layer.memory.bytes]).toEqual([1, 1, 0]);
 });
+
+test("a callback for the close runs even if the scope has closed before", async () => {
+  const { scope } = budget().open();
+  const run = vi.fn();
+  scope.close();
+  scope.onClose(run);
+  await settled();
+  expect(run).toHaveBeenCalledOnce();
+});
