@@ -25,7 +25,7 @@ async function post(site: EtcdSite, path: string, messages: readonly object[]) {
 /** The first lines, as a stream may never end. */
 async function linesOf(response: IncomingMessage, count: number): Promise<string[]> {
   const lines: string[] = [];
-  for await (const line of createInterface(response)) {
+  for await (const line of createInterface(response).on("error", () => {})) {
     if (lines.push(line) === count) break;
   }
   return lines;

@@ -286,17 +286,15 @@ describe("what comes too often", () => {
 });
 
 test("bodies that are received at once are bounded together", async () => {
-  const small = await Site.alone({ limits: { memoryBytesMax: 10_000, patienceMs: 0 } });
+  const small = await Site.alone({ limits: { memoryBytesMax: 200_000, patienceMs: 0 } });
   try {
-    const head = `${PUT_HEAD}content-length: 8000\r\n\r\n{"value":"${"x".repeat(6_000)}`;
+    const head = `${PUT_HEAD}content-length: 80000\r\n\r\n{"value":"${"x".repeat(30_000)}`;
     const first = await small.site.connect();
     first.send(head);
+    await eventually(() => expect(small.site.requests.memory.bytes).toBeGreaterThan(80_000));
     const second = await small.site.connect();
-    await eventually(async () => {
-      // The oldest upload is given up, and its client is told so at once.
-      second.send(head);
-      await first.until(/503/);
-    });
+    // The upload that has stopped is evicted, and its client gets an error at once.
+    second.send(head);
     expect(errorIn(await first.until(/details/))).toMatchObject({
       status: 503,
       code: "OVERLOADED",

@@ -223,6 +223,6 @@ test("a bug is told to the program, and to nobody else", async () => {
   const reply = await site.ask("/keys/k/");
   expect(failureIn(reply)).toEqual({ status: 500, code: "INTERNAL", outcome: "unknown" });
   expect(reply.text).not.toContain("secret");
-  expect(site.fatal).toHaveBeenCalledExactlyOnceWith(bug);
+  expect(site.fatal).toHaveBeenCalledExactlyOnceWith(bug, "GET /keys/*");
   site.fatal.mockClear();
 });

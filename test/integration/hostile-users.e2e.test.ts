@@ -234,7 +234,7 @@ test("calls that wait without end cannot fill the memory with their requests", a
     return { stream: observed.stream, code: Number(headers["grpc-status"] ?? Code.ok) };
   };
   const calls = [];
-  for (let at = 0; at < 20; at++) calls.push(await observe());
+  while (calls.length < 40 && !calls.at(-1)?.code) calls.push(await observe());
   expect([calls[0]?.code, calls.at(-1)?.code]).toEqual([Code.ok, Code.resourceExhausted]);
   for (const { stream } of calls) stream.close(constants.NGHTTP2_CANCEL);
   await until("there is room again", async () => (await observe()).code === Code.ok);

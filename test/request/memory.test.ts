@@ -145,3 +145,11 @@ test("a callback for the close runs even if the scope has closed before", async 
   await settled();
   expect(run).toHaveBeenCalledOnce();
 });
+
+test("many small messages that are not read count, and fill their stream", () => {
+  const { layer, open } = budget();
+  const { response } = open().scope;
+  let count = 1;
+  while (response.write(new Uint8Array(10))) count += 1;
+  expect(layer.memory.bytes).toBeGreaterThan(100 * count);
+});

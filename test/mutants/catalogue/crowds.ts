@@ -29,26 +29,14 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B2-given-back-twice",
     breaks: "What a watcher holds is counted on after it was taken, where others hold it, too.",
-    edits: [
-      {
-        file: "src/request/memory.ts",
-        from: "return this.#shares.take(next.by.client.address, what.length);",
-        to: "return;",
-      },
-    ],
-    tests: ["test/http/client-memory.test.ts"],
+    edits: [{ file: "src/request/memory.ts", from: "else this.add(next.holder, \"unread\", bytes.length);", to: "" }],
+    tests: ["test/request/memory.test.ts"],
   },
   {
     id: "B2-others-give-way",
     breaks: "What another client has is given up for one who has too much.",
-    edits: [
-      {
-        file: "src/request/memory.ts",
-        from: "if (by.client.address === address) return by;",
-        to: "return by;",
-      },
-    ],
-    tests: ["test/http/body-receiver.test.ts"],
+    edits: [{ file: "src/request/memory.ts", from: "shares.of(client) <= share &&", to: "share >= 0 &&" }],
+    tests: ["test/request/memory.test.ts"],
   },
   {
     id: "B4-tiny-chunks",
@@ -89,13 +77,7 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B6-backup-without-end",
     breaks: "A backup that nobody reads keeps all that is replaced meanwhile in memory.",
-    edits: [
-      {
-        file: "src/http/routes/admin.ts",
-        from: "holding.growTo(backup.replacedBytes())",
-        to: "holding.growTo(0)",
-      },
-    ],
+    edits: [{ file: "src/service/backups.ts", from: "call.scope?.retain(() => backup.replacedBytes());", to: "" }],
     tests: ["test/http/backup.test.ts"],
   },
   {
@@ -125,19 +107,13 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B7-all-accepted-at-once",
     breaks: "All connections of gRPC that came while the node started are set up in one turn.",
-    edits: [{ file: "src/server/open-gate.ts", from: "(service, setImmediate)", to: "(service)" }],
+    edits: [{ file: "src/server/open-gate.ts", from: "(service, defer)", to: "(service)" }],
     tests: ["test/server/open-gate.test.ts"],
   },
   {
     id: "B7-all-let-in-at-once",
     breaks: "All requests that came while the node started are begun in one turn.",
-    edits: [
-      {
-        file: "src/server/open-gate.ts",
-        from: "setImmediate(releaseOneByOne, waiting);",
-        to: "releaseOneByOne(waiting);",
-      },
-    ],
+    edits: [{ file: "src/server/open-gate.ts", from: "defer(release);", to: "release();" }],
     tests: ["test/server/open-gate.test.ts"],
   },
   {
@@ -155,13 +131,7 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B8-watch-outlives-its-client",
     breaks: "A watch behind another answer goes on when its connection is closed.",
-    edits: [
-      {
-        file: "src/http/routes/sse-sink.ts",
-        from: "Client.of(response.req.socket).whenGone(() => {",
-        to: 'response.once("close", () => {',
-      },
-    ],
+    edits: [{ file: "src/net/client.ts", from: "else if (response.socket === null)", to: "else if (response.socket === undefined)" }],
     tests: ["test/http/pipelines.test.ts"],
   },
   {
@@ -191,33 +161,19 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B2-waiting-calls-buffer-freely",
     breaks: "A call of gRPC that waits to be let in takes a megabyte that nothing counts.",
-    edits: [
-      { file: "src/grpc/server.ts", from: " || access.mayWait(method, this.#sender)", to: "" },
-    ],
+    edits: [{ file: "src/etcd/call.ts", from: "this.#inboxBytes + this.#transportBytes", to: "this.#inboxBytes" }],
     tests: ["test/grpc/server.test.ts"],
   },
   {
     id: "B2-backlog-is-not-counted",
     breaks: "A stranger leaves a megabyte of requests in each of thousands of paused calls.",
-    edits: [
-      {
-        file: "src/grpc/backlog.ts",
-        from: "holding.growTo(bytes);",
-        to: "holding.growTo(0);",
-      },
-    ],
+    edits: [{ file: "src/etcd/call.ts", from: "this.#inboxBytes + this.#transportBytes", to: "this.#transportBytes" }],
     tests: ["test/grpc/server.test.ts"],
   },
   {
     id: "B2-small-responses-are-not-counted",
     breaks: "A stranger leaves thousands of small responses unread in each of its calls.",
-    edits: [
-      {
-        file: "src/grpc/unread.ts",
-        from: "this.#batchBytes < BATCH_BYTES",
-        to: "this.#batchBytes > -BATCH_BYTES",
-      },
-    ],
-    tests: ["test/grpc/server.test.ts"],
+    edits: [{ file: "src/request/response-stream.ts", from: "PART_BYTES + (isShared ? 0 : bytes.length)", to: "0" }],
+    tests: ["test/request/memory.test.ts"],
   },
 ];

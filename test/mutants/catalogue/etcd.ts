@@ -55,13 +55,7 @@ export const etcd: readonly Mutation[] = [
   {
     id: "X3-etcd-write-was-not-made",
     breaks: "Clients of etcd are told of no leader when the outcome of their write is unknown.",
-    edits: [
-      {
-        file: "src/grpc/status.ts",
-        from: '  COMMIT_TIMEOUT: "timeout",\n',
-        to: '  COMMIT_TIMEOUT: "noLeader",\n',
-      },
-    ],
+    edits: [{ file: "src/etcd/errors.ts", from: "  COMMIT_TIMEOUT: \"timeout\",\n", to: "  COMMIT_TIMEOUT: \"noLeader\",\n" }],
     tests,
   },
   {
@@ -103,51 +97,25 @@ export const etcd: readonly Mutation[] = [
   {
     id: "B8-gateway-writes-after-the-end",
     breaks: "A stream of the gateway in which two requests fail ends the node.",
-    edits: [{ file: "src/etcd/gateway.ts", from: "    if (this.isOver) return true;\n", to: "" }],
+    edits: [{ file: "src/etcd/call.ts", from: "    if (this.isOver) return true;\n", to: "" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
     id: "B8-snapshot-is-read-after-the-end",
     breaks: "A client of etcd that cancels a snapshot ends the node.",
-    edits: [
-      { file: "src/etcd/maintenance.ts", from: "    if (exchange.isOver) return;\n", to: "" },
-    ],
+    edits: [{ file: "src/service/backups.ts", from: "if (!isOpen) throw cancelled();", to: "" }],
     tests: ["test/etcd/snapshot.test.ts"],
-  },
-  {
-    id: "B8-gateway-event-has-any-size",
-    breaks: "A watch of the gateway makes one string of a revision, however large.",
-    edits: [
-      {
-        file: "src/etcd/gateway.ts",
-        from: "sum + length, 0) > RESPONSE_BYTES_MAX",
-        to: "sum + length, 0) < 0",
-      },
-    ],
-    tests: ["test/etcd/gateway-bounds.test.ts"],
-  },
-  {
-    id: "B8-gateway-answer-has-any-size",
-    breaks: "The gateway makes one string of an answer, however large.",
-    edits: [
-      {
-        file: "src/etcd/gateway.ts",
-        from: "message).length > RESPONSE_BYTES_MAX",
-        to: "message).length < 0",
-      },
-    ],
-    tests: ["test/etcd/gateway-bounds.test.ts"],
   },
   {
     id: "B8-gateway-body-counts-once",
     breaks: "A hundred messages in a body of the gateway count as one request.",
-    edits: [{ file: "src/etcd/gateway.ts", from: "at < messages.length", to: "at < 1" }],
+    edits: [{ file: "src/etcd/call.ts", from: "at < messages.length", to: "at < 1" }],
     tests: ["test/etcd/gateway-bounds.test.ts"],
   },
   {
     id: "B8-gateway-begins-every-message",
     breaks: "One call of the gateway begins a hundred observers or snapshots.",
-    edits: [{ file: "src/etcd/gateway.ts", from: "all.slice(0, 1)", to: "all" }],
+    edits: [{ file: "src/etcd/call.ts", from: "all.slice(0, 1)", to: "all" }],
     tests: ["test/etcd/gateway-bounds.test.ts"],
   },
 ];

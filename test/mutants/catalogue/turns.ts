@@ -7,26 +7,8 @@ export const turns: readonly Mutation[] = [
   {
     id: "T1-all-in-one-turn",
     breaks: "All large answers that are asked for are made before anything else is done.",
-    edits: [
-      {
-        file: "src/http/large-work.ts",
-        from: "while (bytes < TURN_BYTES) {",
-        to: "while (bytes < Infinity) {",
-      },
-    ],
-    tests,
-  },
-  {
-    id: "T1-whole-answers-are-free",
-    breaks: "Answers that fit into one piece are all made in one turn, however many there are.",
-    edits: [
-      {
-        file: "src/http/responses.ts",
-        from: "yield text.length;\n          return;",
-        to: "return;",
-      },
-    ],
-    tests,
+    edits: [{ file: "src/lib/scheduler.ts", from: "if (now >= this.slicesEndAt) return;", to: "" }],
+    tests: ["test/request/scheduler.test.ts"],
   },
   {
     id: "T1-spaces-without-bound",

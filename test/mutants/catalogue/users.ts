@@ -3,7 +3,7 @@ import type { Mutation } from "../mutation.ts";
 
 const needs = "src/kv/auth/needs.ts";
 const users = "src/kv/auth/users.ts";
-const locks = "src/service/locks.ts";
+const locks = "src/service/locks/locks.ts";
 const judged = ["test/kv/auth.test.ts"];
 const taken = ["test/service/taken-rights.test.ts"];
 
@@ -92,18 +92,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X14-judged-before-the-wait",
     breaks: "A read that waits for its turn shows what was written after its right was taken.",
-    edits: [
-      {
-        file: "src/service/reads.ts",
-        from: "await this.reached(call);",
-        to: "await this.reached(call, ...needs);",
-      },
-      {
-        file: "src/service/reads.ts",
-        from: "permissions.authorize(call, ...needs);\n      r",
-        to: "r",
-      },
-    ],
+    edits: [{ file: "src/service/reads.ts", from: "await this.reached(call);", to: "await this.reached(call, ...needs);" }, { file: "src/service/reads.ts", from: "    permissions.authorize(call, ...needs);\n    const storeRevision", to: "    const storeRevision" }],
     tests: taken,
   },
   {
@@ -157,14 +146,8 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B8-gateway-misses-the-close",
     breaks: "A watch of the gateway stays if its client has gone before it began.",
-    edits: [
-      {
-        file: "src/etcd/gateway.ts",
-        from: "if (reply.raw.destroyed) queueMicrotask(run);",
-        to: "if (reply.raw.destroyed) return;",
-      },
-    ],
-    tests: ["test/integration/hostile-users.e2e.test.ts"],
+    edits: [{ file: "src/request/scope.ts", from: "if (this.#isClosed) queueMicrotask(() => this.#runClosers());", to: "" }],
+    tests: ["test/request/memory.test.ts"],
   },
   {
     id: "B9-decompression-is-free",
@@ -181,9 +164,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-observer-piles-up",
     breaks: "Each value of a leader is kept for an observer that reads nothing.",
-    edits: [
-      { file: "src/etcd/election.ts", from: "if (!takesMore) await", to: "if (!takesMore) void" },
-    ],
+    edits: [{ file: "src/etcd/election.ts", from: "await exchange.sendInSlices(", to: "void exchange.sendInSlices(" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -195,13 +176,13 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-fields-are-not-counted",
     breaks: "One request with a million fields holds up the event loop.",
-    edits: [{ file: "src/grpc/requests.ts", from: "checkFieldCount(input, bytes);", to: "" }],
+    edits: [{ file: "src/etcd/call.ts", from: "checkFieldCount(schema, bytes);", to: "" }],
     tests: ["test/grpc/bad-input.e2e.test.ts"],
   },
   {
     id: "B9-waiting-calls-are-not-counted",
     breaks: "Each call that waits for a lock or observes an election keeps megabytes.",
-    edits: [{ file: "src/etcd/access.ts", from: "if (!WAITING.has(method)) ", to: "" }],
+    edits: [{ file: "src/etcd/call.ts", from: "OPEN_CALL_BYTES + 2 * bytes", to: "OPEN_CALL_BYTES" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {

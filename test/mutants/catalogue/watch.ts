@@ -81,13 +81,7 @@ export const watch: readonly Mutation[] = [
   {
     id: "K8-answers-without-bound",
     breaks: "Answers are made, however much of others their clients leave unread.",
-    edits: [
-      {
-        file: "src/http/responses.ts",
-        from: "if (!this.memory.hasRoomFor(Client.of(request.raw.socket))) throw",
-        to: "if (request.raw.socket.destroyed) throw",
-      },
-    ],
+    edits: [{ file: "src/request/response-stream.ts", from: "await owner.reserve(body.memoryBytes);", to: "" }],
     tests: ["test/http/client-memory.test.ts"],
   },
   {
