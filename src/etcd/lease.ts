@@ -116,6 +116,10 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
       return last;
     },
     // A renewal that has failed ends the call by itself.
-    () => last.then(() => exchange.end(null), () => {}),
+    () =>
+      last.then(
+        () => exchange.end(null),
+        () => {},
+      ),
   );
 }

@@ -85,6 +85,8 @@ export interface ReadsDeps {
 
 /** To judge so many takes a millisecond at most. */
 const LEASES_AT_ONCE = 256;
+/** For the pages of a hash. So only some hashes run at once, and those finish in time. */
+const HASH_BYTES = 8 * 1024 * 1024;
 
 /** Promises reject with a ServiceError. Long reads reserve their memory, and run in slices. */
 export class Reads {
@@ -209,7 +211,8 @@ export class Reads {
   async hash(revision: number | null, call: ReadCall): Promise<Listing<string>> {
     if (call.consistency === "stale") await this.#deps.freshness.refreshRights(call);
     const hash = new ContentHash();
-    const listing = await this.#read({ call, revision, needs: ["operator"] }, (at) => {
+    const memory = () => HASH_BYTES;
+    const listing = await this.#read({ call, revision, needs: ["operator"], memory }, (at) => {
       return this.#deps.store.readAll(at, (page) => hash.add(page));
     });
     return { ...listing, found: hash.finish() };

@@ -10,5 +10,7 @@ test("a node with a small heap survives crowds of the largest requests", async (
   const all = allTargets();
   const always = all.filter(({ name }) => /KV\/Range$|kv\/range$|Lock\/Lock$/.test(name));
   const targets = [...always, ...Array.from({ length: 4 }, () => random.pick(all))];
-  await expect(runLargest({ targets, clients: 200, keys: 20_000, seed, stayMs: 500 })).resolves.toBeUndefined();
+  await expect(
+    runLargest({ targets, clients: 200, keys: 20_000, seed, stayMs: 500 }),
+  ).resolves.toBeUndefined();
 });

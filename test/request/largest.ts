@@ -51,7 +51,9 @@ function valuesFor({ method }: Target, random: Prng) {
     text: () => "n".repeat(256),
     number({ name, parent }) {
       if (name === "ID") return parent.name === "LeaseRevokeRequest" ? 0 : LEASE;
-      if (name === "sort_target") return random.between(0, 4);
+      // A transaction that reads too many keys is refused.
+      if (name === "limit") return isTxn ? 300 : 0;
+      if (name === "sort_target") return isTxn ? 0 : random.between(0, 4);
       return Number(/^(prev_kv|keys|start_revision)$/.test(name));
     },
     count: ({ name, message }) => (message === undefined || name === "compare" ? 1 : count),
@@ -74,7 +76,10 @@ function pathFor({ route, verb, path }: Target): string {
   const place = route.path.includes("{key}")
     ? route.path.replace("{key}", isRead ? "l/0" : "d/0")
     : path;
-  const url = new URL(isRead ? place.replace("/leases/7", `/leases/${LEASE}`) : place, "http://node");
+  const url = new URL(
+    isRead ? place.replace("/leases/7", `/leases/${LEASE}`) : place,
+    "http://node",
+  );
   for (const [name, value] of given) url.searchParams.set(name, String(value));
   if (url.searchParams.has("initial")) url.searchParams.delete("since");
   return `${url.pathname}${url.search}`;
@@ -171,7 +176,14 @@ async function crowd(url: string, target: Target, { clients, random, stayMs }): 
 }
 
 /** Rejects unless the node serves after each target, and holds no memory for requests at the end. */
-export async function runLargest({ targets, clients, keys, seed, stayMs, report }: Run): Promise<void> {
+export async function runLargest({
+  targets,
+  clients,
+  keys,
+  seed,
+  stayMs,
+  report,
+}: Run): Promise<void> {
   const random = new Prng(String(seed));
   const cluster = await startNode();
   try {
@@ -201,6 +213,13 @@ export async function runLargest({ targets, clients, keys, seed, stayMs, report 
 
 if (import.meta.main) {
   const [clients = 1_000, seed = 1, stayMs = 20_000] = process.argv.slice(2).map(Number);
-  await runLargest({ targets: allTargets(), clients, keys: 130_000, seed, stayMs, report: console.info });
+  await runLargest({
+    targets: allTargets(),
+    clients,
+    keys: 130_000,
+    seed,
+    stayMs,
+    report: console.info,
+  });
   console.info("the node has served all of it");
 }

@@ -96,5 +96,7 @@ test("the front end has at most 100 lines, and knows only the service and its ke
     ([, name]) => name,
   );
   expect(source.split("\n").length).toBeLessThanOrEqual(101);
-  expect(imported.filter((name) => !/^(service\/|request\/|kv\/key$)/.test(name ?? ""))).toEqual([]);
+  expect(imported.filter((name) => !/^(service\/|request\/|kv\/key$)/.test(name ?? ""))).toEqual(
+    [],
+  );
 });

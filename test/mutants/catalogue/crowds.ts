@@ -29,13 +29,21 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B2-given-back-twice",
     breaks: "What a watcher holds is counted on after it was taken, where others hold it, too.",
-    edits: [{ file: "src/request/memory.ts", from: "else this.add(next.holder, \"unread\", bytes.length);", to: "" }],
+    edits: [
+      {
+        file: "src/request/memory.ts",
+        from: 'else this.add(next.holder, "unread", bytes.length);',
+        to: "",
+      },
+    ],
     tests: ["test/request/memory.test.ts"],
   },
   {
     id: "B2-others-give-way",
     breaks: "What another client has is given up for one who has too much.",
-    edits: [{ file: "src/request/memory.ts", from: "shares.of(client) <= share &&", to: "share >= 0 &&" }],
+    edits: [
+      { file: "src/request/memory.ts", from: "shares.of(client) <= share &&", to: "share >= 0 &&" },
+    ],
     tests: ["test/request/memory.test.ts"],
   },
   {
@@ -77,7 +85,13 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B6-backup-without-end",
     breaks: "A backup that nobody reads keeps all that is replaced meanwhile in memory.",
-    edits: [{ file: "src/service/backups.ts", from: "call.scope?.retain(() => backup.replacedBytes());", to: "" }],
+    edits: [
+      {
+        file: "src/service/backups.ts",
+        from: "call.scope?.retain(() => backup.replacedBytes());",
+        to: "",
+      },
+    ],
     tests: ["test/http/backup.test.ts"],
   },
   {
@@ -131,7 +145,13 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B8-watch-outlives-its-client",
     breaks: "A watch behind another answer goes on when its connection is closed.",
-    edits: [{ file: "src/net/client.ts", from: "else if (response.socket === null)", to: "else if (response.socket === undefined)" }],
+    edits: [
+      {
+        file: "src/net/client.ts",
+        from: "else if (response.socket === null)",
+        to: "else if (response.socket === undefined)",
+      },
+    ],
     tests: ["test/http/pipelines.test.ts"],
   },
   {
@@ -161,19 +181,37 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B2-waiting-calls-buffer-freely",
     breaks: "A call of gRPC that waits to be let in takes a megabyte that nothing counts.",
-    edits: [{ file: "src/etcd/call.ts", from: "this.#inboxBytes + this.#transportBytes", to: "this.#inboxBytes" }],
+    edits: [
+      {
+        file: "src/etcd/call.ts",
+        from: "this.#inboxBytes + this.#transportBytes",
+        to: "this.#inboxBytes",
+      },
+    ],
     tests: ["test/grpc/server.test.ts"],
   },
   {
     id: "B2-backlog-is-not-counted",
     breaks: "A stranger leaves a megabyte of requests in each of thousands of paused calls.",
-    edits: [{ file: "src/etcd/call.ts", from: "this.#inboxBytes + this.#transportBytes", to: "this.#transportBytes" }],
+    edits: [
+      {
+        file: "src/etcd/call.ts",
+        from: "this.#inboxBytes + this.#transportBytes",
+        to: "this.#transportBytes",
+      },
+    ],
     tests: ["test/grpc/server.test.ts"],
   },
   {
     id: "B2-small-responses-are-not-counted",
     breaks: "A stranger leaves thousands of small responses unread in each of its calls.",
-    edits: [{ file: "src/request/response-stream.ts", from: "PART_BYTES + (isShared ? 0 : bytes.length)", to: "0" }],
+    edits: [
+      {
+        file: "src/request/response-stream.ts",
+        from: "PART_BYTES + (isShared ? 0 : bytes.length)",
+        to: "0",
+      },
+    ],
     tests: ["test/request/memory.test.ts"],
   },
 ];

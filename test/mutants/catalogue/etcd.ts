@@ -55,7 +55,13 @@ export const etcd: readonly Mutation[] = [
   {
     id: "X3-etcd-write-was-not-made",
     breaks: "Clients of etcd are told of no leader when the outcome of their write is unknown.",
-    edits: [{ file: "src/etcd/errors.ts", from: "  COMMIT_TIMEOUT: \"timeout\",\n", to: "  COMMIT_TIMEOUT: \"noLeader\",\n" }],
+    edits: [
+      {
+        file: "src/etcd/errors.ts",
+        from: '  COMMIT_TIMEOUT: "timeout",\n',
+        to: '  COMMIT_TIMEOUT: "noLeader",\n',
+      },
+    ],
     tests,
   },
   {

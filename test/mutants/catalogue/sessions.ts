@@ -243,7 +243,9 @@ export const sessions: readonly Mutation[] = [
   {
     id: "B8-token-zero-ends-the-node",
     breaks: "To release a lock with the token 0 and an idempotency key ends the node.",
-    edits: [{ file: "src/service/locks/layout.ts", from: "Math.max(0, token - 1)", to: "token - 1" }],
+    edits: [
+      { file: "src/service/locks/layout.ts", from: "Math.max(0, token - 1)", to: "token - 1" },
+    ],
     tests: ["test/http/strange-values.test.ts"],
   },
   {
@@ -255,7 +257,13 @@ export const sessions: readonly Mutation[] = [
   {
     id: "B8-owner-has-any-length",
     breaks: "Large values below `locks/` make a list of locks so long that it ends the node.",
-    edits: [{ file: "src/service/locks/layout.ts", from: "value.subarray(0, OWNER_BYTES_MAX)", to: "value" }],
+    edits: [
+      {
+        file: "src/service/locks/layout.ts",
+        from: "value.subarray(0, OWNER_BYTES_MAX)",
+        to: "value",
+      },
+    ],
     tests: ["test/http/strange-values.test.ts"],
   },
   {

@@ -92,7 +92,18 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X14-judged-before-the-wait",
     breaks: "A read that waits for its turn shows what was written after its right was taken.",
-    edits: [{ file: "src/service/reads.ts", from: "await this.reached(call);", to: "await this.reached(call, ...needs);" }, { file: "src/service/reads.ts", from: "    permissions.authorize(call, ...needs);\n    const storeRevision", to: "    const storeRevision" }],
+    edits: [
+      {
+        file: "src/service/reads.ts",
+        from: "await this.reached(call);",
+        to: "await this.reached(call, ...needs);",
+      },
+      {
+        file: "src/service/reads.ts",
+        from: "    permissions.authorize(call, ...needs);\n    const storeRevision",
+        to: "    const storeRevision",
+      },
+    ],
     tests: taken,
   },
   {
@@ -146,7 +157,13 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B8-gateway-misses-the-close",
     breaks: "A watch of the gateway stays if its client has gone before it began.",
-    edits: [{ file: "src/request/scope.ts", from: "if (this.#isClosed) queueMicrotask(() => this.#runClosers());", to: "" }],
+    edits: [
+      {
+        file: "src/request/scope.ts",
+        from: "if (this.#isClosed) queueMicrotask(() => this.#runClosers());",
+        to: "",
+      },
+    ],
     tests: ["test/request/memory.test.ts"],
   },
   {
@@ -164,7 +181,13 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-observer-piles-up",
     breaks: "Each value of a leader is kept for an observer that reads nothing.",
-    edits: [{ file: "src/etcd/election.ts", from: "await exchange.sendInSlices(", to: "void exchange.sendInSlices(" }],
+    edits: [
+      {
+        file: "src/etcd/election.ts",
+        from: "await exchange.sendInSlices(",
+        to: "void exchange.sendInSlices(",
+      },
+    ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -182,7 +205,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-waiting-calls-are-not-counted",
     breaks: "Each call that waits for a lock or observes an election keeps megabytes.",
-    edits: [{ file: "src/etcd/call.ts", from: "OPEN_CALL_BYTES + 2 * bytes", to: "OPEN_CALL_BYTES" }],
+    edits: [
+      { file: "src/etcd/call.ts", from: "OPEN_CALL_BYTES + 2 * bytes", to: "OPEN_CALL_BYTES" },
+    ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {

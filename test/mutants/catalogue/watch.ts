@@ -81,7 +81,13 @@ export const watch: readonly Mutation[] = [
   {
     id: "K8-answers-without-bound",
     breaks: "Answers are made, however much of others their clients leave unread.",
-    edits: [{ file: "src/request/response-stream.ts", from: "await owner.reserve(body.memoryBytes);", to: "" }],
+    edits: [
+      {
+        file: "src/request/response-stream.ts",
+        from: "await owner.reserve(body.memoryBytes);",
+        to: "",
+      },
+    ],
     tests: ["test/http/client-memory.test.ts"],
   },
   {
