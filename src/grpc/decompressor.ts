@@ -2,7 +2,6 @@
 import { gunzipSync } from "node:zlib";
 import { RateLimit } from "../lib/rate-limit.ts";
 import { Code, RpcError } from "./status.ts";
-import { failure } from "../etcd/errors.ts";
 
 const MIB = 1024 * 1024;
 /** A message may always grow by this factor, which is more than usual data does. */
@@ -26,7 +25,9 @@ export class Decompressor {
       return whole;
     } catch (error) {
       const isTooLarge = error instanceof RangeError;
-      if (isTooLarge && maxOutputLength < bytesMax) throw failure("tooManyRequests");
+      if (isTooLarge && maxOutputLength < bytesMax) {
+        throw new RpcError(Code.resourceExhausted, "etcdserver: too many requests");
+      }
       const text = error instanceof Error ? error.message : String(error);
       const code = isTooLarge ? Code.resourceExhausted : Code.internal;
       throw new RpcError(code, `grpc: failed to decompress the received message: ${text}`);
