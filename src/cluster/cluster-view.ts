@@ -1,6 +1,7 @@
 /** The members of the cluster and their progress, as one node knows them. */
 import type { CurrentConfiguration } from "../node/node.ts";
 import type { FollowerStatus, RaftStatus } from "../raft/status.ts";
+import { isJoint } from "../raft/membership.ts";
 import type { Configuration, Member, NodeId } from "../raft/types.ts";
 
 export interface MemberView {
@@ -39,7 +40,7 @@ export interface MemberProgress {
 export interface ClusterView {
   readonly leader: NodeId | null;
   readonly term: number;
-  /** The index of the configuration's entry. */
+  /** The index of the entry that last changed the members. */
   readonly configurationIndex: number;
   /** The commit index. */
   readonly committed: number;
@@ -51,7 +52,6 @@ export interface ClusterView {
 
 export interface ViewSources extends Addresses {
   readonly current: CurrentConfiguration;
-  readonly changing: boolean;
   readonly status: RaftStatus;
 }
 
@@ -63,16 +63,16 @@ export interface Addresses {
 }
 
 export function clusterView(sources: ViewSources): ClusterView {
-  const { current, changing, status, clientUrlOf, peerUrlOf } = sources;
-  const { configuration, index } = current;
+  const { current, status, clientUrlOf, peerUrlOf } = sources;
+  const { configuration, changedAt, isCommitted } = current;
   const { leader, term, committed, followers, lastIndex } = status;
   const progress = new Map(followers?.map((one) => [one.id, progressOf(one, lastIndex)]));
   return {
     leader,
     term,
-    configurationIndex: index,
+    configurationIndex: changedAt,
     committed,
-    changing,
+    changing: isJoint(configuration) || (!isCommitted && changedAt > committed),
     members: configuration.members.map((member) => ({
       name: member.id,
       role: roleOf(configuration, member),

@@ -3,7 +3,7 @@ import { FORMAT_WITH_PROFILES } from "../kv/format.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
 import { isDone, withoutOutgoing, type MemberChange } from "../raft/change.ts";
-import { hasSameMembers, isJoint, memberOf } from "../raft/membership.ts";
+import { isJoint, memberOf } from "../raft/membership.ts";
 import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
@@ -28,7 +28,6 @@ export interface MembersDeps extends Addresses {
     | "transfer"
     | "awaitCommit"
     | "currentMembers"
-    | "committedMembers"
     | "status"
     | "entryStatus"
     | "whenReached"
@@ -93,12 +92,7 @@ export class Members {
   /** The cluster, as far as this node knows. */
   view(): ClusterView {
     const { node, clientUrlOf, peerUrlOf } = this.#deps;
-    const current = this.current();
-    const { configuration, isCommitted } = current;
-    const isSettled =
-      isCommitted || hasSameMembers(configuration, node.committedMembers().configuration);
-    const changing = isJoint(configuration) || !isSettled;
-    return clusterView({ current, changing, status: node.status(), clientUrlOf, peerUrlOf });
+    return clusterView({ current: this.current(), status: node.status(), clientUrlOf, peerUrlOf });
   }
 
   /** The id of this node. */
@@ -289,9 +283,9 @@ export class Members {
 
   /** The newest configuration. A removed node never gets the final one, so that is derived. */
   current(): CurrentConfiguration {
-    const { configuration, index, isCommitted } = this.#deps.node.currentMembers();
-    if (!this.#deps.leaders.isRemoved) return { configuration, index, isCommitted };
-    return { configuration: withoutOutgoing(configuration), index, isCommitted: true };
+    const current = this.#deps.node.currentMembers();
+    if (!this.#deps.leaders.isRemoved) return current;
+    return { ...current, configuration: withoutOutgoing(current.configuration), isCommitted: true };
   }
 
   #mustKnow(id: NodeId): void {

@@ -10,8 +10,7 @@ import type { PeerCalls } from "../transport/peer-calls.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
 import { asCallError } from "./leader-calls.ts";
-import type { KvService, StoreStatus } from "../service/kv-service.ts";
-import type { SelfReport } from "./self-report.ts";
+import type { ReportedService, SelfReport, StoreTotals } from "./self-report.ts";
 
 /** `no_majority`: writes wait. `degraded`: the text says what is not well. */
 export interface Health {
@@ -44,13 +43,13 @@ export interface Overview {
   readonly leaderForMs: number | null;
   readonly isChanging: boolean;
   readonly members: readonly MemberOverview[];
-  readonly store: StoreStatus;
+  readonly store: StoreTotals;
   /** Of all nodes, the newest first. */
   readonly events: readonly (NodeEvent & { readonly node: NodeId })[];
 }
 
 export interface OverviewDeps {
-  readonly service: KvService;
+  readonly service: ReportedService;
   readonly self: SelfReport;
   readonly calls: Pick<PeerCalls, "report">;
   readonly clock: Clock;

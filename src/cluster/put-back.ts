@@ -15,7 +15,7 @@ export const PUT_BACK = "the data directory was put back to an older copy";
 export function showsPutBack(
   sender: Sender,
   self: Pick<Identity, "id" | "epoch" | "since" | "start">,
-  { configuration, index }: CurrentConfiguration,
+  { configuration, changedAt }: CurrentConfiguration,
 ): boolean {
   // Without this proof, any stranger could stop a cluster of one.
   if (sender.knownStart === undefined) return false;
@@ -24,6 +24,6 @@ export function showsPutBack(
   // A node that recovers or has just joined goes through old configurations.
   const isCurrent = self.since !== null && memberOf(configuration, self.id)?.epoch === self.epoch;
   // No member can have been added without the only voter.
-  const isAhead = sender.epoch > index || isOlderCopy(self.start, sender.knownStart);
+  const isAhead = sender.epoch > changedAt || isOlderCopy(self.start, sender.knownStart);
   return isAlone && isCurrent && isAhead;
 }

@@ -9,7 +9,7 @@ import type { LeaderCalls, ReadIndex } from "./leader-calls.ts";
 import { LeaderRequest } from "./leader-request.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { Load } from "./load.ts";
-import { mustKnow } from "../service/refusals.ts";
+import { mustKnow } from "../request/revisions.ts";
 
 export interface FreshnessDeps {
   readonly node: Pick<RaftNode<KvResult>, "readIndex" | "whenReached" | "status">;

@@ -2,10 +2,11 @@
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
-import type { LastBackup } from "../service/backups.ts";
-import type { KvService } from "../service/kv-service.ts";
+import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import { isQuotaShort } from "./space.ts";
+import type { Load } from "./load.ts";
+import type { Members } from "./members.ts";
+import { isQuotaShort, type Usage } from "./space.ts";
 
 /** What only the process knows. */
 export interface ProcessStatus
@@ -14,8 +15,36 @@ export interface ProcessStatus
     "version" | "clientUrl" | "fsyncMs" | "loopDelayMs" | "memoryBytes" | "diskBytes" | "events"
   > {}
 
+export interface StoreTotals extends Usage {
+  readonly revision: number;
+  readonly keys: number;
+  readonly keyBytes: number;
+  readonly historyBytes: number;
+  readonly leases: number;
+}
+
+/** What the reports read from the service of this node. */
+export interface ReportedService {
+  readonly members: Pick<Members, "view">;
+  readonly load: Load;
+  readonly consistencyCheck: ConsistencyCheck;
+  readonly watches: {
+    readonly count: number;
+    readonly eventsSent: { perSecond(now: Millis): number };
+  };
+  readonly backups: { readonly last: LastBackup | null };
+  raftStatus(): RaftStatus;
+  storeStatus(): StoreTotals;
+}
+
+interface LastBackup {
+  /** When it was begun, in milliseconds since 1970. */
+  readonly at: number;
+  readonly bytes: number;
+}
+
 export interface SelfReportDeps {
-  readonly service: KvService;
+  readonly service: ReportedService;
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly processStatus: () => ProcessStatus;

@@ -47,6 +47,8 @@ export interface CurrentConfiguration {
   readonly configuration: Configuration;
   /** The index of its entry, or of a snapshot that covers the entry. */
   readonly index: Index;
+  /** As `index`, but entries that only publish a profile do not count. */
+  readonly changedAt: Index;
   readonly isCommitted: boolean;
 }
 
@@ -193,8 +195,8 @@ export class RaftNode<Result> {
 
   currentMembers(): CurrentConfiguration {
     const { configurations, log } = this.deps.raft.core;
-    const { current: configuration, index } = configurations;
-    return { configuration, index, isCommitted: index <= log.committed };
+    const { current: configuration, index, changedAt } = configurations;
+    return { configuration, index, changedAt, isCommitted: index <= log.committed };
   }
 
   /** The newest committed configuration, and the index of its entry. */

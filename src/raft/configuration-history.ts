@@ -1,13 +1,13 @@
 /** The configurations in the log, by index. */
 import { assert } from "../lib/assert.ts";
-import { memberOf } from "./membership.ts";
-import {
-  asIndex,
-  type Configuration,
-  type Index,
-  type Member,
-  type SnapshotMeta,
-} from "./types.ts";
+import { isDescription, memberOf } from "./membership.ts";
+import type { Configuration, Index, Member, SnapshotMeta } from "./types.ts";
+
+interface Item {
+  readonly index: Index;
+  readonly configuration: Configuration;
+  readonly changedAt: Index;
+}
 
 /**
  * A node uses the last configuration in its log as soon as it is appended, committed or not (§6).
@@ -16,10 +16,10 @@ import {
  * Invariant: never empty; indexes increase.
  */
 export class ConfigurationHistory {
-  private list: { readonly index: Index; readonly configuration: Configuration }[];
+  private list: Item[];
 
   constructor(index: Index, configuration: Configuration) {
-    this.list = [{ index, configuration }];
+    this.list = [{ index, configuration, changedAt: index }];
   }
 
   get current(): Configuration {
@@ -31,6 +31,11 @@ export class ConfigurationHistory {
     return this.last().index;
   }
 
+  /** As `index`, but entries that only publish a profile do not count. */
+  get changedAt(): Index {
+    return this.last().changedAt;
+  }
+
   /** The one before the current one; null: it is not kept, as the current one is committed. */
   get previous(): Configuration | null {
     return this.list.at(-2)?.configuration ?? null;
@@ -40,7 +45,7 @@ export class ConfigurationHistory {
   at(index: Index): { readonly index: Index; readonly configuration: Configuration } {
     const found = this.list.findLast((item) => item.index <= index);
     assert(found !== undefined, () => `no configuration is known at ${index}`);
-    return found;
+    return { index: found.index, configuration: found.configuration };
   }
 
   /** Whether a configuration here is from the entry that made this node a member, or later. */
@@ -52,7 +57,11 @@ export class ConfigurationHistory {
 
   append(index: Index, configuration: Configuration): void {
     assert(index > this.last().index, () => `configuration ${index} is not the newest`);
-    this.list.push({ index, configuration });
+    const before = this.last();
+    // A node that has joined begins with a configuration from a later index.
+    const isLater = before.configuration.members.some(({ epoch }) => epoch > before.index);
+    const isSame = !isLater && isDescription(before.configuration, configuration);
+    this.list.push({ index, configuration, changedAt: isSame ? before.changedAt : index });
   }
 
   /** Removes every configuration from `index` on. */
@@ -70,10 +79,11 @@ export class ConfigurationHistory {
 
   /** Replaces everything by the configuration of a snapshot. */
   reset(meta: SnapshotMeta): void {
-    this.list = [{ index: asIndex(meta.index), configuration: meta.configuration }];
+    const { index, configuration } = meta;
+    this.list = [{ index, configuration, changedAt: index }];
   }
 
-  private last(): { readonly index: Index; readonly configuration: Configuration } {
+  private last(): Item {
     const last = this.list.at(-1);
     assert(last !== undefined, "no configuration");
     return last;

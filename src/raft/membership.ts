@@ -15,7 +15,7 @@ import {
   type NodeId,
 } from "./types.ts";
 
-/** A configuration has format 3 only if a member has a profile, so older versions read the others. */
+/** Format 3 is used only if a member has a profile, so older versions read all others. */
 const FORMAT = 3;
 const FORMAT_WITHOUT_PROFILES = 2;
 /** More members would only make every decision slower. */
@@ -79,13 +79,15 @@ export function memberOf(config: Configuration, id: NodeId): Member | undefined 
   return config.members.find((member) => member.id === id);
 }
 
-/** Whether the configurations differ at most in the profiles of their members. */
-export function hasSameMembers(one: Configuration, other: Configuration): boolean {
+/** Whether `next` has profiles, and differs from `before` in nothing else. */
+export function isDescription(before: Configuration, next: Configuration): boolean {
   const textOf = (config: Configuration) =>
     config.members.map((each) => {
       return [each.id, each.epoch, each.peerUrl, flagsOf(config, each) & ~HAS_PROFILE];
     });
-  return textOf(one).join() === textOf(other).join();
+  return (
+    next.members.some(({ profile }) => profile) && textOf(before).join() === textOf(next).join()
+  );
 }
 
 /** Whether the encoded configuration needs a version that knows profiles. */

@@ -10,7 +10,6 @@ import {
 import type { Core } from "./core.ts";
 import {
   encodeConfiguration,
-  hasSameMembers,
   isJoint,
   isMemberAfterChange,
   isVoter,
@@ -138,8 +137,8 @@ function appendConfiguration(core: Core, leader: Leader, configuration: Configur
 }
 
 /** Nodes publish their profiles by themselves, which must not make an operator's change fail. */
-function isPublishing({ configurations: { current, previous, index }, log }: Core): boolean {
-  return index > log.committed && previous !== null && hasSameMembers(previous, current);
+function isPublishing({ configurations: { index, changedAt }, log }: Core): boolean {
+  return index > log.committed && changedAt <= log.committed;
 }
 
 function isSettled({ configuration, configurations, log }: Core): boolean {

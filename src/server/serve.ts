@@ -1,7 +1,6 @@
 /** Starts a node, step by step, and stops it. */
 import type { Config } from "./config.ts";
 import { clientServerLimits } from "../http/limits.ts";
-import { FORMAT } from "../kv/format.ts";
 import { Turns } from "../lib/turns.ts";
 import { join } from "../node/identity.ts";
 import { recoveringIdentity } from "../node/repair.ts";
@@ -11,26 +10,19 @@ import type { SignedTokens } from "../service/auth/credentials.ts";
 import { startAutoCompaction } from "../service/auto-compaction.ts";
 import { Gate } from "../service/gate.ts";
 import { SCRUB_STEP_MS } from "../storage/scrub.ts";
-import type { Claim } from "../transport/call-schemas.ts";
-import type { Admission, Sender } from "../transport/identity.ts";
-import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
-import { memberOf } from "../raft/membership.ts";
-import { admission } from "../cluster/admission.ts";
+import { peerServerLimits } from "../transport/peer-server.ts";
 import { forceNewCluster } from "./as-etcd/force-new-cluster.ts";
 import { openTarget } from "./backup/open-target.ts";
 import type { BackupTarget } from "./backup/target.ts";
 import { startBackups } from "./backup/schedule.ts";
-import { assemble, hello, type Parts, vouch } from "./assemble.ts";
+import { assemble, hello, type Parts } from "./assemble.ts";
 import { ClientListener } from "./client-listener.ts";
 import { RECOVERING_LINE } from "./damage.ts";
 import { affordable, fewFilesLine, filesMax } from "./descriptors.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 import { permissionToStart } from "./members/first-start.ts";
 import { isToJoin } from "./members/join.ts";
-import { Joins } from "../cluster/joins.ts";
-import { otherClusterLine } from "../cluster/other-cluster.ts";
-import { Proofs } from "../cluster/proofs.ts";
-import { PUT_BACK, showsPutBack } from "../cluster/put-back.ts";
+import { PUT_BACK } from "../cluster/put-back.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import type { Running } from "./lifetime.ts";
 import { DRAIN_MS, largeQuotaLine } from "./limits.ts";
@@ -40,7 +32,7 @@ import type { Log } from "./log.ts";
 import { findMembers, heedInitialCluster } from "./members/moved-members.ts";
 import { keepPeerUrl, onRemoval, resignLeadership } from "./members/own-membership.ts";
 import { publishProfile } from "./members/own-profile.ts";
-import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
+import { inUseMs, peerServer } from "./peer-port.ts";
 import { startDivergenceCheck, watchOverState } from "./quarantine.ts";
 import {
   awaitLeader,
@@ -48,7 +40,7 @@ import {
   watchMembers,
   type WatchMembersOptions,
 } from "./members/reachability.ts";
-import { statusLine, throttled } from "./report.ts";
+import { statusLine } from "./report.ts";
 import { openSignedTokens } from "./signed-tokens.ts";
 import { openSecurity, type Security } from "./tls/security.ts";
 import { announceReady } from "./ready.ts";
@@ -92,14 +84,12 @@ export async function serve(given: ServeOptions): Promise<Running> {
   const { config, log, signal, security } = options;
   const gate = new Gate();
   let parts: Parts | null = null;
-  const { turns, monitoring } = startMeasuring(options);
-  const requests = createRequestLayer(log, turns, monitoring.metrics);
+  const shared = { config, log, ...startMeasuring(options) };
+  const { turns, monitoring } = shared;
+  const connections = affordable(wantedConnections, options.files);
   const clients = new ClientListener(gate, {
-    config,
-    log,
-    requests,
-    monitoring,
-    connectionsMax: affordable(wantedConnections, options.files).clients,
+    ...shared,
+    connectionsMax: connections.clients,
     cluster: () => (parts === null ? null : publicClusterId(parts)),
   });
   // It answers clients at once, also while it waits for a cluster to join.
@@ -108,16 +98,16 @@ export async function serve(given: ServeOptions): Promise<Running> {
   const onJoining = () => void (gate.waitsFor = "a member to let this node join");
   const { onRemoved, finished } = onRemoval(() => ({ parts, gate }), options);
   const hooks = { onRemoved, onJoining, releasePeerPort };
-  parts = await assemble({ ...options, turns, requests, monitoring, ...hooks });
+  parts = await assemble({ ...options, ...shared, ...hooks });
   await options.confirmOpenPorts(parts, log);
   gate.waitsFor = null;
   heedInitialCluster(parts, config, log);
   // It is set when the node begins to run.
   let quarantine: ((why: string) => void) | null = null;
   const { self, opened, transport, service } = parts;
-  const peers = peerServer(parts, options, {
-    turns,
-    monitoring,
+  const peers = peerServer(parts, {
+    ...shared,
+    connectionsMax: connections.peers,
     isRunning: () => quarantine !== null,
     onPutBack: () => quarantine?.(PUT_BACK),
   });
@@ -152,9 +142,14 @@ export async function serve(given: ServeOptions): Promise<Running> {
   };
 }
 
-function startMeasuring(options: Options): Pick<PeerServerParts, "turns" | "monitoring"> {
+function startMeasuring(options: Options) {
   const turns = new Turns(() => performance.now(), processorMs);
-  return { turns, monitoring: new Monitoring(options, turns) };
+  const monitoring = new Monitoring(options, turns);
+  return {
+    turns,
+    monitoring,
+    requests: createRequestLayer(options.log, turns, monitoring.metrics),
+  };
 }
 
 /** Reads the files with keys, and warns of settings. Rejects with StartError if one is no use. */
@@ -213,109 +208,6 @@ async function firstStart(parts: Parts, { config, log, signal }: ServeOptions): 
   }
   await new Promise<void>((resolve) => join(disk, identity, resolve));
   self.become({ ...identity, joined: true });
-}
-
-/** A process that was heard within this time may still run. */
-function inUseMs({ electionMs }: Config): number {
-  return 2 * electionMs;
-}
-
-interface PeerServerParts extends Pick<PeerTarget, "isRunning"> {
-  readonly turns: Turns;
-  readonly monitoring: Monitoring;
-  readonly onPutBack: () => void;
-}
-
-function peerServer(
-  parts: Parts,
-  { config, log, files }: Options,
-  { turns, monitoring, isRunning, onPutBack }: PeerServerParts,
-): PeerServer {
-  const { self, book, opened, peers, service, transport } = parts;
-  peers.listen();
-  const { node } = opened;
-  const knows = ({ id, incarnation }: Claim) => {
-    if (id === self.id) return incarnation === self.incarnation;
-    const member = memberOf(node.currentMembers().configuration, id);
-    return book.incarnationOf(id) === incarnation || member?.incarnation === incarnation;
-  };
-  const isInUse = (sender: Sender) => peers.silentMs(sender) < inUseMs(config);
-  const proofs = new Proofs({
-    knows,
-    peers: () => peers.members.map(({ id }) => id),
-    vouch: (peer, claim) => vouch(transport, peer, claim),
-    onUnknown: throttled(({ from, peerUrl }: Sender) => {
-      log.warn(
-        `refused: a node that says it is ${from}, which no member can confirm. If it is one of ` +
-          `yours, it must be reachable from here at its --peer-url (it says ${peerUrl})`,
-      );
-    }),
-  });
-  return createPeerServer({
-    self,
-    admission: admissionOf(parts, { proofs, isInUse, onPutBack }),
-    handlers: peerHandlers({
-      self,
-      clientUrl: config.clientUrl,
-      book,
-      node,
-      consistencyCheck: service.consistencyCheck,
-      isMember: (from) => memberOf(node.currentMembers().configuration, from) !== undefined,
-      prove: (sender) => proofs.find(sender),
-      knows,
-      isRunning,
-      catchUpForPeer: () => service.catchUpForPeer(),
-      joins: joinsOf(parts),
-      report: monitoring.watch(parts),
-      silentMs: (sender) => peers.silentMs(sender),
-      isInUse,
-    }),
-    format: FORMAT,
-    urlsOf: (peer) => peers.urlsOf(peer),
-    onWork: (path) => turns.begin(`another node's ${path}`),
-    onStream(from) {
-      // Scripts that start etcd wait for this line.
-      if (config.isEtcd)
-        log.info({ peer: from }, "established TCP streaming connection with remote peer");
-    },
-    onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
-    limits: { ...peerServerLimits, connectionsMax: affordable(wantedConnections, files).peers },
-    onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
-  });
-}
-
-function joinsOf({ self, service, store, transport }: Parts): Joins {
-  return new Joins({
-    self,
-    members: service.members,
-    store,
-    catchUp: () => service.catchUpForPeer(),
-    vouch: (peer, claim) => vouch(transport, peer, claim),
-  });
-}
-
-interface AdmissionParts extends Pick<PeerServerParts, "onPutBack"> {
-  readonly proofs: Proofs;
-  readonly isInUse: (sender: Sender) => boolean;
-}
-
-function admissionOf(
-  { self, book, peers, service, opened: { node } }: Parts,
-  { proofs, isInUse, onPutBack }: AdmissionParts,
-): Admission {
-  return admission({
-    node,
-    book,
-    isProven: (sender) => proofs.has(sender),
-    meet: (sender) => peers.meet(sender),
-    note: (sender) => peers.note(sender),
-    isInUse,
-    isOwnStateWrong(sender) {
-      const isPutBack = showsPutBack(sender, self, node.currentMembers());
-      if (isPutBack) onPutBack();
-      return isPutBack || service.consistencyCheck.isWrong;
-    },
-  });
 }
 
 /** Starts what is repeated. Returns how to stop it. */

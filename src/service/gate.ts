@@ -69,7 +69,7 @@ export class Gate {
     ];
   }
 
-  /** The checks of `/readyz`. A learner is healthy, but clients of etcd should not be sent to it. */
+  /** The checks of `/readyz`. A learner is healthy, but in etcd it is not ready. */
   readinessChecks(): readonly Check[] {
     if (this.isLearner === null || this.#service === null) return this.checks();
     return [...this.checks(), { name: "non_learner", ok: !this.isLearner() }];

@@ -5,6 +5,7 @@ import type { Metadata } from "../kv/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
 import { textOfName } from "./auth/names.ts";
 import { ServiceError } from "../request/errors.ts";
+import { detailsOf } from "../request/revisions.ts";
 
 const TXN_TOO_LARGE =
   "the transaction would read too much: ask for fewer keys in one transaction, use a list";
@@ -123,47 +124,4 @@ export function watchRefused(refusal: WatchRefusal, store: KvStore): ServiceErro
       return new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
     }
   }
-}
-
-/** Throws a ServiceError if the state at `revision` cannot be read. */
-export function mustHave(store: KvStore, revision: number): void {
-  switch (store.checkRevision(revision)) {
-    case "ok":
-      return;
-    case "compacted":
-      throw new ServiceError(
-        "REVISION_COMPACTED",
-        `revision ${revision} is compacted: the oldest is ${store.compactRevision}`,
-        { details: detailsOf(store) },
-      );
-    case "future":
-      throw inFuture(store, revision);
-  }
-}
-
-/**
- * Throws a ServiceError if the revision is not from this history: it is later than the newest one,
- * or from before the cluster was restored.
- */
-export function mustKnow(store: KvStore, revision: number): void {
-  if (revision > store.revision) throw inFuture(store, revision);
-  if (revision <= FIRST_REVISION || revision >= store.bumpRevision) return;
-  const text =
-    `revision ${revision} is from before the cluster was restored: ` +
-    "begin with what is there now";
-  throw new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
-}
-
-/** The revision of every new cluster. */
-const FIRST_REVISION = 1;
-
-function inFuture(store: KvStore, revision: number): ServiceError {
-  const text =
-    `the cluster is at revision ${store.revision}, and was never at ${revision}: ` +
-    "if it was made anew, begin with what is there now";
-  return new ServiceError("REVISION_IN_FUTURE", text, { details: detailsOf(store) });
-}
-
-function detailsOf({ compactRevision, revision }: KvStore) {
-  return { oldest: compactRevision, current: revision };
 }

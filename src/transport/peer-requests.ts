@@ -1,33 +1,66 @@
 /** Serves one request of another node, whether it came by POST or on a stream. */
 import { MalformedError } from "../lib/bytes.ts";
+import { type RequestLayer, type RequestScope, runRequest } from "../request/scope.ts";
 import type { Identity, Sender } from "./identity.ts";
-import { type CallName, PEER_CALLS, type PeerCall, type PeerHandlers } from "./peer-calls.ts";
+import { ALL_CALLS, type CallName, type PeerCall, type PeerHandlers } from "./peer-calls.ts";
 
 export interface PeerRequestDeps {
   readonly self: Pick<Identity, "id">;
   readonly handlers: PeerHandlers;
-  /** Called before the work for a request, to explain later what blocked the event loop. */
-  readonly onWork: (path: string) => void;
+  readonly requests: RequestLayer;
 }
 
-export interface IncomingRequest {
+/** A call as the server knows it. `what` names its work in logs. */
+export interface ServedCall extends PeerCall {
   readonly name: CallName;
+  readonly what: string;
+}
+
+export const SERVED_CALLS: readonly ServedCall[] = ALL_CALLS.map(([name, call]) => {
+  return { ...call, name, what: `another node's ${call.path}` };
+});
+
+/** One of its two functions is called, once. */
+export interface IncomingRequest {
   readonly sender: Sender;
   readonly body: Uint8Array;
+  /** Null: the sender should call again. */
+  reply(body: Uint8Array | null): void;
+  /** After a MalformedError nothing was done. After any other error the outcome is unknown. */
+  fail(error: Error): void;
 }
 
-/**
- * Resolves to the body of the reply; null: the sender should call again. Rejects with
- * MalformedError. The handler is called before this returns, so messages stay in order.
- */
-export async function serveRequest(
-  { self, handlers, onWork }: PeerRequestDeps,
-  { name, sender, body }: IncomingRequest,
-): Promise<Uint8Array | null> {
-  const call: PeerCall = PEER_CALLS[name];
-  onWork(call.path);
-  if (body.length > call.bytesMax) throw new MalformedError("a request is too large");
-  const request = call.request.decode(body, { from: sender.from, to: self.id });
-  const reply = await handlers[name](sender, request as never);
-  return reply === null ? null : call.reply.encode(reply);
+const isMalformed = (error: unknown) => error instanceof MalformedError;
+
+/** The handler is called before this returns, so messages stay in order. */
+export function serveRequest(
+  { self, handlers, requests }: PeerRequestDeps,
+  call: ServedCall,
+  incoming: IncomingRequest,
+): void {
+  const { sender, body } = incoming;
+  let own: RequestScope | null = null;
+  const reply = (value: unknown) => {
+    incoming.reply(value === null ? null : call.reply.encode(value));
+    own?.close();
+  };
+  runRequest(requests, {
+    name: call.what,
+    client: "",
+    isExempt: true,
+    serve(scope) {
+      own = scope;
+      if (body.length > call.bytesMax) throw new MalformedError("a request is too large");
+      const request = call.request.decode(body, { from: sender.from, to: self.id });
+      const result = handlers[call.name](sender, request as never);
+      return result instanceof Promise ? result.then(reply) : reply(result);
+    },
+    isExpected: isMalformed,
+    fail(error) {
+      own?.close();
+      incoming.fail(error);
+    },
+    // The sender's timeout ends the call.
+    abort: () => {},
+  });
 }

@@ -11,6 +11,7 @@ import { isPlainName } from "../lib/text.ts";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
 import type { NodeId } from "../raft/types.ts";
+import type { RequestLayer } from "../request/scope.ts";
 import { claim } from "./call-schemas.ts";
 import {
   type Admission,
@@ -25,7 +26,7 @@ import {
   type Sender,
 } from "./identity.ts";
 import { ALL_CALLS, PEER_CALLS } from "./peer-calls.ts";
-import { type PeerRequestDeps, serveRequest } from "./peer-requests.ts";
+import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
 import { FORMAT_HEADER, KIB, MEDIA_TYPE } from "./protocol.ts";
 import { addStreams } from "./stream-server.ts";
 import { sealed } from "./wire.ts";
@@ -81,7 +82,7 @@ export interface PeerServer {
 export function createPeerServer(options: PeerServerOptions): PeerServer {
   const { self, limits } = options;
   assert(isPlainName(self.cluster), "not the name of a cluster");
-  const { app, listener, trust } = createServer(limits);
+  const { app, listener, trust } = createServer(limits, options.requests);
   app.decorateRequest(SENDER, null);
   app.addHook("onRequest", (request, reply, done) => {
     if (request.is404) return done();
@@ -104,8 +105,8 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
 }
 
 /** The server of a node that is joining a cluster. It only confirms the node's incarnation. */
-export function createJoiningServer(incarnation: string): PeerServer {
-  const { app, listener } = createServer(peerServerLimits);
+export function createJoiningServer(incarnation: string, requests: RequestLayer): PeerServer {
+  const { app, listener } = createServer(peerServerLimits, requests);
   const { vouch } = PEER_CALLS;
   app.post(vouch.path, (request, reply) => {
     const asked = sealed(claim).decode(bytesOf(request));
@@ -118,7 +119,7 @@ export function createJoiningServer(incarnation: string): PeerServer {
 }
 
 /** A server without routes. `trust` marks a connection that a member uses. */
-function createServer(limits: PeerServerLimits) {
+function createServer(limits: PeerServerLimits, requests: RequestLayer) {
   const app = Fastify({
     logger: false,
     bodyLimit: KIB,
@@ -136,7 +137,10 @@ function createServer(limits: PeerServerLimits) {
   app.addContentTypeParser(MEDIA_TYPE, { parseAs: "buffer" }, (_request, body, done) => {
     done(null, body);
   });
-  app.setErrorHandler(answerError);
+  app.setErrorHandler((error, _request, reply) => {
+    if (statusOf(error) === null) requests.report(error, "another node's request");
+    return fail(reply, error as Error);
+  });
   return { app, listener, trust: limit.trust };
 }
 
@@ -207,12 +211,19 @@ function isFinal({ code }: Refusal, { since }: Sender): boolean {
 }
 
 function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {
-  for (const [name, { path, bytesMax }] of ALL_CALLS) {
-    app.post(path, { bodyLimit: bytesMax }, async (request, reply) => {
+  for (const call of SERVED_CALLS) {
+    app.post(call.path, { bodyLimit: call.bytesMax }, (request, response) => {
       const sender = senderOf(request);
-      const bytes = await serveRequest(deps, { name, sender, body: bytesOf(request) });
-      if (bytes === null) return refuse(reply, notYet(sender));
-      return bytes.length === 0 ? reply.code(204).send() : reply.type(MEDIA_TYPE).send(bytes);
+      serveRequest(deps, call, {
+        sender,
+        body: bytesOf(request),
+        reply(bytes) {
+          if (bytes === null) void refuse(response, notYet(sender));
+          else if (bytes.length === 0) void response.code(204).send();
+          else void response.type(MEDIA_TYPE).send(bytes);
+        },
+        fail: (error) => void fail(response, error),
+      });
     });
   }
 }
@@ -231,21 +242,19 @@ function bytesOf(request: FastifyRequest): Uint8Array {
   throw new MalformedError("there is no body");
 }
 
-/** Responds to invalid requests. Any other error is a bug, and ends the process. */
-function answerError(error: unknown, _request: FastifyRequest, reply: FastifyReply): FastifyReply {
-  if (error instanceof MalformedError) {
-    return reply.code(400).send({ code: "MALFORMED", error: error.message });
-  }
-  const { statusCode, message } = error as { statusCode?: unknown; message?: unknown };
-  if (typeof statusCode === "number" && statusCode >= 400 && statusCode < 500) {
-    return reply
-      .code(statusCode)
-      .send({ code: CODES[statusCode] ?? "BAD_REQUEST", error: message });
-  }
-  process.nextTick(() => {
-    throw error;
-  });
-  return reply.code(500).send({ code: "INTERNAL", error: "this node is broken and stops" });
+/** The status of a request that was refused before its handler ran; null: this is a bug. */
+function statusOf(error: unknown): number | null {
+  if (error instanceof MalformedError) return 400;
+  const status = (error as { statusCode?: unknown } | null)?.statusCode;
+  return typeof status === "number" && status >= 400 && status < 500 ? status : null;
+}
+
+/** The sender takes a 500 for an unknown outcome. */
+function fail(reply: FastifyReply, error: Error): FastifyReply {
+  const status = statusOf(error);
+  if (status === null) return reply.code(500).send({ code: "INTERNAL", error: "internal error" });
+  const code = error instanceof MalformedError ? "MALFORMED" : (CODES[status] ?? "BAD_REQUEST");
+  return reply.code(status).send({ code, error: error.message });
 }
 
 const CODES: Readonly<Record<number, string>> = {

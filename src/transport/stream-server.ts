@@ -7,8 +7,7 @@ import { ServerResponse } from "../lib/node-http.ts";
 import type { NodeId } from "../raft/types.ts";
 import { type Frame, FrameReader, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";
-import { ALL_CALLS } from "./peer-calls.ts";
-import { type PeerRequestDeps, serveRequest } from "./peer-requests.ts";
+import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
 import {
   ANSWERED,
   FORMAT_HEADER,
@@ -29,7 +28,8 @@ export interface StreamServerOptions extends PeerRequestDeps {
   onReceived(from: NodeId, bytes: number): void;
 }
 
-const NAMES = new Map(ALL_CALLS.map(([name, { frame }]) => [frame, name]));
+const CALLS = new Map(SERVED_CALLS.map((call) => [call.frame, call]));
+const WHAT = "another node's stream";
 const NOTHING = new Uint8Array(0);
 /** When the server closes, peers have this long to get their responses and close their streams. */
 const DRAIN_MS = 1_000;
@@ -55,8 +55,10 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     try {
       response.assignSocket(socket);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== "ERR_HTTP_SOCKET_ASSIGNED") throw error;
-      // An earlier request is still being answered. A member would have waited for that.
+      // With this code, an earlier request is still being answered. A member would have waited.
+      if ((error as NodeJS.ErrnoException).code !== "ERR_HTTP_SOCKET_ASSIGNED") {
+        options.requests.report(error, WHAT);
+      }
       return void socket.destroy();
     }
     app.routing(request, response);
@@ -120,39 +122,34 @@ class ServedStream {
 
   #onData(chunk: Buffer): void {
     const { admission } = this.#options;
-    this.#options.onReceived(this.#sender.from, chunk.length);
-    // The members may have changed since the last chunk.
-    const isAdmitted = checkMember(this.#sender, admission) === null;
     try {
+      this.#options.onReceived(this.#sender.from, chunk.length);
+      // The members may have changed since the last chunk.
+      const isAdmitted = checkMember(this.#sender, admission) === null;
       for (const frame of this.#frames.read(chunk)) {
         // A sender whose ping is refused closes the stream without waiting for its calls.
-        if (isAdmitted && (!this.#isDraining || frame.kind === PING)) void this.#answer(frame);
+        if (isAdmitted && (!this.#isDraining || frame.kind === PING)) this.#serve(frame);
         // The sender closes the stream when it has all answers, connects again, and is told why.
         else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: NOTHING });
       }
     } catch (error) {
-      this.#onError(error);
+      if (!(error instanceof MalformedError)) this.#options.requests.report(error, WHAT);
+      this.#socket.destroy();
     }
   }
 
-  async #answer({ kind, id, body }: Frame): Promise<void> {
-    try {
-      const reply = kind === PING ? NOTHING : await this.#carryOut(kind, body);
-      if (id !== 0) writeFrame(this.#socket, { kind: ANSWERED, id, body: reply });
-    } catch (error) {
-      this.#onError(error);
-    }
-  }
-
-  async #carryOut(kind: number, body: Uint8Array): Promise<Uint8Array> {
-    const name = NAMES.get(kind);
-    if (name === undefined) throw new MalformedError(`unknown request ${kind}`);
-    return (await serveRequest(this.#options, { name, sender: this.#sender, body })) ?? NOTHING;
-  }
-
-  /** Any other error is a bug, and ends the process. */
-  #onError(error: unknown): void {
-    if (!(error instanceof MalformedError)) throw error;
-    this.#socket.destroy();
+  #serve({ kind, id, body }: Frame): void {
+    const reply = (bytes: Uint8Array | null) => {
+      if (id !== 0) writeFrame(this.#socket, { kind: ANSWERED, id, body: bytes ?? NOTHING });
+    };
+    if (kind === PING) return reply(null);
+    const call = CALLS.get(kind);
+    if (call === undefined) throw new MalformedError(`unknown request ${kind}`);
+    // All versions take an empty reply for an unknown outcome, and REFUSED for a certain one.
+    const fail = (error: Error) => {
+      if (error instanceof MalformedError) this.#socket.destroy();
+      else reply(null);
+    };
+    serveRequest(this.#options, call, { sender: this.#sender, body, reply, fail });
   }
 }

@@ -43,7 +43,7 @@ async function start(names: readonly string[], options: LabOptions = {}, healthy
   return { leader, backend, ask, add, join };
 }
 
-test("founders have the ids of the releases, and a member that is added again a new one", async () => {
+test("founders keep their ids, and a member that is added again gets a new one", async () => {
   const { leader, backend, ask, add } = await start(["n1"]);
   const released = createHash("sha256").update("c1 n1").digest().readBigUInt64BE();
   const first = await add([urlB, urlA]);

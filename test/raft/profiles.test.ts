@@ -1,6 +1,7 @@
 /** Profiles of members: their bytes, and what changes of the members do to them. */
 import { expect, test } from "vitest";
 import { configurationAfter, isDone } from "../../src/raft/change.ts";
+import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
 import {
   decodeConfiguration,
   encodeConfiguration,
@@ -84,4 +85,17 @@ test("a member that publishes its profile keeps its id, and the peer URLs of an 
   const after = configurationAfter(announce("a"), [describe], 6);
   expect(memberOf(after, "a").profile).toEqual({ ...own, memberId, peerUrls: [urlA, urlB] });
   expect([isDone(announce("a"), describe), isDone(after, describe)]).toEqual([false, true]);
+});
+
+test("a new profile is no change of the members", () => {
+  const describe = [{ type: "describe", id: "n1", profile: own }];
+  const history = new ConfigurationHistory(0, founded);
+  history.append(3, configurationAfter(founded, describe, 3));
+  expect([history.index, history.changedAt]).toEqual([3, 0]);
+  history.append(5, announce("a"));
+  history.append(6, configurationAfter(announce("a"), describe, 6));
+  expect([history.index, history.changedAt]).toEqual([6, 5]);
+  const ofJoined = new ConfigurationHistory(0, announce("a"));
+  ofJoined.append(5, announce("a"));
+  expect(ofJoined.changedAt).toBe(5);
 });

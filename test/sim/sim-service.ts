@@ -146,7 +146,6 @@ export class SimServices {
       change: (changes, taken) => node.change(changes, this.settles(taken)),
       transfer: (target, begun) => node.transfer(target, this.settles(begun)),
       currentMembers: () => node.currentMembers(),
-      committedMembers: () => node.committedMembers(),
       entryStatus: (position) => node.entryStatus(position),
       awaitCommit: (peer, index) => node.awaitCommit(peer, index),
       freeze: () => node.freeze(),

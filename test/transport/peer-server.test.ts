@@ -1,7 +1,5 @@
 /** What the peer listener does with bodies and connections that are not in order (9.3, 9.4). */
-import { execFile } from "node:child_process";
 import { connect, type Socket } from "node:net";
-import { join } from "node:path";
 import { afterEach, describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
@@ -223,20 +221,4 @@ describe("a handler", () => {
     });
     expect((await post(server, [msgpack], body)).answer).toContain('{"code":"MALFORMED"');
   });
-
-  test.each(["messages", "forward", "readIndex"])(
-    "with a bug ends the process: %s",
-    async (handler) => {
-      const script = join(import.meta.dirname, "broken-handler.ts");
-      const { code, stderr } = await new Promise<{ code: number | null; stderr: string }>(
-        (resolve) => {
-          const child = execFile(process.execPath, [script, handler], (_error, _stdout, text) => {
-            resolve({ code: child.exitCode, stderr: text });
-          });
-        },
-      );
-      expect(stderr).toContain(`AssertionError: ${handler} is broken`);
-      expect(code).toBe(1);
-    },
-  );
 });

@@ -21,6 +21,8 @@ import {
   peerServerLimits,
 } from "../../src/transport/peer-server.ts";
 import type { PeerHandlers } from "../../src/transport/peer-calls.ts";
+import type { RequestLayer } from "../../src/request/scope.ts";
+import { testLayer } from "../request/layer.ts";
 import { n1, n2 } from "./arbitrary.ts";
 import { eventually } from "../eventually.ts";
 import { REPORT } from "./report-example.ts";
@@ -65,6 +67,7 @@ interface ServerPlan {
   readonly port?: number;
   readonly self?: Partial<Identity>;
   readonly admission?: Partial<Admission>;
+  readonly requests?: RequestLayer;
   readonly handlers?: Partial<PeerHandlers>;
   readonly limits?: Partial<PeerServerLimits>;
 }
@@ -90,7 +93,7 @@ export class Lab {
       admission: { admit: () => "yes", ...plan.admission },
       handlers: { ...politeHandlers(received), ...plan.handlers },
       onMistaken: (cluster) => mistaken.push(cluster),
-      onWork: () => {},
+      requests: plan.requests ?? testLayer(),
       onReceived: () => {},
       urlsOf: () => [],
       limits: { ...peerServerLimits, ...plan.limits },

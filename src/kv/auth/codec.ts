@@ -1,6 +1,6 @@
 /**
- * Changes of users, and the users of a snapshot, as bytes: see `byteCodecs`. New types and fields go
- * to the end. query.ts describes a range.
+ * Changes of users, and the users of a snapshot, as bytes: see `byteCodecs`. New types and fields
+ * go to the end. query.ts describes a range.
  */
 import type { ByteReader } from "../../lib/bytes.ts";
 import { byteCodecs, type Codec, merged } from "../../lib/codec.ts";

@@ -149,7 +149,7 @@ export type Owner = Pick<Config, "name"> & Partial<Pick<Config, "etcdName" | "is
 
 /**
  * A node's id differs from its name if another member had that name. A member of etcd can also get
- * another name, as long as it stays at its address: a copy that runs elsewhere must not pass for it.
+ * another name, as long as it stays at its address: a copy elsewhere must not pass for it.
  */
 export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean {
   const { name, etcdName, isEtcd = false, peerUrl = "" } = config;

@@ -32,8 +32,7 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
   const change = { type: "describe", id: self.id, profile: profileOf(config) } as const;
   const isDue = () => {
     const { configuration } = service.members.current();
-    // A node that is alone has nobody to tell. It also must not add configurations, as it detects
-    // an older copy of its data by members that joined after its last one: cluster/put-back.ts.
+    // A node that is alone has nobody to tell.
     if (store.format < FORMAT_WITH_PROFILES || configuration.members.length === 1) return false;
     const isMember = memberOf(configuration, self.id)?.epoch === self.epoch;
     return isMember && !isJoint(configuration) && !isDone(configuration, change);

@@ -10,6 +10,7 @@ import { printable } from "../../lib/text.ts";
 import type { NodeIdentity } from "../../node/identity.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
+import type { RequestLayer } from "../../request/scope.ts";
 import type { JoinReply } from "../../transport/call-schemas.ts";
 import { HttpTransport, transportLimits } from "../../transport/http-transport.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
@@ -26,6 +27,7 @@ export interface PeerJoinOptions {
   readonly config: Config;
   readonly log: Log;
   readonly security: Pick<Security, "connectorTo" | "peerPort">;
+  readonly requests: RequestLayer;
   readonly signal: AbortSignal;
   /** Frees the addresses of --peer-listen. */
   readonly releasePeerPort: () => Promise<unknown>;
@@ -55,7 +57,7 @@ export async function joinByPeers(
     );
   }
   const transport = transportOf(incarnation, options);
-  const server = createJoiningServer(incarnation);
+  const server = createJoiningServer(incarnation, options.requests);
   const troubles = new JoinTroubles(log);
   const stop = () => void transport.close();
   signal.addEventListener("abort", stop);

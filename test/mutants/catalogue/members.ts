@@ -134,8 +134,8 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: history,
-        from: "configuration: meta.configuration }];",
-        to: "configuration: { ...meta.configuration, outgoing: [] } }];",
+        from: "const { index, configuration } = meta;",
+        to: "const { index } = meta;\n    const configuration = { ...meta.configuration, outgoing: [] };",
       },
     ],
   },

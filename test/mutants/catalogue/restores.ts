@@ -2,7 +2,6 @@
 import type { Mutation } from "../mutation.ts";
 
 const apply = "src/kv/apply.ts";
-const manyReads = "src/service/refusals.ts";
 
 const tests = ["test/http/restored.test.ts", "test/watch/hub.test.ts"];
 
@@ -24,7 +23,7 @@ export const restores: readonly Mutation[] = [
     breaks: "After a restore a long poll takes the revision of a lost write for one that it knows.",
     edits: [
       {
-        file: manyReads,
+        file: "src/request/revisions.ts",
         from: "if (revision <= FIRST_REVISION || revision >= store.bumpRevision) return;",
         to: "return;",
       },
@@ -36,7 +35,7 @@ export const restores: readonly Mutation[] = [
     breaks: "A client that waits for changes after a revision that no node has gets no error.",
     edits: [
       {
-        file: manyReads,
+        file: "src/request/revisions.ts",
         from: "if (revision > store.revision) throw inFuture(store, revision);\n",
         to: "",
       },

@@ -33,7 +33,7 @@ function stops({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
   const sender = checkAddress(founder, headers);
   if ("code" in sender) throw new Error(sender.text);
   const configuration = configurationOf({ voters });
-  const current = { configuration, index: asIndex(CONFIGURED_AT), isCommitted: true };
+  const current = { configuration, changedAt: asIndex(CONFIGURED_AT), isCommitted: true };
   return showsPutBack(sender, { ...founder, ...self }, current);
 }
 

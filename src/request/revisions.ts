@@ -1,0 +1,46 @@
+/** The errors for a request that names a revision which this node does not have. */
+import type { KvStore } from "../kv/store.ts";
+import { ServiceError } from "./errors.ts";
+
+/** Throws a ServiceError if the state at `revision` cannot be read. */
+export function mustHave(store: KvStore, revision: number): void {
+  switch (store.checkRevision(revision)) {
+    case "ok":
+      return;
+    case "compacted":
+      throw new ServiceError(
+        "REVISION_COMPACTED",
+        `revision ${revision} is compacted: the oldest is ${store.compactRevision}`,
+        { details: detailsOf(store) },
+      );
+    case "future":
+      throw inFuture(store, revision);
+  }
+}
+
+/**
+ * Throws a ServiceError if the revision is not from this history: it is later than the newest one,
+ * or from before the cluster was restored.
+ */
+export function mustKnow(store: KvStore, revision: number): void {
+  if (revision > store.revision) throw inFuture(store, revision);
+  if (revision <= FIRST_REVISION || revision >= store.bumpRevision) return;
+  const text =
+    `revision ${revision} is from before the cluster was restored: ` +
+    "begin with what is there now";
+  throw new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
+}
+
+/** The revision of every new cluster. */
+const FIRST_REVISION = 1;
+
+function inFuture(store: KvStore, revision: number): ServiceError {
+  const text =
+    `the cluster is at revision ${store.revision}, and was never at ${revision}: ` +
+    "if it was made anew, begin with what is there now";
+  return new ServiceError("REVISION_IN_FUTURE", text, { details: detailsOf(store) });
+}
+
+export function detailsOf({ compactRevision, revision }: KvStore) {
+  return { oldest: compactRevision, current: revision };
+}

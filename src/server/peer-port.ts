@@ -1,0 +1,121 @@
+/** Connects the peer port to the parts of a node: who is admitted, and who handles which call. */
+import { admission } from "../cluster/admission.ts";
+import { Joins } from "../cluster/joins.ts";
+import { otherClusterLine } from "../cluster/other-cluster.ts";
+import { Proofs } from "../cluster/proofs.ts";
+import { showsPutBack } from "../cluster/put-back.ts";
+import { FORMAT } from "../kv/format.ts";
+import { memberOf } from "../raft/membership.ts";
+import type { RequestLayer } from "../request/scope.ts";
+import type { Claim } from "../transport/call-schemas.ts";
+import type { Admission, Sender } from "../transport/identity.ts";
+import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
+import { type Parts, vouch } from "./assemble.ts";
+import type { Config } from "./config.ts";
+import type { Log } from "./log.ts";
+import type { Monitoring } from "./monitoring/monitoring.ts";
+import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
+import { throttled } from "./report.ts";
+
+/** A process that was heard within this time may still run. */
+export function inUseMs({ electionMs }: Config): number {
+  return 2 * electionMs;
+}
+
+export interface PeerPortOptions extends Pick<PeerTarget, "isRunning"> {
+  readonly config: Config;
+  readonly log: Log;
+  readonly requests: RequestLayer;
+  readonly connectionsMax: number;
+  readonly monitoring: Monitoring;
+  readonly onPutBack: () => void;
+}
+
+export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
+  const { config, log, requests, monitoring, connectionsMax, isRunning, onPutBack } = options;
+  const { self, book, opened, peers, service, transport } = parts;
+  peers.listen();
+  const { node } = opened;
+  const knows = ({ id, incarnation }: Claim) => {
+    if (id === self.id) return incarnation === self.incarnation;
+    const member = memberOf(node.currentMembers().configuration, id);
+    return book.incarnationOf(id) === incarnation || member?.incarnation === incarnation;
+  };
+  const isInUse = (sender: Sender) => peers.silentMs(sender) < inUseMs(config);
+  const proofs = new Proofs({
+    knows,
+    peers: () => peers.members.map(({ id }) => id),
+    vouch: (peer, claim) => vouch(transport, peer, claim),
+    onUnknown: throttled(({ from, peerUrl }: Sender) => {
+      log.warn(
+        `refused: a node that says it is ${from}, which no member can confirm. If it is one of ` +
+          `yours, it must be reachable from here at its --peer-url (it says ${peerUrl})`,
+      );
+    }),
+  });
+  return createPeerServer({
+    self,
+    admission: admissionOf(parts, { proofs, isInUse, onPutBack }),
+    handlers: peerHandlers({
+      self,
+      clientUrl: config.clientUrl,
+      book,
+      node,
+      consistencyCheck: service.consistencyCheck,
+      isMember: (from) => memberOf(node.currentMembers().configuration, from) !== undefined,
+      prove: (sender) => proofs.find(sender),
+      knows,
+      isRunning,
+      catchUpForPeer: () => service.catchUpForPeer(),
+      joins: joinsOf(parts),
+      report: monitoring.watch(parts),
+      silentMs: (sender) => peers.silentMs(sender),
+      isInUse,
+    }),
+    format: FORMAT,
+    urlsOf: (peer) => peers.urlsOf(peer),
+    requests,
+    onStream(from) {
+      // Scripts that start etcd wait for this line.
+      if (config.isEtcd)
+        log.info({ peer: from }, "established TCP streaming connection with remote peer");
+    },
+    onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
+    limits: { ...peerServerLimits, connectionsMax },
+    onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
+  });
+}
+
+function joinsOf({ self, service, store, transport }: Parts): Joins {
+  return new Joins({
+    self,
+    members: service.members,
+    store,
+    catchUp: () => service.catchUpForPeer(),
+    vouch: (peer, claim) => vouch(transport, peer, claim),
+  });
+}
+
+interface AdmissionParts extends Pick<PeerPortOptions, "onPutBack"> {
+  readonly proofs: Proofs;
+  readonly isInUse: (sender: Sender) => boolean;
+}
+
+function admissionOf(
+  { self, book, peers, service, opened: { node } }: Parts,
+  { proofs, isInUse, onPutBack }: AdmissionParts,
+): Admission {
+  return admission({
+    node,
+    book,
+    isProven: (sender) => proofs.has(sender),
+    meet: (sender) => peers.meet(sender),
+    note: (sender) => peers.note(sender),
+    isInUse,
+    isOwnStateWrong(sender) {
+      const isPutBack = showsPutBack(sender, self, node.currentMembers());
+      if (isPutBack) onPutBack();
+      return isPutBack || service.consistencyCheck.isWrong;
+    },
+  });
+}
