@@ -24,16 +24,12 @@ const PAGE = `<!doctype html>
 </html>
 `;
 
-/**
- * The validator is off, as it would be another server. The list of all schemas is left out, as it
- * takes seconds to draw: each operation shows its own.
- */
+/** The validator is off, as it would be another server. */
 const START = `SwaggerUIBundle({
   url: "/openapi.json",
   dom_id: "#api",
   deepLinking: true,
   validatorUrl: null,
-  defaultModelsExpandDepth: -1,
 });
 `;
 
