@@ -107,7 +107,7 @@ export function whenUnlocked(action) {
     run() {
       change({ isUnlocked: true });
       // The dialog must close first, as it returns the focus to its button.
-      setTimeout(action);
+      setTimeout(() => action());
     },
   });
 }

@@ -48,7 +48,7 @@ export function discardDraft(proceed = () => {}, onCancel = () => {}) {
     change({ draft: null });
     return proceed();
   };
-  if (!isModified(state.draft)) return void run();
+  if (!isModified(state.draft)) return run();
   openDialog({
     title: "Discard unsaved changes?",
     text: "Your changes to this key have not been saved.",
