@@ -2,6 +2,7 @@
 import type { Socket } from "node:net";
 import { Connection, type Http2Limits } from "../http2/connection.ts";
 import { type RequestHead, valueOf } from "../http2/fields.ts";
+import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
@@ -34,6 +35,8 @@ const LIMITS: Http2Limits = {
   idleTimeoutMs: 3_660_000,
 };
 
+/** Each counts as a connection, and one real connection must not take all of its address. */
+const PLAIN_STREAMS_MAX = 4_096;
 /** How long a connection without valid TLS may take to show that it is not for gRPC. */
 const REFUSED_MS = 500;
 /** A held connection is read this far. The first request of a client comes much earlier. */
@@ -97,9 +100,12 @@ export class Http2Server {
     if (socket.destroyed) return;
     const { grpcOf, serveHttp1, scheduler } = this.#options;
     const serveGrpc = refusalOf(socket) === null ? grpcOf(socket) : () => this.#refuse(socket);
+    let plainCount = 0;
     this.#sessions.add(socket, (stream) => {
-      if (isGrpc(stream.head)) serveGrpc(stream);
-      else serveHttp1(socketOf(stream, socket, scheduler));
+      if (isGrpc(stream.head)) return serveGrpc(stream);
+      if (plainCount >= PLAIN_STREAMS_MAX) return stream.reset(ErrorCode.refusedStream);
+      plainCount += 1;
+      serveHttp1(socketOf(stream, socket, scheduler).once("close", () => (plainCount -= 1)));
     });
   }
 

@@ -5,7 +5,6 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { frameOf } from "./frames.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, RangeRequestSchema } from "../../src/etcd/proto/etcd_pb.ts";
-import { Requests } from "../../src/grpc/requests.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { Mutator } from "../fuzz/mutator.ts";
 import { Cluster } from "../integration/cluster.ts";
@@ -79,14 +78,6 @@ test("a request may be compressed, if it is not too large then", async () => {
   expect(await send(bomb)).toMatchObject({ code: Code.resourceExhausted });
 });
 
-test("fields that nobody knows are not kept, as there may be a million", () => {
-  const found: unknown[] = [];
-  const requests = new Requests(KV.method.range, (message) => found.push(message));
-  requests.read(frameOf(Buffer.of(0x78, 0, 0x78, 0)));
-  requests.end();
-  expect(found).toEqual([expect.not.objectContaining({ $unknown: expect.anything() })]);
-});
-
 /** The tag of a field, then the length 2^17, and that many bytes. */
 const largeField = (tag: number, ...content: number[]) =>
   Buffer.concat([Buffer.of(tag, 0x80, 0x80, 8), Buffer.alloc(2 ** 17, Buffer.from(content))]);
@@ -95,8 +86,10 @@ test.each([
   ["in a list", KV.method.txn, Buffer.alloc(2 ** 17, Buffer.of(0x12, 0)), "more than"],
   ["in another message", KV.method.txn, largeField(0x12, 0x0a, 0), "more than"],
   ["behind a wrong wire type", KV.method.range, largeField(0x1a, 0x0a, 0), "wire type"],
-])("very many fields %s are not decoded, which takes long", (_, method, message, why) => {
-  expect(() => new Requests(method, () => {}).read(frameOf(message))).toThrow(why);
+])("very many fields %s are not decoded, which takes long", async (_, method, message, why) => {
+  const call = client.open(method);
+  call.stream.end(frameOf(message));
+  expect((await call.ended()).message).toContain(why);
 });
 
 test("a client may wait for longer than a timer can", async () => {

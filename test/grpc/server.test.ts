@@ -58,6 +58,17 @@ test("a client that is cut off gets no answer any more, as that may be wrong", a
   expect([call.status, call.received]).toEqual([null, []]);
 });
 
+test("unknown fields are not kept, as there may be a million", async () => {
+  const found: unknown[] = [];
+  const check = async (request: unknown) => (found.push(request), {});
+  const client = new RpcClient((await listening(served(Health, { check, watch() {} }))).url);
+  onTestFinished(() => client.close());
+  const call = client.open(Health.method.check);
+  call.stream.end(frameOf(Buffer.of(0x78, 0, 0x78, 0)));
+  await call.ended();
+  expect(found).toEqual([expect.not.objectContaining({ $unknown: expect.anything() })]);
+});
+
 const ENHANCE_YOUR_CALM = 11;
 
 async function stranger(url: string): Promise<RawConnection> {

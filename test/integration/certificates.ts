@@ -60,7 +60,8 @@ export class Certificates {
   agent(name: string | null, authority: Certificates = this): Agent {
     const servername = "localhost";
     const connect = { ...this.identity(name, authority), servername, maxCachedSessions: 0 };
-    return new Agent({ connections: 1, connect });
+    // With HTTP/2, undici closes a connection after four idle seconds.
+    return new Agent({ connections: 1, connect, allowH2: false });
   }
 
   /** The flags for the client port. */
