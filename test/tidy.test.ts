@@ -26,7 +26,8 @@ const inSrc = sources.filter((source) => source.path.startsWith("src/"));
 const inKv = sources.filter((source) => source.path.startsWith("src/kv/"));
 const inTests = sources.filter((source) => source.path.startsWith("test/"));
 const pure = inSrc.filter(
-  ({ path }) => /^src\/(lib|raft|kv|node|storage)\//.test(path) && !/\/node-[^/]+\.ts$/.test(path),
+  ({ path }) =>
+    /^src\/(lib|raft|kv|node|storage|http2)\//.test(path) && !/\/node-[^/]+\.ts$/.test(path),
 );
 
 const bannedInSrc: readonly Ban[] = [

@@ -102,9 +102,10 @@ export class GrpcCall implements RpcTransport, StreamHandler {
   }
 
   /**
-   * Trailers need no window, so they reach a client that has stopped reading. Clients of etcd resume
-   * after UNAVAILABLE, and after INTERNAL, which grpc-go reports if a message is cut off. A reset
-   * with ENHANCE_YOUR_CALM would end their watches, and REFUSED_STREAM would repeat their writes.
+   * Trailers need no window, so they reach a client that has stopped reading. Clients of etcd
+   * resume after UNAVAILABLE, and after INTERNAL, which grpc-go reports if a message is cut off. A
+   * reset with ENHANCE_YOUR_CALM would end their watches, and REFUSED_STREAM would repeat their
+   * writes.
    */
   abort(): void {
     this.#stream.discard();

@@ -1,4 +1,7 @@
-/** Finds the messages in the data of a stream: each is `[uint8 compressed, uint32 length]` and bytes. */
+/**
+ * Finds the messages in the data of a stream: each is `[uint8 compressed, uint32 length]` and
+ * bytes.
+ */
 import { SMALL_BYTES } from "../request/limits.ts";
 import type { RpcCall } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
@@ -66,7 +69,8 @@ export class MessageReader {
     if (this.#prefixBytes < PREFIX_BYTES) return at;
     const { messageBytesMax } = this.#options;
     if (this.#length > messageBytesMax) {
-      const text = `grpc: received message larger than max (${this.#length} vs. ${messageBytesMax})`;
+      const sizes = `${this.#length} vs. ${messageBytesMax}`;
+      const text = `grpc: received message larger than max (${sizes})`;
       throw new RpcError(Code.resourceExhausted, text);
     }
     if (this.#length > SMALL_BYTES) call.expect(this.#length);

@@ -1,4 +1,6 @@
-/** The interface between a transport, such as gRPC or the JSON gateway, and the methods it serves. */
+/**
+ * The interface between a transport, such as gRPC or the JSON gateway, and the methods it serves.
+ */
 import type { RequestStats } from "../lib/request-stats.ts";
 import type { Sink } from "../request/response-stream.ts";
 import type { RpcError } from "./status.ts";

@@ -125,8 +125,8 @@ export class Connection {
   }
 
   /**
-   * Returns the bytes for one write. Unless there are none, call `written` when the socket has taken
-   * them: until then they must be kept as they are, and this returns nothing more.
+   * Returns the bytes for one write. Unless there are none, call `written` when the socket has
+   * taken them: until then they must be kept as they are, and this returns nothing more.
    */
   takeOutput(): Uint8Array[] {
     if (this.isWriting) return [];
@@ -169,8 +169,9 @@ export class Connection {
   }
 
   /**
-   * Asks the client to start no more streams, and lets the running ones finish. Requests that are on
-   * their way are still served: the response to a PING shows that there are no more (section 6.8).
+   * Asks the client to start no more streams, and lets the running ones finish. Requests that are
+   * on their way are still served: the response to a PING shows that there are no more (section
+   * 6.8).
    */
   shutDown(): void {
     if (this.state !== "open") return;

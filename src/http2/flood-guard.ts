@@ -1,8 +1,8 @@
 /**
- * Bounds the frames that cause work and lead to no response: PING, SETTINGS, PRIORITY, CONTINUATION,
- * empty and unknown frames, tiny window updates, and streams that are reset before their response.
- * They spend one allowance, which time and responses refill. So a busy client never runs out:
- * grpc-go sends a PING for each round trip in which it receives data.
+ * Bounds the frames that cause work and lead to no response: PING, SETTINGS, PRIORITY,
+ * CONTINUATION, empty and unknown frames, tiny window updates, and streams that are reset before
+ * their response. They spend one allowance, which time and responses refill. So a busy client never
+ * runs out: grpc-go sends a PING for each round trip in which it receives data.
  */
 import { ConnectionError, ErrorCode } from "./protocol.ts";
 

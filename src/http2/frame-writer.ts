@@ -19,7 +19,9 @@ export class FrameWriter {
   /** The size of the frames that `take` would return. */
   bytes = 0;
   private pieces: Uint8Array[] = [];
-  /** Holds frame headers and small payloads. From `start` to `end`, they are not in `pieces` yet. */
+  /**
+   * Holds frame headers and small payloads. From `start` to `end`, they are not in `pieces` yet.
+   */
   private buffer = EMPTY;
   private start = 0;
   private end = 0;

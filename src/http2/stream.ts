@@ -30,7 +30,9 @@ export interface Stream {
   write(bytes: Uint8Array, onSent?: () => void): void;
   /** Ends the response, with a last header block if one is given. */
   end(block?: Uint8Array): void;
-  /** Drops the data that waits, so that the response can end at once. Undoes an `end` that waits. */
+  /**
+   * Drops the data that waits, so that the response can end at once. Undoes an `end` that waits.
+   */
   discard(): void;
   reset(code: ErrorCode): void;
 }

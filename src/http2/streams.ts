@@ -194,7 +194,9 @@ export class Streams implements StreamLink {
     return id > this.idMax || this.recentResets.has(id);
   }
 
-  /** A stream error. It counts like a reset by the client, which could provoke it (CVE-2025-8671). */
+  /**
+   * A stream error. It counts like a reset by the client, which could provoke it (CVE-2025-8671).
+   */
   private fail(id: number, code: ErrorCode): void {
     this.options.guard.spend();
     this.sendReset(id, code);

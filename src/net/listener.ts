@@ -78,7 +78,9 @@ export class Listener {
     return (server.address() as Partial<AddressInfo>).port ?? 0;
   }
 
-  /** Stops listening, and sends GOAWAY. Resolves when the protocols have closed their connections. */
+  /**
+   * Stops listening, and sends GOAWAY. Resolves when the protocols have closed their connections.
+   */
   async close(): Promise<void> {
     for (const server of this.#servers.splice(0)) server.close();
     for (const tcp of this.#pending.keys()) tcp.destroy();

@@ -1,7 +1,7 @@
 /**
- * Presents an HTTP/2 stream as an HTTP/1.0 connection with one request. So the one HTTP server, with
- * all its checks, limits and timeouts, serves both versions. HTTP/1.0 responses are never chunked:
- * their body passes through unchanged.
+ * Presents an HTTP/2 stream as an HTTP/1.0 connection with one request. So the one HTTP server,
+ * with all its checks, limits and timeouts, serves both versions. HTTP/1.0 responses are never
+ * chunked: their body passes through unchanged.
  */
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";

@@ -1,3 +1,4 @@
+/** Header compression, with the examples of its RFC and with invalid blocks. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { encodeFields, HpackDecoder } from "../../src/http2/hpack.ts";

@@ -145,7 +145,7 @@ test("the HTTP server sees the address and the certificate of the client", async
   expect(tlsConnectionOf(socket)?.certificate?.toString().trim()).toBe(cert.trim());
 });
 
-test("without a required certificate, only probes are served, and gRPC is disconnected", async () => {
+test("without a required certificate, probes are served and gRPC is not", async () => {
   const onRefused = vi.fn();
   const { open } = await start({ tls: { ...tls, clientCertificates: "required" }, onRefused });
   const [probe, silent] = [open(), open()];
