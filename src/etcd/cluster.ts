@@ -31,7 +31,9 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
   };
   return {
     async memberList({ linearizable }, { call }) {
-      if (linearizable) await backend.service.reads.reached(readCallOf(call, false));
+      // This throws at a node that was removed.
+      const { reads } = backend.service;
+      if (linearizable) await reads.reached(readCallOf(call, false));
       return list();
     },
 

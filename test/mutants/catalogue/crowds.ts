@@ -63,8 +63,8 @@ export const crowds: readonly Mutation[] = [
     breaks: "Silent connections at the peer port keep out those that speak.",
     edits: [
       {
-        file: "src/transport/peer-server.ts",
-        from: "const [oldest] = unused;\n    oldest?.destroy();",
+        file: "src/net/connection-limits.ts",
+        from: "untrusted.values().next().value?.destroy();",
         to: "socket.destroy();",
       },
     ],
