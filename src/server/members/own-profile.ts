@@ -34,8 +34,11 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
     const { configuration } = service.members.current();
     // A node that is alone has nobody to tell.
     if (store.format < FORMAT_WITH_PROFILES || configuration.members.length === 1) return false;
-    const isMember = memberOf(configuration, self.id)?.epoch === self.epoch;
-    return isMember && !isJoint(configuration) && !isDone(configuration, change);
+    const member = memberOf(configuration, self.id);
+    // A node that has moved records its peer URL first, so a new client URL shows that it is done.
+    const isInPlace = config.isEtcd || member?.peerUrl === config.peerUrl;
+    if (member?.epoch !== self.epoch || !isInPlace) return false;
+    return !isJoint(configuration) && !isDone(configuration, change);
   };
   let isAsking = false;
   const look = async (): Promise<void> => {
