@@ -17,10 +17,11 @@ const allowed = {
   service: ["lib", "kv", "raft", "node", "transport", "watch", "request", "cluster"],
   http: ["lib", "kv", "watch", "request", "net", "cluster", "service"],
   grpc: ["lib", "http2", "request", "net"],
-  etcd: ["lib", "kv", "raft", "watch", "request", "net", "cluster", "service", "grpc"],
+  etcd: ["lib", "kv", "raft", "watch", "request", "net", "cluster", "service", "grpc", "etcd-data"],
+  "etcd-data": ["lib", "kv"],
   certs: ["lib"],
-  // A backup is a snapshot file, which the command checks.
-  cli: ["lib", "client", "storage", "certs"],
+  // A backup is a snapshot file, which the command checks. An import reads one of etcd.
+  cli: ["lib", "client", "storage", "certs", "kv", "etcd", "etcd-data"],
   // It is what other programs import, and must stand alone.
   client: [],
 };
@@ -35,7 +36,7 @@ const arrows = Object.entries(allowed).map(([from, to]) => ({
 }));
 
 /** The only files that may import Node's own modules or packages. */
-const shells = `${top}|^src/(certs|cli|client|etcd|grpc|http|net|transport)/|/node-[^/]+\\.ts$`;
+const shells = `${top}|^src/(certs|cli|client|etcd|etcd-data|grpc|http|net|transport)/|/node-[^/]+\\.ts$`;
 /** Pure packages, each let into one place of the core. */
 const purePackages = [
   { home: "^src/kv/", name: "sorted-btree" },

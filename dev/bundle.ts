@@ -3,6 +3,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build, type Plugin } from "rolldown";
 import { PACKAGE_FILES, readAsset, UI_FOLDER } from "../src/http/asset-files.ts";
+import { bcryptSource } from "../src/service/auth/node-bcrypt-source.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 const ASSET = "asset:";
@@ -30,11 +31,19 @@ const assetsInside: Plugin = {
       }`;
   },
 };
+/** The thread that makes bcrypt hashes gets the library as text. */
+const bcryptInside: Plugin = {
+  name: "bcrypt-inside",
+  load(id) {
+    if (!id.endsWith("/src/service/auth/node-bcrypt-source.ts")) return null;
+    return `export const bcryptSource = () => ${JSON.stringify(bcryptSource())};`;
+  },
+};
 const common: BuildOptions = {
   cwd: ROOT,
   platform: "node",
   logLevel: "warn",
-  plugins: [assetsInside],
+  plugins: [assetsInside, bcryptInside],
 };
 
 /** Writes the program and the client into `folder`. Returns the file to run. */

@@ -34,19 +34,6 @@ export interface KeysPage {
   readonly more?: boolean;
 }
 
-export interface GatewayEvent {
-  /** Left out: a put. */
-  readonly type?: "DELETE";
-  readonly kv: GatewayKey;
-}
-
-export interface WatchMessage {
-  readonly header?: { readonly revision?: string };
-  readonly canceled?: boolean;
-  readonly compact_revision?: string;
-  readonly events?: readonly GatewayEvent[];
-}
-
 type Body = Readonly<Record<string, unknown>>;
 
 /** How often a request is sent, to one endpoint after the other. */
@@ -56,7 +43,6 @@ const PAUSE_MS = 250;
 export class EtcdGateway {
   readonly #endpoints: readonly Endpoint[];
   readonly #dispatcher: Agent;
-  #watches = 0;
 
   constructor(endpoints: readonly Endpoint[], { ca, cert, key }: TlsOptions) {
     this.#endpoints = endpoints;
@@ -82,28 +68,9 @@ export class EtcdGateway {
     throw new CommandError(`${urls}: /v3/${path} ${problem}`, EXIT.failed);
   }
 
-  /** The messages of one watch, until its connection ends, or is ended by the signal. */
-  async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
-    const body = { create_request: create };
-    const response = await this.#send("watch", { body, attempt: this.#watches, signal });
-    this.#watches += 1;
-    if (response.body === null) return;
-    let text = "";
-    for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
-      const lines = (text + chunk).split("\n");
-      text = lines.pop() ?? "";
-      for (const line of lines) {
-        if (line !== "") yield (JSON.parse(line) as { readonly result: WatchMessage }).result;
-      }
-    }
-  }
-
-  #send(
-    path: string,
-    { body, attempt, signal = null }: { body: Body; attempt: number; signal?: AbortSignal | null },
-  ): Promise<Response> {
+  #send(path: string, { body, attempt }: { body: Body; attempt: number }): Promise<Response> {
     const { url, headers } = this.#endpoints[attempt % this.#endpoints.length] as Endpoint;
-    const options = { method: "POST", headers, signal, dispatcher: this.#dispatcher };
+    const options = { method: "POST", headers, dispatcher: this.#dispatcher };
     return fetch(`${url}/v3/${path}`, { ...options, body: JSON.stringify(body) });
   }
 }

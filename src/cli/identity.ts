@@ -26,6 +26,14 @@ export async function identityOf(
   if (token && user === process.env[USER]) {
     throw new CommandError(`${USER} and ${TOKEN} name two users: unset one of them`, EXIT.usage);
   }
+  return accountOf(user, passwords);
+}
+
+/** Reads `name[:password]`, and asks for a password that is left out. */
+export async function accountOf(
+  user: string,
+  passwords: Passwords,
+): Promise<{ readonly user: string; readonly password: string }> {
   const colon = user.indexOf(":");
   if (colon !== -1) return { user: user.slice(0, colon), password: user.slice(colon + 1) };
   return { user, password: await passwords.read(`the password of ${user}`) };

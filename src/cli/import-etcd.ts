@@ -1,208 +1,87 @@
-/** `quorate import etcd`: copies keys and leases of an etcd that goes on serving. */
-import { Buffer } from "node:buffer";
-import { setTimeout as sleep } from "node:timers/promises";
-import type { Command } from "commander";
+/** `quorate import etcd`: copies the data of an etcd that goes on serving. */
+import { type Command, Option } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
+import type { TlsOptions } from "../client/tls-options.ts";
 import { withScheme } from "../lib/node-url.ts";
-import {
-  EtcdGateway,
-  type GatewayEvent,
-  type GatewayKey,
-  type KeyRange,
-  type KeysPage,
-  rangeOf,
-  type WatchMessage,
-} from "./etcd-gateway.ts";
-import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
+import { CommandError, EXIT_CODES } from "./exit.ts";
+import { accountOf } from "./identity.ts";
 import { readEndpoints } from "./readers.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import { readTlsFiles } from "./tls-flags.ts";
 
 interface ImportFlags extends CommonOptions {
   readonly from: readonly string[];
+  readonly fromUser?: string;
+  readonly fromCacert?: string;
+  readonly fromCert?: string;
+  readonly fromKey?: string;
   readonly prefix: string;
   readonly follow?: boolean;
+  readonly deleteExtra?: boolean;
 }
 
-/** Keys of one answer, and of one transaction. */
-const PAGE = 10_000;
-const KEYS_PER_TXN = 100;
 const ETCD_PORT = 2379;
-const RECONNECT_MS = 500;
-/** Bytes of one transaction, as base64: servers take 1.5 MiB. */
-const TXN_CHARS_MAX = 1_000_000;
 
 const NOTES = `
-The keys come in the order in which they were written, with their leases, which need somebody to
-renew them here. With --follow, changes come over until Ctrl-C. Both sides are compared at the end.
+Keys keep their revisions, versions and leases, and users their passwords. If etcd needs a user, it
+must have the role root. A snapshot of etcd is kept in a temporary file meanwhile (see TMPDIR).
+Leases do not expire here while the import runs; afterwards their owners must renew them here.
+With --follow, changes are copied until Ctrl-C. Both sides are compared at the end. The command can
+be run again: it then copies what has changed, and deletes what etcd has deleted.
 
-Example:
+Examples:
   quorate import etcd --from http://old:2379 --prefix /registry/ --follow
+  quorate import etcd --from https://old:2379 --from-cacert etcd-ca.crt --from-user root
 ${EXIT_CODES}`;
 
 export function addEtcdImport(group: Command): void {
+  const user = new Option(
+    "--from-user <name[:password]>",
+    "the user in etcd; asks for a password that is left out",
+  );
   const command = group
     .command("etcd")
-    .description("Copy keys from an etcd, which goes on serving.")
+    .description("Copy keys, leases and users from an etcd, which goes on serving.")
     .requiredOption(
       "--from <url,…>",
       "client URLs of the etcd, with https:// for TLS",
       readEndpoints,
     )
+    .addOption(user.env("QUORATE_FROM_USER"))
+    .option("--from-cacert <file>", "the authority of etcd's certificates (default: --cacert)")
+    .option("--from-cert <file>", "the certificate to show to etcd (default: --cert)")
+    .option("--from-key <file>", "the private key of --from-cert")
     .option("--prefix <text>", "only keys that begin with it", "")
-    .option("--follow", "bring changes, too, until Ctrl-C");
+    .option("--follow", "copy changes, too, until Ctrl-C")
+    .option("--delete-extra", "delete keys of this cluster that etcd never had");
   withCommonOptions(command)
     .addHelpText("after", NOTES)
-    .action((flags: ImportFlags) => {
-      return withSession(flags, "write", (session) => {
-        return interruptible((signal) => importEtcd(session, flags, signal));
-      });
-    });
+    .action((flags: ImportFlags) => withSession(flags, "write", (session) => run(session, flags)));
 }
 
-interface Sides {
-  readonly from: EtcdGateway;
-  readonly to: EtcdGateway;
-  readonly range: KeyRange;
+async function run(session: Session, flags: ImportFlags): Promise<void> {
+  // Imported here, as the other commands start faster without it.
+  const { importEtcd } = await import("./etcd-import/move.ts");
+  const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
+  await importEtcd(session, {
+    endpoints: flags.from.map((url) => endpointOf(withScheme(url, scheme, ETCD_PORT))),
+    tls: sourceTls(flags, session.access),
+    account: flags.fromUser ? await accountOf(flags.fromUser, session.passwords) : null,
+    timeoutMs: flags.timeout,
+    prefix: flags.prefix,
+    follows: flags.follow === true,
+    deletesExtra: flags.deleteExtra === true,
+  });
 }
 
-/** Rejects with CommandError. */
-async function importEtcd(
-  session: Session,
-  flags: ImportFlags,
-  signal: AbortSignal,
-): Promise<void> {
-  const { access } = session;
-  const old = flags.from.map((url) => endpointOf(withScheme(url, "http", ETCD_PORT)));
-  const own = access.endpoints.map((url) => endpointOf(url, access));
-  const [from, to] = [new EtcdGateway(old, access), new EtcdGateway(own, access)];
-  const sides = { from, to, range: rangeOf(flags.prefix) };
-  const revision = await copyKeys(sides, session);
-  signal.throwIfAborted();
-  if (flags.follow === true) {
-    session.warn(`following from revision ${revision} on; Ctrl-C ends it, and compares both sides`);
-    await follow(sides, revision, signal);
+/** Throws CommandError or InputError. */
+function sourceTls(flags: ImportFlags, shared: TlsOptions): TlsOptions {
+  const { fromCacert: cacert = "", fromCert: cert = "", fromKey: key = "" } = flags;
+  try {
+    const own = readTlsFiles({ cacert, cert, key });
+    return { ca: own.ca ?? shared.ca, cert: own.cert ?? shared.cert, key: own.key ?? shared.key };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    throw new CommandError(error.message.replaceAll("--", "--from-"), error.exitCode);
   }
-  return compare(sides, session);
-}
-
-/** Copies the keys as they are at one revision, which it returns. */
-async function copyKeys({ from, to, range }: Sides, { output, warn }: Session): Promise<number> {
-  const order = { sort_order: "ASCEND", sort_target: "MOD", limit: PAGE };
-  let revision = 0;
-  let copied = 0;
-  for (let next = 0; ; ) {
-    const at = revision === 0 ? {} : { revision };
-    const page = await from.call<KeysPage>("kv/range", {
-      ...range,
-      ...order,
-      ...at,
-      min_mod_revision: next,
-    });
-    revision ||= Number(page.header.revision);
-    // One revision may have several keys, so the last one of a page comes again.
-    const { kvs = [] } = page;
-    await put(to, from, kvs);
-    copied += kvs.length;
-    if (page.more !== true) break;
-    const last = Number(kvs.at(-1)?.mod_revision);
-    next = last === next ? last + 1 : last;
-    warn(`${copied} keys copied`);
-  }
-  output.say(`copied ${copied} keys of revision ${revision}`, { copied, revision });
-  return revision;
-}
-
-/** Puts the keys in their order, in transactions. Their leases are granted first. */
-async function put(to: EtcdGateway, from: EtcdGateway, kvs: readonly GatewayKey[]): Promise<void> {
-  let success: unknown[] = [];
-  let chars = 0;
-  const send = async () => {
-    if (success.length > 0) await to.call("kv/txn", { success });
-    success = [];
-    chars = 0;
-  };
-  const granted = new Set<string>();
-  for (const { key, value = "", lease } of kvs) {
-    if (lease !== undefined && !granted.has(lease)) {
-      granted.add(lease);
-      await grant(to, from, lease);
-    }
-    const size = key.length + value.length;
-    if (success.length === KEYS_PER_TXN || chars + size > TXN_CHARS_MAX) await send();
-    success.push({ request_put: { key, value, ...(lease !== undefined && { lease }) } });
-    chars += size;
-  }
-  await send();
-}
-
-/** Grants a lease of the same id and length, unless there is one. */
-async function grant(to: EtcdGateway, from: EtcdGateway, id: string): Promise<void> {
-  const left = await to.call<{ readonly TTL?: string }>("lease/timetolive", { ID: id });
-  if (Number(left.TTL ?? 0) > 0) return;
-  const old = await from.call<{ readonly grantedTTL?: string }>("lease/timetolive", { ID: id });
-  await to.call("lease/grant", { ID: id, TTL: old.grantedTTL ?? "60" });
-}
-
-/** Brings changes after this revision, until the signal is aborted. */
-async function follow(sides: Sides, revision: number, signal: AbortSignal): Promise<void> {
-  const { from, range } = sides;
-  for (let next = revision + 1; !signal.aborted; ) {
-    try {
-      for await (const message of from.watch({ ...range, start_revision: next }, signal)) {
-        next = await bring(sides, message, next);
-      }
-    } catch (error) {
-      if (error instanceof CommandError) throw error;
-      // The connection is lost, or the signal has ended it.
-      if (!signal.aborted) await sleep(RECONNECT_MS);
-    }
-  }
-}
-
-/** Returns the revision that comes next. */
-async function bring({ from, to }: Sides, message: WatchMessage, next: number): Promise<number> {
-  if (message.canceled === true) {
-    const text = `etcd has compacted revision ${message.compact_revision}: start the import again`;
-    throw new CommandError(text, EXIT.failed);
-  }
-  const { events = [] } = message;
-  for (const event of events) await apply(event, to, from);
-  const last = events.at(-1)?.kv.mod_revision;
-  return last === undefined ? next : Number(last) + 1;
-}
-
-async function apply({ type, kv }: GatewayEvent, to: EtcdGateway, from: EtcdGateway) {
-  if (type === "DELETE") await to.call("kv/deleterange", { key: kv.key });
-  else await put(to, from, [kv]);
-}
-
-/** Compares keys and values, in the order of the keys. */
-async function compare({ from, to, range }: Sides, { output }: Session): Promise<void> {
-  let compared = 0;
-  const differing: string[] = [];
-  for (let { key } = range; ; ) {
-    const query = { key, range_end: range.range_end, limit: PAGE };
-    const [old, own] = await Promise.all([
-      from.call<KeysPage>("kv/range", query),
-      to.call<KeysPage>("kv/range", query),
-    ]);
-    const { kvs = [] } = old;
-    const values = new Map((own.kvs ?? []).map((kv) => [kv.key, kv.value]));
-    for (const kv of kvs) {
-      if (!values.has(kv.key) || values.get(kv.key) !== kv.value) differing.push(kv.key);
-      values.delete(kv.key);
-    }
-    const isLast = old.more !== true && own.more !== true;
-    if (isLast) differing.push(...values.keys());
-    compared += kvs.length;
-    const last = kvs.at(-1);
-    if (isLast || last === undefined) break;
-    key = Buffer.concat([Buffer.from(last.key, "base64"), Buffer.of(0)]).toString("base64");
-  }
-  const names = differing.slice(0, 10).map((key) => Buffer.from(key, "base64").toString());
-  if (differing.length > 0) {
-    const text = `${differing.length} of ${compared} keys differ, such as ${names.join(", ")}`;
-    throw new CommandError(`${text}: start the import again`, EXIT.failed);
-  }
-  output.say(`all ${compared} keys are the same on both sides`, { compared, differing: 0 });
 }

@@ -8,6 +8,8 @@ import type { KvService } from "../service/kv-service.ts";
 import type { ResponseHeaderSchema } from "./proto/etcd_pb.ts";
 
 export interface BackendOptions {
+  /** Gets lines for the operator. */
+  readonly warn?: (line: string) => void;
   readonly gate: Gate;
   /** The id of the cluster; null: not known yet. */
   readonly cluster: () => string | null;
@@ -61,6 +63,10 @@ export class Backend {
   /** Throws ServiceError if this node cannot serve now. */
   get service(): KvService {
     return this.#options.gate.open();
+  }
+
+  warn(line: string): void {
+    this.#options.warn?.(line);
   }
 
   get gate(): Gate {

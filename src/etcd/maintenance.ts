@@ -1,5 +1,8 @@
 /** The service Maintenance. */
-import { createHash } from "node:crypto";
+import { quoted } from "../etcd-data/obstacles.ts";
+import { etcdSnapshot } from "../etcd-data/snapshot-writer.ts";
+import { lacksBcrypt } from "../kv/auth/password-hash.ts";
+import type { FrozenStore } from "../kv/snapshot.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
@@ -17,6 +20,7 @@ import { failure } from "./errors.ts";
 
 /** The compaction revision that etcd names before the first compaction. */
 const NEVER = -1n;
+const NAMED_USERS_MAX = 10;
 /** The format of etcd's data that such a version has. */
 const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
 
@@ -118,31 +122,31 @@ function hash32(hash: string): number {
   return Number.parseInt(hash.slice(0, 8), 16);
 }
 
-/**
- * Sends a backup of Quorate, for `quorate restore`. As in etcd, a SHA-256 checksum follows, and the
- * bytes before it fill blocks of 512.
- */
+/** Sends a snapshot that etcd can restore, and from which `quorate restore` loses nothing. */
 async function sendSnapshot(
   backend: Backend,
   exchange: Exchange<typeof SnapshotRequestSchema>,
 ): Promise<void> {
-  const backup = await backend.service.backups.begin(readCallOf(exchange.call, true));
-  const hash = createHash("sha256");
-  let bytes = 0;
-  const send = async (blob: Uint8Array) => {
+  const backup = await backend.service.backups.begin(readCallOf(exchange.call, true), (state) => {
+    warnOfPasswords(backend, state);
+    return etcdSnapshot(state);
+  });
+  for await (const blob of backup.pieces()) {
     const response = encoded(SnapshotResponseSchema, { blob, version: STORAGE_VERSION });
     if (!exchange.send(response)) await exchange.scope.response.drained();
-  };
-  for await (const piece of backup.pieces()) {
-    hash.update(piece);
-    bytes += piece.length;
-    await send(piece);
   }
   backup.release();
-  const rest = new Uint8Array((BLOCK_BYTES - (bytes % BLOCK_BYTES)) % BLOCK_BYTES);
-  hash.update(rest);
-  await send(Buffer.concat([rest, hash.digest()]));
   exchange.end(null);
 }
 
-const BLOCK_BYTES = 512;
+function warnOfPasswords(backend: Backend, { fields }: FrozenStore): void {
+  const names = fields.users.flatMap((each) => {
+    return each.type === "user" && lacksBcrypt(each.passwordHash) ? [quoted(each.name)] : [];
+  });
+  if (names.length === 0) return;
+  backend.warn(
+    `etcd could not check the passwords of ${names.length} users in this snapshot, such as ` +
+      `${names.slice(0, NAMED_USERS_MAX).join(", ")}, as an earlier release has stored them. ` +
+      "That changes when they sign in, or get a new password. quorate restore keeps them",
+  );
+}

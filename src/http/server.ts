@@ -38,6 +38,7 @@ import {
 import { adminRoutes } from "./routes/admin.ts";
 import { clusterRoutes } from "./routes/cluster.ts";
 import { docsRoutes } from "./routes/docs.ts";
+import { importRoutes } from "./routes/import.ts";
 import { keyRoutes } from "./routes/keys.ts";
 import { kvRoutes } from "./routes/kv.ts";
 import { leaseRoutes } from "./routes/leases.ts";
@@ -167,6 +168,7 @@ export function routesOf(
       ...lockRoutes,
       ...clusterRoutes,
       ...adminRoutes,
+      ...importRoutes,
       ...userRoutes,
     ],
     ofNode: [

@@ -7,6 +7,7 @@ import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
 import { type Command, encodeValid, type PlainCommand } from "./command.ts";
 import { failure } from "./compare.ts";
 import { labelOf } from "./idempotency.ts";
+import { applyImport } from "./import.ts";
 import { withOldTtl } from "./old-ttl.ts";
 import { NO_LEASE, type Txn } from "./operation.ts";
 import { hasRoom, responsesMax, rulesOf, sessionsMax, type State } from "./quota.ts";
@@ -92,6 +93,10 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
     case "auth": {
       const options = { time, sessionsMax: sessionsMax(state) };
       const refused = changeUsers(state.users, command.change, options);
+      return refused === null ? done(state, {}) : refusal(state, refused, null);
+    }
+    case "import": {
+      const refused = applyImport(state, command, time);
       return refused === null ? done(state, {}) : refusal(state, refused, null);
     }
     default:

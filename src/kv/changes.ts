@@ -1,7 +1,7 @@
 /** Changes of keys and of the leases that they are attached to: the one way to write. */
 import { must } from "../lib/assert.ts";
 import { type Key, keyAfter } from "./key.ts";
-import type { Keyspace } from "./keyspace.ts";
+import type { Keyspace, PutOptions } from "./keyspace.ts";
 import type { Leases } from "./leases.ts";
 import type { LeaseChoice, ValueChoice } from "./operation.ts";
 import type { KeyRange } from "./query.ts";
@@ -37,7 +37,7 @@ export function problemOfPut(
 export function putKey(
   keys: Keys,
   { key, value, lease }: Write,
-  { revision, time }: { readonly revision: number; readonly time: number },
+  { revision, time, origin }: Omit<PutOptions, "lease"> & { readonly time: number },
 ): Version {
   const { keyspace, leases } = keys;
   const live = keyspace.get(key);
@@ -47,7 +47,7 @@ export function putKey(
     value === "keep" ? must(live, "what stays is there").stored : keyspace.values.keep(value);
   if (before !== undefined && kept === undefined) leases.detach(before, key);
   const attachedTo = kept ?? newLease(leases, lease, time);
-  const version = keyspace.put(key, stored, { revision, lease: attachedTo });
+  const version = keyspace.put(key, stored, { revision, lease: attachedTo, origin });
   // The string of the map: another one would take the memory of the key twice.
   if (attachedTo !== undefined && kept === undefined) leases.attach(attachedTo, version.key);
   return version;

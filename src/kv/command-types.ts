@@ -3,6 +3,7 @@ import type { AuthChange } from "./auth/change.ts";
 import type { Author } from "./auth/users.ts";
 import type { Condition } from "./compare.ts";
 import type { ClusterIds } from "./format.ts";
+import type { Import } from "./import.ts";
 import type { Key } from "./key.ts";
 import type { LeaseChoice, Txn, ValueChoice } from "./operation.ts";
 import type { LeaseId } from "./version.ts";
@@ -60,7 +61,8 @@ export type PlainCommand =
   /** All members can read commands of this format: see format.ts. It never goes back. */
   | { readonly type: "format"; readonly format: number; readonly clusterIds?: ClusterIds }
   /** Changes users, roles or tokens. */
-  | { readonly type: "auth"; readonly change: AuthChange };
+  | { readonly type: "auth"; readonly change: AuthChange }
+  | (Import & { readonly type: "import" });
 
 /** Carried out once, however often it comes under this key. */
 export type Once = {

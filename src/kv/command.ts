@@ -20,6 +20,7 @@
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a
  *              command as of `once`, once or auth
  *  15 auth     change of users: see auth/codec.ts
+ *  16 import   leases and revisions of another cluster: see import.ts
  * flags      = 1: return the previous version; of a put, 2: a lease follows; 4: no value follows
  * txn, lease = see operation.ts
  * conditions = see compare.ts
@@ -34,6 +35,7 @@ import { changeCodec } from "./auth/codec.ts";
 import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 import { decodeConditions, encodeConditions } from "./compare.ts";
 import { CommandWriter, decodeClusterIds, encodeClusterIds, FORMAT, formatOf } from "./format.ts";
+import { importCodec, problemOfImport } from "./import.ts";
 import {
   decodeLease,
   decodeTxn,
@@ -83,6 +85,7 @@ const OPS = [
   "format",
   "as",
   "auth",
+  "import",
 ] as const satisfies readonly Command["type"][];
 /** Most commands, and most authors, have fewer bytes besides key and value. */
 const SMALL_BYTES = 48;
@@ -155,8 +158,11 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);
     case "auth":
-      out.isNew();
+      out.isNew(command.change.type === "addBcrypt" ? 3 : 2);
       return changeCodec.encode(out, command.change);
+    case "import":
+      out.isNew(3);
+      return importCodec.encode(out, command);
     case "as":
       out.isNew();
       out.sizedString(command.author.user);
@@ -267,9 +273,18 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
       return decodeFormat(source);
     case "auth":
       return { type, change: changeCodec.decode(source) };
+    case "import":
+      return decodeImport(source);
     default:
       return unreachable(type);
   }
+}
+
+function decodeImport(source: ByteReader): PlainCommand {
+  const command = importCodec.decode(source);
+  const problem = problemOfImport(command);
+  if (problem !== null) throw new MalformedError(problem);
+  return { type: "import", ...command };
 }
 
 function decodeFormat(source: ByteReader): PlainCommand {

@@ -12,6 +12,7 @@ import {
   isLive,
   type LeaseId,
   type LiveVersion,
+  type Origin,
   type Stored,
   storedKey,
   tombstoneOf,
@@ -23,6 +24,8 @@ export interface PutOptions {
   readonly revision: number;
   /** Undefined: none. */
   readonly lease: LeaseId | undefined;
+  /** Left out: it follows from what the key was. */
+  readonly origin?: Origin | undefined;
 }
 
 /** So many take some milliseconds. It bounds how many ranges reads of the past look into, too. */
@@ -135,14 +138,14 @@ export class Keyspace {
   }
 
   /** Writes at `revision`: the present one, to add to its transaction, or the next. */
-  put(key: Key, stored: Stored, { revision, lease }: PutOptions): Version {
+  put(key: Key, stored: Stored, { revision, lease, origin }: PutOptions): Version {
     const newest = this.index.newestOf(key);
     const live = newest !== null && isLive(newest) ? newest : null;
     const plain: Version = {
       key: newest?.key ?? storedKey(key), // All versions share one string.
       stored,
-      version: (live?.version ?? 0) + 1,
-      createRevision: live?.createRevision ?? revision,
+      version: origin?.version ?? (live?.version ?? 0) + 1,
+      createRevision: origin?.createRevision ?? live?.createRevision ?? revision,
       modRevision: revision,
       prev: newest,
     };
@@ -184,6 +187,11 @@ export class Keyspace {
     this.compactedBefore = this.compactRevision;
     this.compactRevision = revision;
     this.compactedBytes = this.history.bytesBefore(revision);
+  }
+
+  /** Raises the revision to at least this one, without a change: the history has a gap then. */
+  skipTo(revision: number): void {
+    this.revision = Math.max(this.revision, revision);
   }
 
   /** Continues at a later revision, and compacts there. */

@@ -135,7 +135,10 @@ export class Leases {
 
   renew(lease: Lease, time: number): Lease {
     // A clock that was set anew never makes one end earlier.
-    const deadline = Math.max(lease.deadline, deadlineAfter(time, lease.ttlMs));
+    return this.setDeadline(lease, Math.max(lease.deadline, deadlineAfter(time, lease.ttlMs)));
+  }
+
+  setDeadline(lease: Lease, deadline: number): Lease {
     const renewed = { ...lease, deadline };
     this.queue.delete([lease.deadline, lease.id]);
     this.queue.set([deadline, lease.id], true);

@@ -11,6 +11,7 @@ import type { Users } from "./auth/users.ts";
 import type { Keys } from "./changes.ts";
 import type { Command, Put, Quota } from "./command.ts";
 import type { ClusterIds } from "./format.ts";
+import { addedByImport } from "./import.ts";
 import type { Keyspace } from "./keyspace.ts";
 import { NO_LEASE, type Operation } from "./operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
@@ -98,6 +99,7 @@ function addedBy(state: State, command: Command | Operation): number {
   if (type === "put") return addedByPut(state.keyspace, command);
   if (type === "auth" && rulesOf(state).countsUsers)
     return addedByChange(state.users, command.change);
+  if (type === "import") return addedByImport(state, command);
   if (type === "increment") return VERSION_BYTES + command.key.length + FIXED.counterBytes;
   if (type !== "txn") return type === "grant" ? FIXED.leaseBytes : 0;
   // The larger list counts: a transaction that may put is refused before it is judged.

@@ -93,6 +93,11 @@ export const FIXED = {
   /** The longest counter: 16 digits and a sign. */
   counterBytes: 17,
 
+  /** The leases, the revisions, and the changes of one import: some tens of milliseconds. */
+  importPartsMax: 5_000,
+  /** The greatest imported revision or version. No cluster counts from there to 2^53. */
+  importedNumberMax: 2 ** 52,
+
   ttlLeaseIdMin: 2 ** 52,
   /** The least by which a bump raises the revision, even if it was made with a wrong clock. */
   bumpMin: 1_000_000_000,

@@ -14,6 +14,7 @@ import { IdempotencyTable, keyIn, RESPONSE_BYTES_MAX } from "./idempotency.ts";
 import { NO_QUOTA, type State } from "./quota.ts";
 import { decodeLeaseState, decodeResult } from "./result.ts";
 import {
+  AFTER_GAP,
   BASES,
   CHANGES,
   DELETE,
@@ -27,6 +28,7 @@ import {
   LEASED_OR_EXPIRED,
   LEASES,
   NEXT_REVISION,
+  OWN_ORIGIN,
   PART,
   PART_BYTES_MAX,
   RESPONSES,
@@ -35,7 +37,7 @@ import {
   USERS,
 } from "./snapshot.ts";
 import { isIdempotencyKey } from "./validate.ts";
-import type { LeaseId, Stored } from "./version.ts";
+import type { LeaseId, Origin, Stored } from "./version.ts";
 
 interface Header extends StateFields {
   readonly revision: number;
@@ -146,8 +148,7 @@ export class SnapshotReader {
     }
     if (nextLease < 1) throw new MalformedError("leases begin at 1");
     this.header = { revision, compactRevision, time, nextLease, commands, hash };
-    const isAtBump = bumpRevision > 0 && bumpRevision === compactRevision;
-    const begin = isAtBump ? bumpRevision : revisionBefore(compactRevision);
+    const begin = revisionBefore({ compactRevision, bumpRevision });
     this.keyspace = new Keyspace(begin, this.deletedSinglyMax);
     this.deletions = new DeletionRun(this.keyspace);
     this.revision = begin;
@@ -176,20 +177,23 @@ export class SnapshotReader {
 
   private readChange(source: ByteReader): void {
     const op = source.u8();
-    if (op > (DELETE | NEXT_REVISION | LEASED_OR_EXPIRED))
+    const imported = this.mayHaveImports ? AFTER_GAP | OWN_ORIGIN : 0;
+    if (op > (DELETE | NEXT_REVISION | LEASED_OR_EXPIRED | imported))
       throw new MalformedError(`unknown change ${op}`);
     const isNext = (op & NEXT_REVISION) !== 0;
     if (!isNext && this.changes === 0) throw new MalformedError("a change without a revision");
+    if (isNext && (op & AFTER_GAP) !== 0) this.skip(source.varint());
     if (isNext) this.revision++;
     const { revision } = this;
     const isMarked = (op & LEASED_OR_EXPIRED) !== 0;
     const key = readKey(source);
     if ((op & DELETE) === 0) {
       this.deletions.finish();
+      const origin = (op & OWN_ORIGIN) === 0 ? undefined : readOrigin(source, revision);
       const lease = isMarked ? source.varint64() : undefined;
       if (lease === 0) throw new MalformedError("a lease that is none");
       const before = this.keyspace.get(key)?.lease ?? 0;
-      const version = this.keyspace.put(key, this.readValue(source), { revision, lease });
+      const version = this.keyspace.put(key, this.readValue(source), { revision, lease, origin });
       this.attach(version.key, { to: lease ?? 0, from: before });
     } else {
       const live = this.deletions.add(key, { revision, expired: isMarked });
@@ -197,6 +201,18 @@ export class SnapshotReader {
       this.attach(key, { to: 0, from: live.lease ?? 0 });
     }
     this.changes++;
+  }
+
+  private get mayHaveImports(): boolean {
+    return this.commandFormat >= 3;
+  }
+
+  private skip(revisions: number): void {
+    this.revision += revisions;
+    if (this.revision >= (this.header?.revision ?? 0))
+      throw new MalformedError("a gap is too long");
+    this.deletions.finish();
+    this.keyspace.skipTo(this.revision);
   }
 
   /** Moves a key from one lease to another; 0: none. */
@@ -238,6 +254,7 @@ export class SnapshotReader {
 
   private readEnd(source: ByteReader): void {
     this.deletions.finish();
+    if (this.mayHaveImports) this.keyspace.skipTo(this.header?.revision ?? 0);
     const { bases, changes, leases, responses, userRecords } = this;
     const counts = [bases, changes, leases.size, responses.size];
     if (this.commandFormat > 1) counts.push(userRecords);
@@ -293,6 +310,14 @@ function mayFollow(kind: number, stage: number): boolean {
     default:
       return false; // A kind that this version does not know.
   }
+}
+
+function readOrigin(source: ByteReader, revision: number): Origin {
+  const [version, createRevision] = [source.varint(), source.varint()];
+  if (version >= 1 && createRevision >= 2 && createRevision <= revision) {
+    return { version, createRevision };
+  }
+  throw new MalformedError("a change with impossible revisions");
 }
 
 function readAll(source: ByteReader, readOne: () => void): void {

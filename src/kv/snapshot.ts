@@ -20,7 +20,9 @@
  * changes  = 3 (u8), then to the end of the chunk, in order:
  *            op (u8: 0 put, 1 delete; plus 2 where it begins the next revision, plus 4 where a put
  *            has a lease, or a delete is an expiry), key (sized), and for a put: lease (varint)
- *            where it has one, value
+ *            where it has one, value. From command format 3 on, for imported changes: plus 8 where
+ *            the number of skipped revisions (varint) follows the op, and plus 16 where version and
+ *            createRevision (varints) follow the key
  * leases   = 4 (u8), then to the end of the chunk, ids ascending: as result.ts says
  * responses = 5 (u8), then to the end of the chunk, the oldest first: key, or key and user (sized),
  *            fingerprint (u32), time (varint), result (sized)
@@ -42,7 +44,14 @@ import type { LeaseTree } from "./leases.ts";
 import { NO_QUOTA } from "./quota.ts";
 import type { CachedResponse, ResponseTree } from "./idempotency.ts";
 import { encodeLeaseState } from "./result.ts";
-import { bytesOfStored, isLive, type LiveVersion, type Stored, type Version } from "./version.ts";
+import {
+  bytesOfStored,
+  hasOwnOrigin,
+  isLive,
+  type LiveVersion,
+  type Stored,
+  type Version,
+} from "./version.ts";
 
 /** What a snapshot says of the state as a whole. */
 export interface StateFields extends HashState {
@@ -62,6 +71,20 @@ export interface FrozenFields extends StateFields {
   readonly clusterIds: ClusterIds | null;
 }
 
+/** The keys of a snapshot: a `View`, or the same from another source. */
+export interface KeysView extends Pick<View, "revision" | "compactRevision" | "bumpRevision"> {
+  baseVersions(): Iterable<Step<LiveVersion>>;
+  changes(): Iterable<Version>;
+}
+
+/** An immutable view of the whole state, until it is released. */
+export interface FrozenStore {
+  readonly view: KeysView;
+  readonly fields: FrozenFields;
+  chunks(): Iterator<Uint8Array>;
+  release(): void;
+}
+
 export const FORMAT = 3;
 export const FORMAT_BUMPED = 4;
 export const FORMAT_QUOTA = 5;
@@ -78,6 +101,8 @@ export const USERS = 8;
 export const DELETE = 1;
 export const NEXT_REVISION = 2;
 export const LEASED_OR_EXPIRED = 4;
+export const AFTER_GAP = 8;
+export const OWN_ORIGIN = 16;
 
 /** A chunk ends with the record that reaches this size: about a millisecond of work. */
 const CHUNK_BYTES = 32 * 1024;
@@ -98,7 +123,7 @@ const PAUSE = new Uint8Array();
  * The chunks of a view, each made when it is asked for. The view must stay open meanwhile. An empty
  * chunk is only a pause in long work, and no part of the snapshot.
  */
-export function* encodeSnapshot(view: View, fields: FrozenFields): Generator<Uint8Array> {
+export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator<Uint8Array> {
   const { time, commands, hash, nextLease, quota, format } = fields;
   const header = new ByteWriter();
   header.u8(HEADER);
@@ -120,9 +145,9 @@ export function* encodeSnapshot(view: View, fields: FrozenFields): Generator<Uin
   yield header.finish();
 
   const bases = yield* encodeAll(BASES, view.baseVersions(), encodeBase);
-  let last = revisionBefore(view.compactRevision);
+  let last = revisionBefore(view);
   const changes = yield* encodeAll(CHANGES, view.changes(), (out, change) => {
-    encodeChange(out, change, change.modRevision > last);
+    encodeChange(out, change, change.modRevision - last);
     last = change.modRevision;
   });
 
@@ -171,9 +196,11 @@ function encodeResponse(
   out.sizedString(result);
 }
 
-/** The revision of a store that has seen nothing from `compactRevision` on. */
-export function revisionBefore(compactRevision: number): number {
-  return Math.max(compactRevision - 1, 1);
+/** The revision from which the first change of the history counts. */
+export function revisionBefore(view: Pick<View, "compactRevision" | "bumpRevision">): number {
+  const { compactRevision, bumpRevision } = view;
+  const isAtBump = bumpRevision > 0 && bumpRevision === compactRevision;
+  return isAtBump ? bumpRevision : Math.max(compactRevision - 1, 1);
 }
 
 /** Makes chunks of one kind, and returns the number of records in them. */
@@ -236,12 +263,18 @@ function encodeBase(out: ByteWriter, base: LiveVersion): void {
   encodeValue(out, base.stored);
 }
 
-function encodeChange(out: ByteWriter, change: Version, isNext: boolean): void {
+/** `step`: how much later its revision is than that of the change before. */
+function encodeChange(out: ByteWriter, change: Version, step: number): void {
   const marked = isLive(change) ? change.lease !== undefined : change.expired === true;
-  const op = (isNext ? NEXT_REVISION : 0) + (marked ? LEASED_OR_EXPIRED : 0);
-  out.u8(op + (isLive(change) ? 0 : DELETE));
+  const isOwn = isLive(change) && hasOwnOrigin(change);
+  const op = (step > 0 ? NEXT_REVISION : 0) + (marked ? LEASED_OR_EXPIRED : 0);
+  out.u8(
+    op + (isLive(change) ? 0 : DELETE) + (step > 1 ? AFTER_GAP : 0) + (isOwn ? OWN_ORIGIN : 0),
+  );
+  if (step > 1) out.varint(step - 1);
   out.sizedString(change.key);
   if (!isLive(change)) return;
+  if (isOwn) for (const number of [change.version, change.createRevision]) out.varint(number);
   if (change.lease !== undefined) out.varint64(change.lease);
   encodeValue(out, change.stored);
 }

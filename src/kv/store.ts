@@ -39,7 +39,7 @@ import {
 } from "./quota.ts";
 import { IdempotencyTable } from "./idempotency.ts";
 import { type KvResult, resultBytes } from "./result.ts";
-import { encodeSnapshot } from "./snapshot.ts";
+import { encodeSnapshot, type FrozenStore } from "./snapshot.ts";
 import { SnapshotReader } from "./snapshot-reader.ts";
 import type { Txn } from "./operation.ts";
 import { type KeyRange, type Query, spanOf } from "./query.ts";
@@ -369,7 +369,7 @@ export class KvStore {
   }
 
   /** The state as it is now, to be encoded bit by bit while this one goes on. */
-  freeze(): { chunks(): Iterator<Uint8Array>; release(): void } {
+  freeze(): FrozenStore {
     const { keyspace, leases, responses, users, quota, format, clusterIds } = this.state;
     const view = this.guard.critical(() => {
       leases.settle();
@@ -387,6 +387,8 @@ export class KvStore {
       clusterIds,
     };
     return {
+      view,
+      fields,
       chunks: () => encodeSnapshot(view, fields),
       release: () => this.guard.critical(() => keyspace.release(view)),
     };

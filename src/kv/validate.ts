@@ -9,6 +9,7 @@ import { type Author, USER_BYTES_MAX } from "./auth/users.ts";
 import type { Command, Once, PlainCommand } from "./command-types.ts";
 import { type Condition, CONDITIONS_MAX, kindOf } from "./compare.ts";
 import { FORMAT } from "./format.ts";
+import { problemOfImport } from "./import.ts";
 import { isKeySize, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "./key.ts";
 import {
   type LeaseChoice,
@@ -64,6 +65,10 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
       return ofNumber(command.format, "a format");
     case "auth":
       return ofChange(command.change);
+    case "import": {
+      const problem = problemOfImport(command);
+      return problem === null ? null : invalid(problem);
+    }
     case "once":
       return ofOnce(command) ?? validateCommand(command.command, valueBytesMax);
     case "as":

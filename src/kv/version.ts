@@ -72,6 +72,15 @@ export function isLive(version: Version): version is LiveVersion {
   return version.stored !== null;
 }
 
+/** The part of the metadata that follows from the version before, unless an import sets it. */
+export type Origin = Pick<Metadata, "version" | "createRevision">;
+
+/** Whether the origin of a put does not follow from `prev`, which must not be purged. */
+export function hasOwnOrigin({ version, createRevision, modRevision, prev }: LiveVersion): boolean {
+  if (prev === null || !isLive(prev)) return version !== 1 || createRevision !== modRevision;
+  return version !== prev.version + 1 || createRevision !== prev.createRevision;
+}
+
 /** What a key becomes when it is deleted. */
 export function tombstoneOf(
   prev: LiveVersion,

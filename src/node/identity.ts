@@ -33,7 +33,7 @@ export interface NodeIdentity {
   readonly bootstrap: Configuration;
 }
 
-const IDENTITY_FILE = "identity.json";
+export const IDENTITY_FILE = "identity.json";
 /** The file of `PeerBook`. */
 export const PEERS_FILE = "peers.json";
 

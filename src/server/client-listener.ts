@@ -44,6 +44,7 @@ export class ClientListener {
     const backend = new Backend({
       gate,
       cluster,
+      warn: (line) => options.log.warn(line),
       settings: { ...config, profile: profileOf(config) },
     });
     if (config.isEtcd) gate.isLearner = () => backend.isLearner;

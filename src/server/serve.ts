@@ -20,6 +20,9 @@ import { ClientListener } from "./client-listener.ts";
 import { RECOVERING_LINE } from "./damage.ts";
 import { affordable, fewFilesLine, filesMax } from "./descriptors.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
+import { keepsEtcdId } from "../cluster/node-member-ids.ts";
+import { awaitEqualData } from "./members/etcd-agreement.ts";
+import { convertEtcdData } from "./members/etcd-conversion.ts";
 import { permissionToStart } from "./members/first-start.ts";
 import { isToJoin } from "./members/join.ts";
 import { PUT_BACK } from "../cluster/put-back.ts";
@@ -160,6 +163,7 @@ async function prepare(given: ServeOptions): Promise<Options> {
   const signedTokens = await openSignedTokens(given.config.authToken);
   const options = { ...given, security, signedTokens, backupTarget, files: filesMax() };
   warnOfSettings(options);
+  await convertEtcdData(given);
   if (given.config.forcesNewCluster) await forceNewCluster(given.config, given.log);
   return options;
 }
@@ -197,6 +201,7 @@ async function firstStart(parts: Parts, { config, log, signal }: ServeOptions): 
     inUseMs: inUseMs(config),
   };
   const isNew = self.since !== null && self.since > 0;
+  if (!isNew && keepsEtcdId(self.cluster)) await awaitEqualData(parts, { log, signal });
   const answer = isNew ? "new" : await permissionToStart(questions, signal);
   const { incarnation } = self;
   let { identity } = self;

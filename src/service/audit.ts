@@ -2,6 +2,7 @@
 import type { AuthChange } from "../kv/auth/change.ts";
 import type { Permission } from "../kv/auth/users.ts";
 import type { PlainCommand } from "../kv/command.ts";
+import type { ImportedChange } from "../kv/import.ts";
 import type { Operation, Txn } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
 import type { OperationResult, TxnResult } from "../kv/result.ts";
@@ -56,6 +57,8 @@ export function actionsOf(command: PlainCommand, result: KvResult | null): reado
       return [{ action: "compact", about: String(command.revision) }];
     case "auth":
       return actionsOfChange(command.change);
+    case "import":
+      return command.revisions.flatMap(({ changes }) => changes.map(actionOfImport));
     case "renew":
     case "expire":
     case "clock":
@@ -67,6 +70,11 @@ export function actionsOf(command: PlainCommand, result: KvResult | null): reado
     default:
       return unreachable(command);
   }
+}
+
+function actionOfImport(change: ImportedChange): Action {
+  const range = change.type === "put" ? { key: change.key } : change.range;
+  return { action: change.type, range, about: "import" };
 }
 
 /** A role that is set has one line for each of its rights. */
@@ -95,6 +103,7 @@ function actionsOfChange(change: AuthChange): readonly Action[] {
     case "grantRole":
     case "revokeRole":
       return [{ action, about: `${change.user} ${change.role}` }];
+    case "addBcrypt":
     case "addUser":
     case "setPassword":
     case "deleteUser":

@@ -1,5 +1,6 @@
 /** Backups, which are streamed to a client, and snapshots that a client requests. */
 import { FIRST_KEY } from "../kv/key.ts";
+import type { FrozenStore } from "../kv/snapshot.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import { Shares } from "../lib/shares.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -26,6 +27,9 @@ export interface Backup extends HowRead {
   pieces(): AsyncGenerator<Uint8Array, void>;
   release(): void;
 }
+
+/** Makes the pieces of another format. An empty one is a pause. */
+type Encode = (state: FrozenStore) => Iterator<Uint8Array>;
 
 /** A backup that the nodes have made by themselves. */
 export interface LastBackup {
@@ -58,9 +62,9 @@ export class Backups {
   /**
    * Begins a backup. It is released with the scope of the call at the latest. Rejects with
    * OVERLOADED if there are too many backups, of this client or in all, and with NOT_READY if
-   * nothing was ever written.
+   * nothing was ever written. Without `encode`, it has the format of a snapshot file.
    */
-  async begin(call: ReadCall): Promise<Backup> {
+  async begin(call: ReadCall, encode?: Encode): Promise<Backup> {
     const { client } = call;
     const { store, scheduler, freshness, permissions } = this.#deps;
     if (!this.#shares.hasRoom(client)) {
@@ -76,7 +80,7 @@ export class Backups {
       while (!store.settle()) await nextSlice(scheduler, "a backup");
       return await permissions.operate(call, ["back up"], async () => {
         permissions.authorize(call, { key: FIRST_KEY, end: null, right: "read" });
-        const backup = this.#freeze(client, how);
+        const backup = this.#freeze(client, how, encode);
         call.scope?.retain(() => backup.replacedBytes());
         call.scope?.onClose(() => backup.release());
         return backup;
@@ -107,9 +111,9 @@ export class Backups {
     });
   }
 
-  #freeze(client: string, how: HowRead): Backup {
+  #freeze(client: string, how: HowRead, encode: Encode | undefined): Backup {
     const { node, store, scheduler } = this.#deps;
-    const frozen = node.freeze();
+    const frozen = encode === undefined ? node.freeze() : encodedBy(encode, store.freeze());
     if (frozen === null)
       throw new ServiceError("NOT_READY", "this node has nothing yet to back up");
     const before = store.replacedBytes;
@@ -136,4 +140,8 @@ export class Backups {
       },
     };
   }
+}
+
+function encodedBy(encode: Encode, state: FrozenStore): Pick<FrozenStore, "chunks" | "release"> {
+  return { chunks: () => encode(state), release: () => state.release() };
 }

@@ -67,7 +67,7 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
  * Locks the open directory, unless another process has locked it. The lock stays as long as the
  * directory is open in this process, though `flock` ends at once.
  */
-function isLockedByAnother(directory: number): boolean {
+export function isLockedByAnother(directory: number): boolean {
   const { status, stderr } = spawnSync("flock", ["-n", "3"], {
     stdio: ["ignore", "ignore", "pipe", directory],
     encoding: "utf8",

@@ -1,5 +1,6 @@
 /** `quorate import etcd`, from a node that has the same API as etcd. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { bytes, type Clients, clientsOf, keysAt } from "../etcd-data/members.ts";
 import { call } from "../integration/client.ts";
 import { Cluster } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
@@ -9,52 +10,93 @@ let old: Cluster;
 let own: Cluster;
 let from: string;
 let to: string;
+let source: Clients;
+let target: Clients;
 beforeAll(async () => {
   [old, own] = await Promise.all([Cluster.start({ size: 1 }), Cluster.start({ size: 1 })]);
   from = old.members[0]?.url ?? "";
   to = own.members[0]?.url ?? "";
+  [source, target] = [clientsOf(from), clientsOf(to)];
 });
 afterAll(async () => {
+  for (const clients of [source, target]) clients.close();
   await old[Symbol.asyncDispose]();
   await own[Symbol.asyncDispose]();
 });
 
-const put = (key: string, value: string, query = "") =>
-  call(`${from}/v1/kv/${key}${query}`, { method: "PUT", body: { value } });
 const read = async (key: string) => (await call(`${to}/v1/kv/${key}`)).body;
+const importing = (...flags: string[]) => ["import", "etcd", "--from", from, "-e", to, ...flags];
+const revisionOf = async ({ kv }: Clients) =>
+  (await kv.range({ key: bytes("a") })).header?.revision ?? 0n;
 
-test("copies keys with their leases, in the order in which they were written", async () => {
-  await call(`${from}/v3/lease/grant`, { method: "POST", body: { TTL: 60, ID: 77 } });
-  await put("app/b", "1");
-  await put("app/a", "2", "?lease=77");
-  await put("other", "x");
-  const args = ["import", "etcd", "--from", from, "--prefix", "app/", "-e", to];
-  const { code, stdout, stderr } = await quorate(args);
+test("copies a prefix with its revisions and leases, and ends above the source", async () => {
+  await source.lease.leaseGrant({ TTL: 60n, ID: 77n });
+  for (const key of ["app/b", "other", "app/b"]) await source.put(key, "1");
+  await source.put("app/a", "2", 77n);
+  const { code, stdout, stderr } = await quorate(importing("--prefix", "app/"));
   expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
   expect(stdout).toContain('{"copied":2,');
   expect(stdout).toContain('{"compared":2,"differing":0}');
-  expect(await read("app/a")).toMatchObject({ value: "2", lease: 77 });
-  expect((await call(`${to}/v1/kv/other`)).status).toBe(404);
+  expect(await keysAt(target)).toEqual(["app/a=2 1 5 5 77", "app/b=1 2 2 4 0"]);
+  expect(await revisionOf(target)).toBeGreaterThan(await revisionOf(source));
 });
 
-test("follows changes until it is told to end, and compares then", async () => {
-  const args = ["import", "etcd", "--from", from, "--prefix", "live/", "-e", to, "--follow"];
-  const running = new Running(args);
+test("deletes keys that are not from the source only if it is told to", async () => {
+  await target.put("own", "1");
+  const refused = await quorate(importing());
+  expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining('such as "own"') });
+  expect(await keysAt(target)).toHaveLength(3);
+  const { code, stderr } = await quorate(importing("--delete-extra"));
+  expect({ code, stderr }).toEqual({
+    code: 0,
+    stderr: expect.stringContaining("1 key got a later"),
+  });
+  expect(await read("other")).toMatchObject({ version: 1, create_revision: 3 });
+  expect((await call(`${to}/v1/kv/own`)).status).toBe(404);
+});
+
+test("follows changes, past an endpoint that is down, and holds leases until it ends", async () => {
+  for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
+  const running = new Running(importing("--follow", "--from", `http://127.0.0.1:1,${from}`));
   await running.printed('"copied"');
-  await put("live/a", "1");
-  await put("live/b", "1");
-  await call(`${from}/v1/kv/live/a`, { method: "DELETE" });
-  await until("it is there", async () => (await read("live/b"))["value"] === "1");
-  await until("it is gone", async () => (await call(`${to}/v1/kv/live/a`)).status === 404);
+  await source.lease.leaseGrant({ TTL: 30n, ID: 78n });
+  await source.put("live/a", "1", 78n);
+  await source.kv.deleteRange({ key: bytes("app/a") });
+  await until("it is gone", async () => (await call(`${to}/v1/kv/app/a`)).status === 404);
+  const left = async () => (await target.lease.leaseTimeToLive({ ID: 78n })).TTL;
+  expect(await left()).toBeGreaterThan(30n);
   running.signal("SIGINT");
   const { code, stdout } = await running.ended;
   expect(code).toBe(0);
-  expect(stdout).toContain('{"compared":1,"differing":0}');
+  expect(stdout).toContain('{"compared":3,"differing":0}');
+  expect(await keysAt(target)).toEqual(await keysAt(source));
+  expect(await left()).toBeLessThanOrEqual(30n);
+});
+
+test("copies a new snapshot if the source compacts what it has not followed yet", async () => {
+  const running = new Running(importing("--follow"));
+  await running.printed('"copied"');
+  await source.kv.deleteRange({ key: bytes("app/b") });
+  running.signal("SIGSTOP");
+  await old.members[0]?.kill();
+  old.members[0]?.start();
+  await until("it serves", () => source.put("later", "1").catch(() => null));
+  await source.kv.deleteRange({ key: bytes("other") });
+  await source.kv.compact({ revision: await source.put("later", "2") });
+  running.signal("SIGCONT");
+  await until("it is there", async () => (await read("later"))["value"] === "2");
+  running.signal("SIGINT");
+  expect(await running.ended).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining("a new snapshot"),
+  });
+  expect(await keysAt(target)).toEqual(await keysAt(source));
 });
 
 test("says in one line that nobody is there", async () => {
-  const args = ["import", "etcd", "--from", "http://127.0.0.1:1", "-e", to];
-  const { code, stderr } = await quorate(args);
+  const { code, stderr } = await quorate(
+    importing("--from", "http://127.0.0.1:1", "--timeout", "100ms"),
+  );
   expect(code).toBe(3);
-  expect(stderr).toMatch(/^quorate: http:\/\/127\.0\.0\.1:1: \/v3\/kv\/range .+\n$/);
+  expect(stderr).toMatch(/^quorate: http:\/\/127\.0\.0\.1:1: .+\n$/);
 });

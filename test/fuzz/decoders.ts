@@ -1,5 +1,6 @@
 /** The test that feeds all decoders with damaged inputs. */
 import { expect, test } from "vitest";
+import { etcdTargets } from "./etcd-targets.ts";
 import { http2Targets } from "./http2-targets.ts";
 import { peerTargets } from "./peer-targets.ts";
 import { fuzzAll } from "./runner.ts";
@@ -9,7 +10,7 @@ const SEED = process.env["FUZZ_SEED"] ?? "ci";
 
 export function fuzzDecoders({ turns }: { readonly turns: number }): void {
   test(`${turns} batches of damaged inputs for each decoder`, () => {
-    const tallies = fuzzAll([...peerTargets, ...storageTargets, ...http2Targets], {
+    const tallies = fuzzAll([...peerTargets, ...storageTargets, ...http2Targets, ...etcdTargets], {
       seed: SEED,
       turns,
     });

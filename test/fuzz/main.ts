@@ -4,6 +4,7 @@
  * `node test/fuzz/main.ts --seed 7 --target messages`.
  */
 import { parseArgs } from "node:util";
+import { etcdTargets } from "./etcd-targets.ts";
 import { http2Targets } from "./http2-targets.ts";
 import { peerTargets } from "./peer-targets.ts";
 import { fuzzAll, type Tally } from "./runner.ts";
@@ -18,7 +19,7 @@ const { values } = parseArgs({
 });
 
 const REPORT_MS = 5_000;
-const all = [...peerTargets, ...storageTargets, ...http2Targets];
+const all = [...peerTargets, ...storageTargets, ...http2Targets, ...etcdTargets];
 const targets = all.filter(
   ({ name }) => values.target === undefined || name.startsWith(values.target),
 );

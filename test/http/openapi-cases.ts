@@ -187,6 +187,16 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
       body: { revision: 1 },
     },
   ],
+  importChanges: [
+    {
+      url: "/v1/admin/import",
+      status: 200,
+      body: { leases: [{ id: 4_242, ttl_ms: 60_000, left_ms: 60_000 }] },
+    },
+  ],
+  importUsers: [
+    { url: "/v1/admin/import/users", status: 200, body: { role: { name: "aW1wb3J0ZWQ=" } } },
+  ],
   hash: [
     { url: "/v1/admin/hash?consistency=stale", status: 200 },
     { url: "/v1/admin/hash?revision=2", status: 200, before: [put("/keys/a/")] },
@@ -342,6 +352,14 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: "/v1/admin/compact", status: 400, body: { revision: 99_999_999 } },
     { url: "/v1/admin/compact", status: 400, body: { revision: "2" } },
     { url: "/v1/admin/compact", status: 410, body: { revision: 1 } },
+  ],
+  importChanges: [{ url: "/v1/admin/import", status: 400, body: { revisions: [{ revision: 0 }] } }],
+  importUsers: [
+    {
+      url: "/v1/admin/import/users",
+      status: 400,
+      body: { user: { name: "YQ==", password_hash: "x" } },
+    },
   ],
   backup: [
     { url: "/v1/admin/backup?revision=1", status: 400 },

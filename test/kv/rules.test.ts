@@ -30,6 +30,8 @@ const FORMAT_1 = {
   txnRevisionsMax: 100_000,
   readKeyBytes: 128,
   counterBytes: 17,
+  importPartsMax: 5_000,
+  importedNumberMax: 2 ** 52,
   ttlLeaseIdMin: 2 ** 52,
   bumpMin: 1_000_000_000,
   versionBytes: 128,
@@ -109,6 +111,7 @@ const OTHER_NUMBERS = {
     "value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_SHARE",
   ],
   "they are local to a node": [
+    "auth/password-hash.ts: BCRYPT_COST_MAX BCRYPT_COST_MIN",
     "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",
     "result.ts: RESULT_BYTES",
     "txn-reader.ts: SEEK_STEPS",

@@ -1,6 +1,7 @@
 /** Changes of users, roles and tokens. `needs.ts` has checked the rights of the author before. */
 import type { KeyRange } from "../query.ts";
 import { FIXED } from "../rules.ts";
+import { lacksBcrypt, withBcrypt } from "./password-hash.ts";
 import { bytesOfToken, type NewToken } from "./tokens.ts";
 import {
   bytesOfGrant,
@@ -43,6 +44,13 @@ export type AuthChange =
   /** `passwordHash`: that of root, who is made if need be. Null: root must be there. */
   | { readonly type: "enable"; readonly passwordHash: string | null }
   | { readonly type: "disable" }
+  /** Adds a second hash of the same password, if the user still has `passwordHash`. */
+  | {
+      readonly type: "addBcrypt";
+      readonly user: string;
+      readonly passwordHash: string;
+      readonly bcrypt: string;
+    }
   | UserChange
   | RoleChange
   | TokenChange;
@@ -132,6 +140,14 @@ function changeToken(
 }
 
 function make(users: Users, change: Exclude<AuthChange, TokenChange>): Outcome {
+  if (change.type === "addBcrypt") {
+    const user = users.users.get(change.user);
+    if (user?.passwordHash === change.passwordHash && lacksBcrypt(change.passwordHash)) {
+      users.setUser({ ...user, passwordHash: withBcrypt(change.passwordHash, change.bcrypt) });
+    }
+    // Rights and tokens are as they were.
+    return "NO_CHANGE";
+  }
   if ("user" in change) return changeUser(users, change);
   if ("role" in change) return changeRole(users, change);
   if (change.type === "enable") return enable(users, change.passwordHash);

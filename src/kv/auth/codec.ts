@@ -43,6 +43,7 @@ export const changeCodec: Bytes<AuthChange> = variants({
   deleteToken: fields({ hash: text }),
   putUser: fields({ user: text, passwordHash, newRoles: maybe(list(text)) }),
   putRole: fields({ role: text, ...rights }),
+  addBcrypt: fields({ user: text, passwordHash: text, bcrypt: text }),
 });
 
 export const recordCodec: Bytes<UsersRecord> = variants({

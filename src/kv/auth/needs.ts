@@ -60,6 +60,8 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
       return yield* needsOfKeys(state, command.id);
     case "compact":
       return yield "operator";
+    case "import":
+      return yield "root";
     case "auth":
       return yield needOfChange(state.users, command.change);
     case "grant":
@@ -77,6 +79,7 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
 
 /** Users may have tokens for themselves. All else is for root. */
 function needOfChange({ tokens }: Users, change: AuthChange): Need {
+  if (change.type === "addBcrypt") return { user: change.user };
   if (!("hash" in change)) return "root";
   return {
     user: change.type === "addToken" ? change.user : (tokens.any(change.hash)?.user ?? ROOT),

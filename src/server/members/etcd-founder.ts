@@ -1,6 +1,7 @@
 /** Founds a cluster with the members of an etcd cluster, so that clients see the same ids. */
 import { distinctNodeId, nodeIdAt, nodeIdFor } from "../../cluster/member-names.ts";
 import { clusterKeeping, hexId } from "../../cluster/node-member-ids.ts";
+import type { EtcdCluster, EtcdMember } from "../../etcd-data/data-dir.ts";
 import { originIn } from "../../lib/node-url.ts";
 import { printable } from "../../lib/text.ts";
 import type { NodeIdentity } from "../../node/identity.ts";
@@ -10,20 +11,7 @@ import { asIndex, type Member } from "../../raft/types.ts";
 import { StartError } from "../lifetime.ts";
 import { newIncarnation } from "./local-identity.ts";
 
-export interface EtcdMember {
-  readonly id: bigint;
-  /** Empty: the member has never started. */
-  readonly name: string;
-  readonly peerUrls: readonly string[];
-  readonly clientUrls: readonly string[];
-  readonly isLearner: boolean;
-}
-
-export interface EtcdCluster {
-  readonly clusterId: bigint;
-  /** The member that gets the identity. */
-  readonly memberId: bigint;
-  readonly members: readonly EtcdMember[];
+export interface EtcdFounding extends Pick<EtcdCluster, "clusterId" | "memberId" | "members"> {
   /** Identifies the data. Members with different data refuse each other. */
   readonly beginning: string;
 }
@@ -36,7 +24,7 @@ export function etcdFounder({
   memberId,
   members,
   beginning,
-}: EtcdCluster): NodeIdentity {
+}: EtcdFounding): NodeIdentity {
   if (members.length > MEMBERS_MAX) {
     throw new StartError(`etcd has ${members.length} members: Quorate can have ${MEMBERS_MAX}`);
   }

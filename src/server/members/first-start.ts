@@ -138,6 +138,8 @@ function checkOwner(found: NodeIdentity, config: Config): void {
     );
   }
   if (found.joined || initialCluster === null || isToJoin(config)) return;
+  // The members of a converted cluster come from etcd's data.
+  if (keepsEtcdId(found.cluster)) return;
   // The node has not started yet, so its token can still be wrong.
   const hasToken =
     initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
@@ -278,7 +280,7 @@ function checkIsEmpty(disk: Disk, dataDir: string): void {
   if (foreign === null) return;
   const isOfEtcd = /(^|\/)member(\/|$)/.test(foreign);
   const shown = printable(foreign, PATH_CHARS_MAX);
-  const hint = isOfEtcd ? '. For data of etcd, see "Move from etcd" in docs/ETCD.md' : "";
+  const hint = isOfEtcd ? ". To convert the data of etcd, start with quorate etcd" : "";
   throw new StorageError(
     `${dataDir} holds ${shown}, but nothing that says it is Quorate's: ` +
       `choose an empty --data-dir${hint}`,

@@ -1,4 +1,4 @@
-/** Decodes the bytes of a backup, as Quorate's API or etcd's Snapshot call sent them. */
+/** Decodes the bytes of a backup, as Quorate's API or the Snapshot call of a release sent them. */
 import { createHash } from "node:crypto";
 import { KvStore } from "../../kv/store.ts";
 import { MalformedError } from "../../lib/bytes.ts";
@@ -10,7 +10,6 @@ import { StartError } from "../lifetime.ts";
 const OTHER_FILES: readonly (readonly [start: RegExp, advice: string])[] = [
   [/^1f8b08/, "compressed with gzip: pipe it through zcat into `quorate restore -`"],
   [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
-  [/^.{32}edda0ced/, "a snapshot of etcd: restore it in etcd, then use `quorate import etcd`"],
 ];
 
 /** Rejects with MalformedError if the bytes are damaged, and StartError if they are no backup. */
@@ -48,7 +47,7 @@ function refuseOtherFiles(first: Buffer, file: string): void {
 const BLOCK_BYTES = 512;
 const SHA256_BYTES = 32;
 
-/** What the Snapshot call appends: zeros up to a multiple of 512 bytes, and a SHA-256 of it all. */
+/** What that call appended: zeros up to a multiple of 512 bytes, and a SHA-256 of it all. */
 class EtcdTrailer {
   readonly #hash = createHash("sha256");
   #coveredBytes = 0;

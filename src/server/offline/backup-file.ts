@@ -1,39 +1,42 @@
 /** Finds and reads a backup: a file, standard input, or what `--backup-to` has kept. */
 import { createReadStream, existsSync, statSync } from "node:fs";
 import type { Readable } from "node:stream";
-import type { KvStore } from "../../kv/store.ts";
-import { MalformedError } from "../../lib/bytes.ts";
-import type { SnapshotMeta } from "../../raft/types.ts";
+import { isBolt, Meta } from "../../etcd-data/bolt-format.ts";
+import { openFile, spool } from "../../etcd-data/files.ts";
+import { UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { MalformedError, NewerError } from "../../lib/bytes.ts";
 import { reason } from "../../storage/node-files.ts";
 import { SLICE_BYTES } from "../../storage/snapshot-files.ts";
 import { isS3, openTarget } from "../backup/open-target.ts";
 import { clusterOf, type StoredBackup } from "../backup/target.ts";
 import { StartError } from "../lifetime.ts";
 import { decodeBackup } from "./backup-bytes.ts";
+import type { BackupContent, ReadOptions } from "./backup-content.ts";
+import { readEtcdBackup } from "./etcd-backup.ts";
 
 /** The names of backups have the time of the machine that made them. */
 const CLOCKS_DIFFER_MS = 60_000;
 
-export interface BackupContent {
-  /** The file that was read, which a target may have chosen. */
-  readonly file: string;
-  /** The position in the log of the old cluster, and its members. */
-  readonly meta: SnapshotMeta;
-  readonly store: KvStore;
-}
-
 /**
- * Reads a file, or the newest backup in a folder or in S3, into memory, and checks it. Rejects with
- * StartError if it cannot be read, or is damaged.
+ * Reads a file, or the newest backup in a folder or in S3, and checks it. It may be a snapshot of
+ * etcd. Rejects with StartError if it cannot be read, or is damaged.
  */
-export async function readBackup(from: string): Promise<BackupContent> {
+export async function readBackup(from: string, options: ReadOptions = {}): Promise<BackupContent> {
   let file = from;
   try {
     const found = await open(from);
     file = found.file;
-    return { file, ...(await decodeBackup(found.bytes, file)) };
+    const { start, pieces } = await peek(found.bytes);
+    if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file)) };
+    // A database is not read in order, so a stream is copied first.
+    if (found.isFile) found.bytes.destroy();
+    const source = found.isFile ? openFile(from) : await spool(pieces);
+    return { file, ...(await readEtcdBackup(source, options)) };
   } catch (cause) {
     if (cause instanceof StartError) throw cause;
+    if (cause instanceof UnsupportedError || cause instanceof NewerError) {
+      throw new StartError(`cannot restore ${file}: ${cause.message}`, { cause });
+    }
     if (!(cause instanceof MalformedError)) {
       throw new StartError(`cannot read ${file}: ${reason(cause)}`, { cause });
     }
@@ -48,6 +51,28 @@ export async function readBackup(from: string): Promise<BackupContent> {
 interface Source {
   readonly file: string;
   readonly bytes: Readable;
+  /** It is a regular file, which can be read at any offset. */
+  readonly isFile?: boolean;
+}
+
+/** The first bytes of a stream, and all of its pieces. */
+async function peek(stream: Readable): Promise<{ start: Buffer; pieces: AsyncIterable<Buffer> }> {
+  const rest: AsyncIterableIterator<Buffer> = stream[Symbol.asyncIterator]();
+  let start = Buffer.alloc(0);
+  while (start.length < Meta.end) {
+    const next = await rest.next();
+    if (next.done === true) break;
+    start = Buffer.concat([start, next.value]);
+  }
+  async function* pieces() {
+    try {
+      yield start;
+      yield* rest;
+    } finally {
+      stream.destroy();
+    }
+  }
+  return { start, pieces: pieces() };
 }
 
 async function open(from: string): Promise<Source> {
@@ -56,8 +81,10 @@ async function open(from: string): Promise<Source> {
     return { file: "standard input", bytes: process.stdin };
   }
   const isPlace = isS3(from) || statSync(from).isDirectory();
-  if (!isPlace)
-    return { file: from, bytes: createReadStream(from, { highWaterMark: SLICE_BYTES }) };
+  if (!isPlace) {
+    const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
+    return { file: from, bytes, isFile: statSync(from).isFile() };
+  }
   const target = await openTarget(from);
   const stored = await target.list();
   const newest = newestOf(stored);

@@ -1,5 +1,9 @@
 /** `quorate restore`: makes the members of a new cluster from a backup, one after the other. */
 import type { Command } from "commander";
+import { Output } from "../../cli/output.ts";
+import { Progress } from "../../cli/progress.ts";
+import { warn } from "../../cli/session.ts";
+import { size } from "../../cli/units.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config.ts";
 import { offline } from "./offline-command.ts";
 import type { RestoreOptions } from "./restore.ts";
@@ -8,9 +12,13 @@ const NOTES = `
 Of a folder or s3://bucket/prefix, as in --backup-to, the newest backup is taken.
 Every member is restored from the same file, with the same --initial-cluster, and into a data
 directory of its own that is empty. Only then start them, with the same settings.
+The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
+revisions and versions. If the cluster was not written to after the backup, as in a move from etcd,
+--keep-revisions keeps the history too.
 
 Examples:
   zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
+  quorate restore etcd-snapshot.db --keep-revisions --name n1 --data-dir n1
   quorate restore monday.backup --name n1 --data-dir n1 \\
     --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
 
@@ -18,7 +26,10 @@ export function addRestoreCommand(program: Command): void {
   const command = program
     .command("restore")
     .description("Make the data directory of a member of a new cluster out of a backup.")
-    .argument("<file>", "a backup, a place of --backup-to, or - for standard input");
+    .argument(
+      "<file>",
+      "a backup, a snapshot of etcd, a place of --backup-to, or - for standard input",
+    );
   addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
     .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
     .addHelpText("after", NOTES)
@@ -32,7 +43,15 @@ function restoreAndPrint(from: string, config: Config, options: RestoreOptions):
     // Imported here, as the other commands start faster without it.
     const { restore } = await import("./restore.ts");
     const { name, dataDir } = config;
-    const restored = await restore(from, config, options);
+    const progress = new Progress(new Output(process.stderr));
+    const restored = await restore(from, config, {
+      ...options,
+      onProgress: (done, bytes) => progress.show(`${size(bytes)} ${done}`),
+      onWarning(line) {
+        progress.end();
+        warn(line);
+      },
+    }).finally(() => progress.end());
     const { file, cluster, revision, compactRevision, keys, index } = restored;
     output.say(
       `${dataDir} holds node ${name} of a new cluster: revision ${revision}, ${keys} keys.\n` +

@@ -1,16 +1,15 @@
 /** Makes the data directory of one member of a new cluster from a backup. */
 import { encodeCommand } from "../../kv/command.ts";
-import { writeIdentity } from "../../node/identity.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
-import { openStorage } from "../../storage/open.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import type { Config } from "../config.ts";
-import { SEGMENT_BYTES_MAX } from "../limits.ts";
 import { founder, withToken } from "../members/first-start.ts";
+import type { BackupContent, ReadOptions } from "./backup-content.ts";
 import { readBackup } from "./backup-file.ts";
-import { durable, withDisk } from "./offline-disk.ts";
+import { writeFirstState } from "./first-state.ts";
+import { withDisk } from "./offline-disk.ts";
 
 /** The state of a restored member. */
 export interface Restored {
@@ -24,7 +23,7 @@ export interface Restored {
   readonly index: number;
 }
 
-export interface RestoreOptions {
+export interface RestoreOptions extends ReadOptions {
   /** Continue from the revision of the backup, with its history, instead of bumping it. */
   readonly keepRevisions?: boolean;
 }
@@ -41,15 +40,26 @@ const REVISION_EPOCH_MS = Date.UTC(2025, 0, 1);
  * log, and it never matches the log of a node that started without data. Cluster time continues
  * from the backup, so leases have as much time left as they had then.
  *
- * The identity is written last: no node starts in an unfinished directory. Throws StartError if the
- * backup is damaged, and StorageError if the directory cannot be used.
+ * Throws StartError if the backup is damaged, and StorageError if the directory cannot be used.
  */
 export async function restore(
   from: string,
   config: Pick<Config, "name" | "dataDir" | "peerUrl" | "initialCluster" | "initialClusterToken">,
-  { keepRevisions = false }: RestoreOptions = {},
+  options: RestoreOptions = {},
 ): Promise<Restored> {
-  const { file, meta: backedUp, store } = await readBackup(from);
+  const backup = await readBackup(from, options);
+  try {
+    return await restoreFrom(backup, config, options);
+  } finally {
+    backup.close?.();
+  }
+}
+
+async function restoreFrom(
+  { file, meta: backedUp, store }: BackupContent,
+  config: Parameters<typeof restore>[1],
+  { keepRevisions = false, onProgress }: RestoreOptions,
+): Promise<Restored> {
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
@@ -61,22 +71,16 @@ export async function restore(
   const meta = { ...backedUp, configuration: identity.bootstrap };
   await withDisk(config.dataDir, async (disk) => {
     checkIsEmpty(disk, config.dataDir);
-    const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
-    const frozen = store.freeze();
-    const snapshot = await new Promise((resolve) => {
-      storage.snapshots.save({ meta, chunks: frozen.chunks() }, resolve);
-    });
-    frozen.release();
-    if (snapshot === null) {
-      throw new StorageError(
-        `the disk of ${config.dataDir} has no space for the backup: make room, and begin again`,
-      );
-    }
     const log = keepRevisions
       ? { hardState: { term: meta.term, vote: null }, entries: [] }
       : firstLog(meta, { name, members: [...founders.keys()] }, store.revision);
-    await durable((done) => storage.wal.write({ number: 0, reset: meta, ...log }, done));
-    await durable((done) => writeIdentity(disk, identity, done));
+    await writeFirstState(disk, config.dataDir, {
+      identity,
+      position: meta,
+      chunks: store.freeze().chunks(),
+      log,
+      onProgress: (bytes) => onProgress?.("written", bytes),
+    });
   });
   const { revision, compactRevision, liveKeys: keys } = store;
   return { file, cluster: identity.cluster, revision, compactRevision, keys, index: meta.index };

@@ -1,4 +1,5 @@
 /** Finds out who sends a request: by a token, a password, or a certificate. */
+import { lacksBcrypt } from "../../kv/auth/password-hash.ts";
 import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
@@ -8,7 +9,7 @@ import { TIMEOUT_DEFAULT_MS } from "../../request/limits.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Freshness } from "../../cluster/read-barrier.ts";
 import { byteName } from "./names.ts";
-import { hashToken } from "./node-secrets.ts";
+import { hashForEtcd, hashToken } from "./node-secrets.ts";
 import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
 import { type Proof, RememberedProofs } from "./remembered.ts";
@@ -46,11 +47,15 @@ export interface AuthenticatorDeps {
   readonly writer: Pick<Writer, "propose">;
 }
 
+/** The sign-in waits for this write, and must not time out because of it. */
+const REHASH_TIMEOUT_MS = 1_000;
+
 export class Authenticator {
   readonly #deps: AuthenticatorDeps;
   readonly #passwords: Passwords;
   readonly #remembered: RememberedProofs;
   readonly #renewing = new Set<string>();
+  readonly #rehashing = new Set<string>();
 
   constructor(deps: AuthenticatorDeps) {
     this.#deps = deps;
@@ -111,8 +116,28 @@ export class Authenticator {
     const isRight =
       isKnown || (await this.#passwords.check({ user, password: given.password }, hash, client));
     this.#deps.permissions.recordSignIn({ author, client }, isRight ? "ok" : "WRONG_PASSWORD");
+    if (isRight && lacksBcrypt(hash)) await this.#addBcrypt(author, given.password, hash);
     if (isRight) return isKnown ? author : this.#remembered.add(proof, author);
     throw new ServiceError("WRONG_PASSWORD", "the user or the password is wrong");
+  }
+
+  /** A password that an earlier release has stored gets the hash that snapshots for etcd need. */
+  async #addBcrypt(author: Author, password: string, passwordHash: string): Promise<void> {
+    const { store, writer, clock } = this.#deps;
+    const { user } = author;
+    if (store.format < 3 || this.#rehashing.has(user)) return;
+    this.#rehashing.add(user);
+    try {
+      const bcrypt = await hashForEtcd(password);
+      const { deadline, client } = callWithin(REHASH_TIMEOUT_MS, clock);
+      const change = { type: "addBcrypt", user, passwordHash, bcrypt } as const;
+      await writer.propose({ type: "auth", change }, { author, client }, deadline);
+    } catch (error) {
+      // The next sign-in tries again.
+      if (!(error instanceof ServiceError)) throw error;
+    } finally {
+      this.#rehashing.delete(user);
+    }
   }
 
   /** The name as a byte string, and the hash of the password; null: there is none. */

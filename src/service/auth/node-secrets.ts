@@ -1,11 +1,17 @@
 /** Passwords and tokens as hashes, which do not tell what they are of. */
 import { hash, randomBytes, scrypt, timingSafeEqual } from "node:crypto";
+import { bcryptCostOf, withBcrypt } from "../../kv/auth/password-hash.ts";
+import { bcrypt } from "./node-bcrypt.ts";
 
 /**
  * One hash takes some 50 ms of processor time and 16 MiB, so that to guess passwords is expensive
  * (RFC 7914). It runs on a thread of its own.
  */
 const COST = { N: 2 ** 14, r: 8, p: 1 } as const;
+/** etcd's default. */
+const BCRYPT_COST = 10;
+/** The version, the cost and the salt. */
+const BCRYPT_SALT_CHARS = 29;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 /**
@@ -30,15 +36,26 @@ function derive(password: string, salt: Uint8Array): Promise<Buffer> {
   });
 }
 
-/** `scrypt$salt$hash`, both in base64url. */
+/** See kv/auth/password-hash.ts. The salt and the hash of scrypt are in base64url. */
 export async function hashPassword(password: string): Promise<string> {
   const salt = randomBytes(SALT_BYTES);
-  const derived = await derive(password, salt);
-  return [SCHEME, salt.toString("base64url"), derived.toString("base64url")].join("$");
+  const [derived, forEtcd] = await Promise.all([derive(password, salt), hashForEtcd(password)]);
+  const own = [SCHEME, salt.toString("base64url"), derived.toString("base64url")].join("$");
+  return withBcrypt(own, forEtcd);
 }
 
-/** `known`: what `hashPassword` has made. Null: there is no such user. */
+/** As in etcd, the password is not normalized, and only its first 72 bytes count. */
+export function hashForEtcd(password: string): Promise<string> {
+  return bcrypt(password, BCRYPT_COST);
+}
+
+/** `known`: what `hashPassword` or etcd has made. Null: there is no such user. */
 export async function isPassword(password: string, known: string | null): Promise<boolean> {
+  if (known !== null && bcryptCostOf(known) !== null) {
+    const salt = known.slice(0, BCRYPT_SALT_CHARS);
+    const found = await bcrypt(password.slice(0, PASSWORD_CHARS_MAX), salt);
+    return timingSafeEqual(Buffer.from(found), Buffer.from(known));
+  }
   const [, salt = "", expected = ""] = known?.split("$") ?? [];
   const wanted =
     known === null

@@ -177,6 +177,16 @@ export class UserAdmin {
     return found;
   }
 
+  /** The user and the role of these names, which are byte strings. Only root may see them. */
+  find(
+    names: { readonly user: string; readonly role: string },
+    call: Call,
+  ): Promise<{ readonly user: User | undefined; readonly role: Role | undefined }> {
+    return this.#read("root", call, ({ users, roles }) => {
+      return { user: users.get(names.user), role: roles.get(names.role) };
+    });
+  }
+
   /** All users or roles, in the order of their names. Only root may see them. */
   async list<Item extends { readonly name: string }>(
     call: Call,

@@ -175,8 +175,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: keyspace,
-        from: "version: (live?.version ?? 0) + 1,",
-        to: "version: (live?.version ?? newest?.prev?.version ?? 0) + 1,",
+        from: "(live?.version ?? 0) + 1,",
+        to: "(live?.version ?? newest?.prev?.version ?? 0) + 1,",
       },
     ],
     tests: ["test/kv"],

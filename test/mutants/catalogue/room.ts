@@ -10,7 +10,7 @@ export const room: readonly Mutation[] = [
     breaks: "A backup that a disk has no space for is said to be restored there.",
     edits: [
       {
-        file: "src/server/offline/restore.ts",
+        file: "src/server/offline/first-state.ts",
         from: "if (snapshot === null) {",
         to: "if (snapshot === undefined) {",
       },

@@ -58,8 +58,8 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: leases,
-        from: "const deadline = Math.max(lease.deadline, deadlineAfter(time, lease.ttlMs));",
-        to: "const deadline = Math.max(lease.deadline, time - lease.ttlMs);",
+        from: "Math.max(lease.deadline, deadlineAfter(time, lease.ttlMs))",
+        to: "Math.max(lease.deadline, time - lease.ttlMs)",
       },
     ],
     tests: ["test/kv"],

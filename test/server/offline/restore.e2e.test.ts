@@ -124,7 +124,7 @@ test("with kept revisions, the log is empty and the cluster is another one", asy
   expect(cluster).not.toBe((await restore(backup.file, configOf("n2"))).cluster);
 });
 
-/** The backup as `etcdctl snapshot save` writes it. */
+/** The backup as `etcdctl snapshot save` got it from earlier releases. */
 function withChecksum(bytes: Buffer): Buffer {
   const padded = Buffer.concat([bytes], Math.ceil(bytes.length / 512) * 512);
   return Buffer.concat([padded, createHash("sha256").update(padded).digest()]);
@@ -151,7 +151,6 @@ test("only etcd's padding and checksum may follow a backup", async () => {
 test.for([
   ["compressed with gzip", gzipSync("anything")],
   ["JSON", Buffer.from('{"result":{"blob":"UVNOUA=="}}')],
-  ["a snapshot of etcd", Buffer.from(`${"00".repeat(16)}edda0ced02000000`, "hex")],
 ] as const)("a file that is %s is named as such", async ([kind, bytes]) => {
   writeFileSync(backup.file, bytes);
   await expect(readBackup(backup.file)).rejects.toThrow(`${backup.file} is ${kind}`);

@@ -1,0 +1,115 @@
+/** Sends changes to the cluster in order: many revisions in one request, and each one whole. */
+import { Buffer } from "node:buffer";
+import type { KeyRecord } from "../../etcd-data/records.ts";
+import { IMPORT_PARTS_MAX } from "../../kv/import.ts";
+import { keyAfter } from "../../kv/key.ts";
+import { type HeldLeases, leaseJson } from "./leases.ts";
+import type { Target } from "./target.ts";
+
+const MIB = 1024 * 1024;
+/** In base64 it fits into a request of 8 MiB. */
+export const VALUE_BYTES_MAX = 5 * MIB;
+/** Other clients of the cluster should not wait for long. */
+const BATCH = { changes: 500, bytes: MIB } as const;
+/** A revision that is larger becomes several. */
+const REQUEST = { changes: IMPORT_PARTS_MAX, bytes: 5.5 * MIB } as const;
+/** The JSON of a change and its lease, besides key and value. */
+const CHANGE_BYTES = 160;
+
+export class Batches {
+  readonly #target: Target;
+  readonly #leases: HeldLeases;
+  /** The changes of the revision that is not complete yet. */
+  #open: KeyRecord[] = [];
+  /** Whole revisions for the next request. */
+  #waiting: (readonly KeyRecord[])[] = [];
+  #size = { changes: 0, bytes: 0 };
+  #sending: Promise<void> = Promise.resolve();
+
+  constructor(target: Target, leases: HeldLeases) {
+    this.#target = target;
+    this.#leases = leases;
+  }
+
+  /** Its lease must be held. */
+  async add(change: KeyRecord): Promise<void> {
+    if (this.#open[0]?.modRevision !== change.modRevision) await this.endRevision();
+    this.#open.push(change);
+  }
+
+  /** Takes note that the last revision is complete. Waits only if a request is full. */
+  async endRevision(): Promise<void> {
+    const changes = this.#open;
+    this.#open = [];
+    if (changes.length > REQUEST.changes && (await this.#deleteAsRange(changes))) return;
+    for (const { part, bytes } of partsOf(changes)) {
+      const isFull =
+        this.#size.changes + part.length > BATCH.changes || this.#size.bytes + bytes > BATCH.bytes;
+      if (isFull) await this.flush();
+      this.#waiting.push(part);
+      this.#size = { changes: this.#size.changes + part.length, bytes: this.#size.bytes + bytes };
+    }
+  }
+
+  /** Resolves when all complete revisions are applied. After a failure, every call rejects. */
+  flush(): Promise<void> {
+    this.#sending = this.#sending.then(() => this.#send());
+    return this.#sending;
+  }
+
+  async #send(): Promise<void> {
+    const waiting = this.#waiting;
+    if (waiting.length === 0) return;
+    this.#waiting = [];
+    this.#size = { changes: 0, bytes: 0 };
+    const ids = new Set(waiting.flat().map(({ lease }) => lease));
+    ids.delete(0);
+    await this.#target.import({
+      leases: [...ids].map((id) => this.#leases.describe(id)),
+      revisions: waiting.map((part) => ({
+        revision: part[0]?.modRevision,
+        changes: part.map(jsonOf),
+      })),
+    });
+  }
+
+  /** Resolves to false if the changes are not the deletion of all keys of a range. */
+  async #deleteAsRange(changes: readonly KeyRecord[]): Promise<boolean> {
+    if (changes.some(({ value }) => value !== null)) return false;
+    const keys = changes.map(({ key }) => key).toSorted();
+    const [first, last] = [keys[0], keys.at(-1)];
+    if (first === undefined || last === undefined) return false;
+    await this.flush();
+    if ((await this.#target.count(first, keyAfter(last))) !== keys.length) return false;
+    const change = { delete: { key: btoa(first), end: btoa(keyAfter(last)) } };
+    await this.#target.import({
+      revisions: [{ revision: changes[0]?.modRevision, changes: [change] }],
+    });
+    return true;
+  }
+}
+
+function* partsOf(changes: readonly KeyRecord[]): Generator<{ part: KeyRecord[]; bytes: number }> {
+  let next: { part: KeyRecord[]; bytes: number } = { part: [], bytes: 0 };
+  for (const change of changes) {
+    const bytes = CHANGE_BYTES + change.key.length + (change.value?.length ?? 0);
+    if (next.part.length === REQUEST.changes || next.bytes + bytes > REQUEST.bytes) {
+      yield next;
+      next = { part: [], bytes: 0 };
+    }
+    next.part.push(change);
+    next.bytes += bytes;
+  }
+  if (next.part.length > 0) yield next;
+}
+
+function jsonOf({ key, value, version, createRevision, lease }: KeyRecord): object {
+  if (value === null) return { delete: { key: btoa(key) } };
+  return {
+    key: btoa(key),
+    value: Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64"),
+    version,
+    create_revision: createRevision,
+    ...(lease !== 0 && { lease: leaseJson(lease) }),
+  };
+}

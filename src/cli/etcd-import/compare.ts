@@ -1,0 +1,78 @@
+/** Compares the keys of etcd at one revision with those of the cluster. */
+import { Buffer } from "node:buffer";
+import { createClient } from "@connectrpc/connect";
+import { type KeyValue, KV } from "../../etcd/proto/etcd_pb.ts";
+import { byteString } from "../../lib/bytes.ts";
+import { rangeOf } from "../etcd-gateway.ts";
+import type { Source } from "./source.ts";
+import type { Target } from "./target.ts";
+
+export interface Comparison {
+  /** How many keys etcd has. */
+  compared: number;
+  /** Keys that one side lacks, or that have another value, version or creation revision. */
+  differing: number;
+  /** The first of these, as byte strings. */
+  readonly examples: string[];
+  /** Keys that are equal but for a later modification revision in the cluster. */
+  raised: number;
+}
+
+const EXAMPLES_MAX = 10;
+const PAGE_BYTES = 8 * 1024 * 1024;
+/** The number of keys in a page starts low, and grows while the pages are small. */
+const PAGE_KEYS = { first: 16, max: 10_000, growth: 4 } as const;
+const PAGE_TIMEOUT_MS = 60_000;
+
+/** Rejects with CompactedError if etcd compacts the revision meanwhile. */
+export async function compare(
+  { source, target }: { readonly source: Source; readonly target: Target },
+  prefix: string,
+  revision: number,
+): Promise<Comparison> {
+  const result: Comparison = { compared: 0, differing: 0, examples: [], raised: 0 };
+  const differs = (key: string) => {
+    if (result.differing++ < EXAMPLES_MAX) result.examples.push(key);
+  };
+  const own = target.keys(prefix);
+  let next = (await own.next()).value;
+  for await (const theirs of keysOf(source, prefix, revision)) {
+    const key = byteString(theirs.key);
+    result.compared++;
+    for (; next !== undefined && next.key < key; next = (await own.next()).value) differs(next.key);
+    if (next?.key !== key) {
+      differs(key);
+      continue;
+    }
+    const isSame =
+      next.version === Number(theirs.version) &&
+      next.createRevision === Number(theirs.createRevision) &&
+      Buffer.compare(next.value, theirs.value) === 0;
+    if (!isSame) differs(key);
+    else if (next.modRevision !== Number(theirs.modRevision)) result.raised++;
+    next = (await own.next()).value;
+  }
+  for (; next !== undefined; next = (await own.next()).value) differs(next.key);
+  return result;
+}
+
+async function* keysOf(source: Source, prefix: string, revision: number): AsyncGenerator<KeyValue> {
+  const range = rangeOf(prefix);
+  const rangeEnd = Buffer.from(range.range_end, "base64");
+  let key = Buffer.from(range.key, "base64");
+  for (let limit: number = PAGE_KEYS.first; ; ) {
+    const request = { key, rangeEnd, limit: BigInt(limit), revision: BigInt(revision) };
+    const { kvs, more } = await source.call((transport, options) => {
+      return createClient(KV, transport).range(request, { ...options, timeoutMs: PAGE_TIMEOUT_MS });
+    });
+    yield* kvs;
+    const last = kvs.at(-1);
+    if (!more || last === undefined) return;
+    key = Buffer.concat([last.key, Buffer.of(0)]);
+    const bytes = kvs.reduce((sum, each) => sum + each.key.length + each.value.length, 0);
+    limit = Math.min(
+      PAGE_KEYS.max,
+      Math.ceil(limit * Math.min(PAGE_KEYS.growth, PAGE_BYTES / bytes)),
+    );
+  }
+}

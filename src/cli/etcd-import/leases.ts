@@ -1,0 +1,100 @@
+/**
+ * Keeps the imported leases from expiring. Their owners renew them in etcd, so only etcd may decide
+ * when their keys are deleted.
+ */
+import { createClient } from "@connectrpc/connect";
+import type { LeaseRecord } from "../../etcd-data/records.ts";
+import { Lease } from "../../etcd/proto/etcd_pb.ts";
+import type { LeaseId } from "../../kv/version.ts";
+import { uint64Of } from "../../lib/bytes.ts";
+import type { Source } from "./source.ts";
+import type { Target } from "./target.ts";
+
+/** The leases outlive an import that is killed by so long. */
+const HOLD_MS = 60_000;
+export const RENEW_MS = HOLD_MS / 4;
+/** For a lease that has expired in etcd: the deletion of its keys follows. */
+const EXPIRED_TTL_MS = 2_000;
+const LEASES_PER_REQUEST = 1_000;
+
+/** In JSON, a large id is a text. */
+export function leaseJson(id: LeaseId): number | string {
+  return typeof id === "number" ? id : String(id);
+}
+
+export class HeldLeases {
+  readonly #source: Source;
+  readonly #target: Target;
+  /** Their TTLs. */
+  readonly #held = new Map<LeaseId, number>();
+  /** For those that etcd no longer has: a revision by which their keys were deleted. */
+  readonly #goneAt = new Map<LeaseId, number>();
+
+  constructor(source: Source, target: Target) {
+    this.#source = source;
+    this.#target = target;
+  }
+
+  /** `known`: the leases of a snapshot. Without it, etcd is asked. */
+  async hold(id: LeaseId, known?: ReadonlyMap<LeaseId, LeaseRecord>): Promise<void> {
+    if (id === 0 || this.#held.has(id)) return;
+    const ttlMs = known === undefined ? await this.#ttlMsOf(id) : known.get(id)?.ttlMs;
+    this.#held.set(id, ttlMs || EXPIRED_TTL_MS);
+  }
+
+  /** For an import request. */
+  describe(id: LeaseId, holdMs = HOLD_MS): object {
+    const ttlMs = this.#held.get(id) ?? EXPIRED_TTL_MS;
+    return { id: leaseJson(id), ttl_ms: ttlMs, left_ms: Math.max(ttlMs, holdMs) };
+  }
+
+  renew(): Promise<void> {
+    return this.#send(HOLD_MS);
+  }
+
+  /** From now on each lease expires after its TTL, unless its owner renews it in Quorate. */
+  release(): Promise<void> {
+    return this.#send(0);
+  }
+
+  /**
+   * Stops holding the leases that etcd no longer has. `imported`: the last revision that is copied.
+   * `takesAll`: also holds those without keys, which their owners may be about to use.
+   */
+  async update({ imported, takesAll }: { imported: number; takesAll: boolean }): Promise<void> {
+    const held = [...this.#held.keys()];
+    const { header, leases } = await this.#source.call((transport, options) => {
+      return createClient(Lease, transport).leaseLeases({}, options);
+    });
+    const revision = Number(header?.revision ?? 0);
+    // The list comes from one member, which may lag.
+    if (revision < imported) return;
+    const present = new Set(leases.map(({ ID }) => uint64Of(BigInt.asUintN(64, ID))));
+    for (const id of held) {
+      const goneAt = this.#goneAt.get(id) ?? revision;
+      this.#goneAt.delete(id);
+      if (present.has(id)) continue;
+      if (goneAt <= imported) this.#held.delete(id);
+      else this.#goneAt.set(id, goneAt);
+    }
+    if (takesAll) for (const id of present) await this.hold(id);
+  }
+
+  async #ttlMsOf(id: LeaseId): Promise<number> {
+    const { grantedTTL } = await this.#source.call((transport, options) => {
+      return createClient(Lease, transport).leaseTimeToLive(
+        { ID: BigInt.asIntN(64, BigInt(id)) },
+        options,
+      );
+    });
+    return Math.max(0, Number(grantedTTL)) * 1_000;
+  }
+
+  async #send(holdMs: number): Promise<void> {
+    const ids = [...this.#held.keys()];
+    for (let at = 0; at < ids.length; at += LEASES_PER_REQUEST) {
+      const some = ids.slice(at, at + LEASES_PER_REQUEST);
+      await this.#target.import({ leases: some.map((id) => this.describe(id, holdMs)) });
+    }
+  }
+}

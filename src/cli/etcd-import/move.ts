@@ -1,0 +1,370 @@
+/**
+ * The steps of an import. A snapshot gives the exact state of etcd at one revision, and a watch
+ * from the next revision gives the rest. If etcd compacts what the watch needs, a new snapshot is
+ * copied.
+ */
+import { Buffer } from "node:buffer";
+import { Code, ConnectError, createClient } from "@connectrpc/connect";
+import { QuorateError } from "../../client/error.ts";
+import type { AuthData } from "../../etcd-data/auth-records.ts";
+import { isBolt, Meta } from "../../etcd-data/bolt-format.ts";
+import type { EtcdDatabase } from "../../etcd-data/database.ts";
+import { inSlices, readSnapshot } from "../../etcd-data/files.ts";
+import { checkSize } from "../../etcd-data/key-scan.ts";
+import { Obstacles, quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
+import type { KeyRecord } from "../../etcd-data/records.ts";
+import { Auth, type Event, Event_EventType, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
+import { type Key, keyOf } from "../../kv/key.ts";
+import { MalformedError, uint64Of } from "../../lib/bytes.ts";
+import { CommandError, EXIT, interruptible } from "../exit.ts";
+import { Output } from "../output.ts";
+import { Progress } from "../progress.ts";
+import type { Session } from "../session.ts";
+import { counted, size } from "../units.ts";
+import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
+import { type Comparison, compare } from "./compare.ts";
+import { HeldLeases, RENEW_MS } from "./leases.ts";
+import { planOf } from "./plan.ts";
+import { CompactedError, Source, type SourceOptions } from "./source.ts";
+import { Target } from "./target.ts";
+import { copyUsers } from "./users.ts";
+
+export interface MoveOptions extends Omit<SourceOptions, "warn"> {
+  readonly prefix: string;
+  readonly follows: boolean;
+  /** Whether keys that did not come from etcd may be deleted. */
+  readonly deletesExtra: boolean;
+}
+
+/** Once both sides have responded, an outage may last so long. While following, any time. */
+const PATIENCE_MS = 60_000;
+/** Of snapshots from a member that lags, and of comparisons that a compaction interrupts. */
+const ATTEMPTS_MAX = 5;
+const NEVER = new AbortController().signal;
+
+/** Rejects with CommandError, QuorateError or Interrupted. */
+export async function importEtcd(session: Session, options: MoveOptions): Promise<void> {
+  const move = new Move(session, options);
+  try {
+    await interruptible((signal) => move.start(signal));
+    await move.finish();
+  } catch (error) {
+    if (!(error instanceof UnsupportedError || error instanceof MalformedError)) throw error;
+    const what = error instanceof MalformedError ? "its snapshot is damaged: " : "";
+    throw new CommandError(`cannot import from etcd: ${what}${error.message}`, EXIT.failed);
+  } finally {
+    await move.close();
+  }
+}
+
+class Move {
+  readonly #output: Output;
+  readonly #options: MoveOptions;
+  readonly #source: Source;
+  readonly #target: Target;
+  readonly #leases: HeldLeases;
+  readonly #batches: Batches;
+  readonly #progress = new Progress(new Output(process.stderr));
+  readonly #warn: (text: string) => void;
+  readonly #isWanted: (key: Key) => boolean;
+  /** The last revision of etcd that was passed on; 0: none yet. */
+  #revision = 0;
+  /** The users that were copied. */
+  #auth: AuthData | null = null;
+  /** The user in the cluster, unless that is the one of --from-user. */
+  #spared: string | null = null;
+  #timer: NodeJS.Timeout | undefined;
+  #renewing: Promise<unknown> | null = null;
+  #isUpdating = false;
+
+  constructor({ access, output, warn }: Session, options: MoveOptions) {
+    this.#output = output;
+    this.#options = options;
+    this.#warn = (text) => {
+      this.#progress.end();
+      warn(text);
+    };
+    const prefix = Buffer.from(options.prefix).toString("latin1");
+    this.#isWanted = (key) => key.startsWith(prefix);
+    this.#source = new Source({ ...options, warn: this.#warn });
+    this.#target = new Target(access);
+    this.#leases = new HeldLeases(this.#source, this.#target);
+    this.#batches = new Batches(this.#target, this.#leases);
+  }
+
+  /** Copies, and then follows until the signal fires, if that is wanted. */
+  async start(signal: AbortSignal): Promise<void> {
+    await this.#source.revision(signal);
+    await this.#signIn();
+    this.#setPatience(PATIENCE_MS);
+    this.#timer = setInterval(() => this.#renewLeases(), RENEW_MS);
+    const copied = await this.#copy(signal);
+    const revision = this.#revision;
+    this.#output.say(`copied ${copied} keys of revision ${revision}`, { copied, revision });
+    signal.throwIfAborted();
+    if (!this.#options.follows) return;
+    this.#warn(`following from revision ${revision} on; Ctrl-C ends it, and compares both sides`);
+    this.#setPatience(Number.POSITIVE_INFINITY);
+    signal.addEventListener("abort", () => this.#setPatience(PATIENCE_MS));
+    try {
+      await this.#follow(Number.POSITIVE_INFINITY, signal);
+    } catch (error) {
+      if (error !== signal.reason) throw error;
+    }
+  }
+
+  /** Catches up, compares both sides, and hands the leases over. */
+  async finish(): Promise<void> {
+    this.#setPatience(PATIENCE_MS);
+    const { compared, differing, examples, raised } = await this.#compare();
+    const isWhole = this.#options.prefix === "";
+    // With a prefix etcd may go on serving others, so its clients may have seen a later revision.
+    await this.#raiseTo(isWhole ? this.#revision : (await this.#source.revision()) + 1);
+    await this.#updateUsers();
+    await this.#leases.update({ imported: this.#revision, takesAll: isWhole });
+    await this.#stopRenewing();
+    await this.#leases.release();
+    if (isWhole && this.#auth?.isEnabled) await this.#target.users.enable();
+    if (differing > 0) {
+      const names = examples.map(quoted).join(", ");
+      const text = `${differing} of ${compared} keys differ, such as ${names}`;
+      throw new CommandError(
+        `${text}: stop what writes to them here, and import again`,
+        EXIT.failed,
+      );
+    }
+    if (raised > 0) {
+      this.#warn(
+        `${counted(raised, "key")} got a later modification revision than in etcd, as this ` +
+          "cluster had passed that revision: clients must list them again",
+      );
+    }
+    this.#output.say(`all ${compared} keys are the same on both sides`, { compared, differing });
+  }
+
+  async close(): Promise<void> {
+    this.#progress.end();
+    this.#setPatience(0);
+    await this.#stopRenewing();
+    this.#source.close();
+    await this.#target.close();
+  }
+
+  #setPatience(ms: number): void {
+    this.#source.patienceMs = ms;
+    this.#target.patienceMs = ms;
+  }
+
+  /** After an earlier import, the user of etcd is one of the cluster too. */
+  async #signIn(): Promise<void> {
+    const { account } = this.#options;
+    try {
+      await this.#target.check();
+      this.#spared = (await this.#target.users.status()).user ?? null;
+    } catch (error) {
+      const needsUser = error instanceof QuorateError && error.code === "AUTH_REQUIRED";
+      if (!needsUser || account === null) throw error;
+      this.#target.signInAs(account);
+      await this.#target.check();
+    }
+  }
+
+  /** Makes the cluster equal to a new snapshot. Resolves to the number of its keys. */
+  #copy(signal: AbortSignal): Promise<number> {
+    const { prefix, deletesExtra } = this.#options;
+    return this.#withSnapshot(signal, async (database) => {
+      const { keys, leases } = database;
+      await this.#batches.endRevision();
+      await this.#batches.flush();
+      const plan = await planOf(database, this.#target, prefix);
+      if (this.#auth === null && !deletesExtra) refuseForeign(plan.foreign);
+      for (const warning of database.warnings) this.#warn(warning);
+      await this.#copyUsers(database.auth);
+      for (const id of prefix === "" ? leases.keys() : keys.leased.keys()) {
+        if (leases.has(id)) await this.#leases.hold(id, leases);
+      }
+      await this.#leases.renew();
+      let [count, revision] = [0, 0];
+      for (const change of plan.changes()) {
+        // A revision is copied whole or not at all.
+        if (change.modRevision !== revision) signal.throwIfAborted();
+        revision = change.modRevision;
+        await this.#leases.hold(change.lease, leases);
+        await this.#batches.add(change);
+        this.#progress.show(`${counted(++count, "change")} copied`);
+      }
+      await this.#batches.endRevision();
+      await this.#raiseTo(keys.revision);
+      // The cluster lacks what etcd has compacted, so reads and watches must not start there.
+      if (keys.compactRevision > plan.revision) await this.#target.compact(keys.compactRevision);
+      this.#revision = keys.revision;
+      this.#progress.end();
+      return keys.liveKeys;
+    });
+  }
+
+  async #withSnapshot<Result>(
+    signal: AbortSignal,
+    use: (database: EtcdDatabase) => Promise<Result>,
+  ): Promise<Result> {
+    const show = (done: string) => (bytes: number) => {
+      signal.throwIfAborted();
+      this.#progress.show(`${size(bytes)} of etcd's snapshot ${done}`);
+    };
+    const least = await this.#source.revision(signal);
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+      const file = await this.#source.snapshot(show("received"), signal).catch(noTemporaryFile);
+      try {
+        if (!isBolt(file.read(0, Math.min(file.size, Meta.end)))) {
+          throw new UnsupportedError(
+            "it sends no snapshot of etcd. For an earlier Quorate, use quorate backup",
+          );
+        }
+        const options = { isWanted: this.#isWanted, valueBytesMax: VALUE_BYTES_MAX };
+        const database = await inSlices(readSnapshot(file, options), show("checked"));
+        if (database.keys.revision >= least) return await use(database);
+      } finally {
+        file.close();
+      }
+    }
+    throw new UnsupportedError("the member lags behind its cluster: name another one in --from");
+  }
+
+  async #copyUsers(auth: AuthData): Promise<void> {
+    const { prefix, account } = this.#options;
+    const options = { replaces: prefix === "", spared: this.#spared, warn: this.#warn };
+    const changed = await copyUsers(auth, this.#target, options);
+    if (changed > 0) this.#warn(`copied ${changed} users and roles`);
+    this.#auth = auth;
+    // The keys should not be open to everyone meanwhile. Without a password, `finish` does this.
+    if (prefix !== "" || !auth.isEnabled || account === null) return;
+    if ((await this.#target.users.status()).enabled) return;
+    this.#target.signInAs(account);
+    await this.#target.users.enable();
+    this.#warn("enabled authentication, as in etcd");
+  }
+
+  /** No watch reports changes of users, so another snapshot is taken if there may be any. */
+  async #updateUsers(): Promise<void> {
+    const revision = await this.#source.call(async (transport, options) => {
+      try {
+        return Number((await createClient(Auth, transport).authStatus({}, options)).authRevision);
+      } catch (error) {
+        if (ConnectError.from(error).code === Code.Unimplemented) return null;
+        throw error;
+      }
+    });
+    // etcd 3.4 does not tell its revision.
+    const mayDiffer = this.#options.follows && (this.#auth?.users.length ?? 0) > 0;
+    if (revision === null ? !mayDiffer : Math.max(1, revision) === this.#auth?.revision) return;
+    await this.#withSnapshot(NEVER, ({ auth }) => this.#copyUsers(auth));
+  }
+
+  /** Passes changes on until revision `last` is applied. Rejects with the reason of the signal. */
+  async #follow(last: number, signal: AbortSignal): Promise<void> {
+    const failure = new AbortController();
+    const take = async ({ events }: WatchResponse) => {
+      await this.#pass(events.map(changeOf));
+      // Further changes gather while this request is in progress.
+      this.#batches.flush().catch((error: unknown) => failure.abort(error));
+      return this.#revision >= last;
+    };
+    while (this.#revision < last) {
+      try {
+        await this.#source.watch(
+          () => this.#revision + 1,
+          take,
+          AbortSignal.any([signal, failure.signal]),
+        );
+      } catch (error) {
+        if (!(error instanceof CompactedError)) throw error;
+        this.#warn(`etcd has compacted revision ${this.#revision + 1}: copying a new snapshot`);
+        await this.#copy(signal);
+      }
+    }
+    await this.#batches.flush();
+  }
+
+  /** The changes must be whole revisions. */
+  async #pass(changes: readonly KeyRecord[]): Promise<void> {
+    const wanted = changes.filter(({ key }) => this.#isWanted(key));
+    const obstacles = new Obstacles();
+    for (const change of wanted) checkSize(change, VALUE_BYTES_MAX, obstacles);
+    obstacles.check();
+    for (const { lease } of wanted) await this.#leases.hold(lease);
+    for (const change of wanted) await this.#batches.add(change);
+    await this.#batches.endRevision();
+    this.#revision = changes.at(-1)?.modRevision ?? this.#revision;
+  }
+
+  async #compare(): Promise<Comparison> {
+    const sides = { source: this.#source, target: this.#target };
+    for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt++) {
+      await this.#follow(await this.#source.revision(), NEVER);
+      try {
+        return await compare(sides, this.#options.prefix, this.#revision);
+      } catch (error) {
+        if (!(error instanceof CompactedError)) throw error;
+      }
+    }
+    throw new UnsupportedError(
+      "it compacts too often for a comparison: stop its clients, and import again",
+    );
+  }
+
+  async #raiseTo(revision: number): Promise<void> {
+    await this.#batches.flush();
+    await this.#target.import({ revisions: [{ revision }] });
+  }
+
+  /** If one of these fails, the next round does it in time. */
+  #renewLeases(): void {
+    const ignore = (error: unknown) => {
+      if (!(error instanceof QuorateError || error instanceof CommandError)) throw error;
+    };
+    this.#renewing ??= this.#leases
+      .renew()
+      .catch(ignore)
+      .finally(() => (this.#renewing = null));
+    // Until the first copy is complete, etcd's list would be ahead of the cluster.
+    if (this.#revision === 0 || this.#isUpdating) return;
+    this.#isUpdating = true;
+    void this.#leases
+      .update({ imported: this.#revision, takesAll: this.#options.prefix === "" })
+      .catch(ignore)
+      .finally(() => (this.#isUpdating = false));
+  }
+
+  async #stopRenewing(): Promise<void> {
+    clearInterval(this.#timer);
+    await this.#renewing;
+  }
+}
+
+function changeOf({ type, kv }: Event): KeyRecord {
+  if (kv === undefined) throw new MalformedError("an event has no key");
+  return {
+    key: keyOf(kv.key),
+    value: type === Event_EventType.DELETE ? null : kv.value,
+    version: Number(kv.version),
+    createRevision: Number(kv.createRevision),
+    modRevision: Number(kv.modRevision),
+    lease: uint64Of(BigInt.asUintN(64, kv.lease)),
+  };
+}
+
+function refuseForeign(keys: readonly Key[]): void {
+  if (keys.length === 0) return;
+  throw new CommandError(
+    `this cluster has ${counted(keys.length, "key")} that etcd does not have, such as ` +
+      `${keys.slice(0, 3).map(quoted).join(", ")}, so nothing was imported: choose a --prefix ` +
+      "without them, or let --delete-extra delete them",
+    EXIT.failed,
+  );
+}
+
+function noTemporaryFile(error: unknown): never {
+  if (!(error instanceof Error) || !("syscall" in error)) throw error;
+  const text = `cannot store etcd's snapshot: ${error.message}; set TMPDIR to a folder with room`;
+  throw new CommandError(text, EXIT.failed);
+}

@@ -1,0 +1,224 @@
+/** The etcd to import, by gRPC: its JSON gateway may be off, and refuses certificate users. */
+import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  type CallOptions,
+  Code,
+  ConnectError,
+  createClient,
+  type Transport,
+} from "@connectrpc/connect";
+import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
+import type { Endpoint } from "../../client/endpoint.ts";
+import type { TlsOptions } from "../../client/tls-options.ts";
+import { type OpenFile, spool } from "../../etcd-data/files.ts";
+import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
+import { CommandError, EXIT } from "../exit.ts";
+
+export interface SourceOptions {
+  readonly endpoints: readonly Endpoint[];
+  readonly tls: TlsOptions;
+  readonly account: { readonly user: string; readonly password: string } | null;
+  readonly timeoutMs: number;
+  readonly warn: (text: string) => void;
+}
+
+/** The revision that a request needs is compacted. */
+export class CompactedError extends Error {
+  override readonly name = "CompactedError";
+}
+
+/** One attempt at one endpoint. */
+type Work<Result> = (
+  transport: Transport,
+  options: CallOptions & { readonly timeoutMs: number },
+) => Promise<Result>;
+
+interface Connection {
+  readonly endpoint: Endpoint;
+  readonly sessions: Http2SessionManager;
+  readonly transport: Transport;
+}
+
+/** As the first key, and as the end of a range: all keys. */
+const ZERO = Uint8Array.of(0);
+const PAUSE_MS = 250;
+/** etcd closes connections that ping more often than every 5 seconds. */
+const PINGS = { pingIntervalMs: 10_000, pingTimeoutMs: 10_000 };
+/** Sending the request again will not help. */
+const FINAL = new Set([
+  Code.InvalidArgument,
+  Code.PermissionDenied,
+  Code.FailedPrecondition,
+  Code.Unimplemented,
+]);
+const NEEDS_TOKEN = /invalid auth token|revision of auth store is old|user name is empty/;
+
+export class Source {
+  /** For how long a request is tried again, once every endpoint has failed. */
+  patienceMs: number;
+  readonly #options: SourceOptions;
+  readonly #connections: readonly Connection[];
+  /** Its remainder is the connection in use. */
+  #turn = 0;
+  /** Null: the user must sign in. Empty: etcd needs none. */
+  #token: string | null = null;
+  #clusterId: bigint | null = null;
+  #isClosed = false;
+
+  constructor(options: SourceOptions) {
+    this.#options = options;
+    this.patienceMs = options.timeoutMs;
+    const { ca, cert, key } = options.tls;
+    this.#connections = options.endpoints.map((endpoint) => {
+      const sessions = new Http2SessionManager(endpoint.origin, PINGS, { ca, cert, key });
+      const transport = createGrpcTransport({ baseUrl: endpoint.url, sessionManager: sessions });
+      return { endpoint, sessions, transport };
+    });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { sessions } of this.#connections) sessions.abort();
+  }
+
+  /** The newest revision. */
+  revision(signal?: AbortSignal): Promise<number> {
+    return this.call((transport, options) => this.#revision(transport, options), signal);
+  }
+
+  /** A snapshot in a temporary file. It may be of a member that lags. */
+  snapshot(onProgress: (bytes: number) => void, signal: AbortSignal): Promise<OpenFile> {
+    return this.call(async (transport, { timeoutMs, ...options }) => {
+      await this.#revision(transport, { ...options, timeoutMs });
+      async function* blobs() {
+        let bytes = 0;
+        for await (const { blob } of createClient(Maintenance, transport).snapshot({}, options)) {
+          onProgress((bytes += blob.length));
+          yield blob;
+        }
+      }
+      return spool(blobs());
+    }, signal);
+  }
+
+  /**
+   * Watches all keys from the revision that `next` returns, until `take` returns true. Without a
+   * filter every revision arrives, so a quiet prefix does not fall behind etcd's compaction.
+   */
+  watch(
+    next: () => number,
+    take: (response: WatchResponse) => Promise<boolean>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    return this.call(async (transport, { timeoutMs, ...options }) => {
+      // This finds an endpoint that does not respond, and a token that has expired.
+      await this.#revision(transport, { ...options, timeoutMs });
+      const ending = new AbortController();
+      const ended = once(ending.signal, "abort");
+      async function* requests() {
+        const value = { key: ZERO, rangeEnd: ZERO, startRevision: BigInt(next()) };
+        yield { requestUnion: { case: "createRequest" as const, value } };
+        await ended;
+      }
+      const whole = { ...options, signal: AbortSignal.any([signal, ending.signal]) };
+      try {
+        for await (const response of createClient(Watch, transport).watch(requests(), whole)) {
+          if (response.compactRevision > 0n) throw new CompactedError();
+          if (response.canceled) throw new ConnectError(response.cancelReason, Code.Aborted);
+          if (await take(response)) return;
+        }
+        throw new ConnectError("the watch was closed", Code.Unavailable);
+      } finally {
+        ending.abort();
+      }
+    }, signal);
+  }
+
+  /**
+   * Tries one endpoint after the other. Rejects with CommandError, with CompactedError, with the
+   * reason of the signal, or with what `work` throws itself.
+   */
+  async call<Result>(work: Work<Result>, signal?: AbortSignal): Promise<Result> {
+    const problems = new Map<string, string>();
+    let failingSince = performance.now();
+    let hasWarned = false;
+    for (let attempt = 1; ; attempt++) {
+      if (this.#isClosed) throw new CommandError("the import has ended", EXIT.failed);
+      const turn = this.#turn;
+      const connection = this.#connections[turn % this.#connections.length] as Connection;
+      const startedAt = performance.now();
+      try {
+        return await this.#attempt(connection, work, signal);
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (!(error instanceof ConnectError)) throw error;
+        problems.set(connection.endpoint.url, this.#problemOf(error, connection.endpoint));
+      }
+      if (this.#turn === turn) this.#turn++;
+      // A stream that has worked for a while starts the count again.
+      const now = performance.now();
+      if (now - startedAt > 2 * this.#options.timeoutMs) [attempt, failingSince] = [0, now];
+      if (attempt < this.#connections.length) continue;
+      const text = [...problems].map(([url, problem]) => `${url}: ${problem}`).join("; ");
+      if (now - failingSince >= this.patienceMs) throw new CommandError(text, EXIT.failed);
+      if (!hasWarned && now - failingSince > this.#options.timeoutMs) {
+        this.#options.warn(`etcd cannot be reached, and is tried again: ${text}`);
+        hasWarned = true;
+      }
+      await sleep(PAUSE_MS);
+    }
+  }
+
+  async #attempt<Result>(
+    { endpoint, transport }: Connection,
+    work: Work<Result>,
+    signal: AbortSignal | undefined,
+  ): Promise<Result> {
+    // A member without a leader fails the call, instead of leaving a watch silent.
+    const headers = { ...endpoint.headers, hasleader: "true" };
+    const options = { headers, timeoutMs: this.#options.timeoutMs, ...(signal && { signal }) };
+    const token = (this.#token ??= await this.#signIn(transport, options));
+    return work(transport, token === "" ? options : { ...options, headers: { ...headers, token } });
+  }
+
+  async #signIn(transport: Transport, options: CallOptions): Promise<string> {
+    const { account } = this.#options;
+    if (account === null) return "";
+    try {
+      const request = { name: account.user, password: account.password };
+      return (await createClient(Auth, transport).authenticate(request, options)).token;
+    } catch (error) {
+      if (ConnectError.from(error).rawMessage.includes("authentication is not enabled")) return "";
+      throw error;
+    }
+  }
+
+  /** Returns the text of a problem that may pass. Throws for any other. */
+  #problemOf({ code, rawMessage, cause }: ConnectError, { url }: Endpoint): string {
+    if (rawMessage.includes("required revision has been compacted")) throw new CompactedError();
+    const needsToken = NEEDS_TOKEN.test(rawMessage);
+    if (needsToken) this.#token = null;
+    if (needsToken && this.#options.account !== null) return rawMessage;
+    const isAboutUser = needsToken || /permission denied|authentication failed/.test(rawMessage);
+    const advice = isAboutUser ? "; give --from-user, a user of etcd with the role root" : "";
+    if (isAboutUser || (FINAL.has(code) && cause === undefined)) {
+      throw new CommandError(`${url}: ${rawMessage}${advice}`, EXIT.failed);
+    }
+    const isTls = /certificate|ssl|tls/i.test(rawMessage);
+    const hint = isTls ? " (see --from-cacert, --from-cert and --from-key)" : "";
+    return `${rawMessage || Code[code]}${hint}`;
+  }
+
+  async #revision(transport: Transport, options: CallOptions): Promise<number> {
+    const { header } = await createClient(KV, transport).range(
+      { key: ZERO, countOnly: true },
+      options,
+    );
+    const { clusterId = 0n, revision = 0n } = header ?? {};
+    if ((this.#clusterId ??= clusterId) !== clusterId) {
+      throw new CommandError("the URLs of --from belong to different clusters", EXIT.failed);
+    }
+    return Number(revision);
+  }
+}

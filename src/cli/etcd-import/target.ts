@@ -1,0 +1,110 @@
+/** The cluster that an import writes to. */
+import { Buffer } from "node:buffer";
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Call, Caller, type CallerOptions } from "../../client/caller.ts";
+import { endpointOf, type Identity } from "../../client/endpoint.ts";
+import { isTransient, QuorateError } from "../../client/error.ts";
+import { listAll, listPage } from "../../client/lists.ts";
+import { Users } from "../../client/users.ts";
+import type { Key } from "../../kv/key.ts";
+import type { KeyValue } from "../../kv/version.ts";
+import { EtcdGateway } from "../etcd-gateway.ts";
+import { CommandError, EXIT } from "../exit.ts";
+
+/** A large batch on a busy cluster takes longer than a usual write. */
+const WRITE_TIMEOUT_MIN_MS = 30_000;
+const PAUSE_MS = 500;
+
+export class Target {
+  /** For how long a write is tried again. */
+  patienceMs = 0;
+  #access: CallerOptions;
+  #caller: Caller;
+  readonly #retired: Caller[] = [];
+
+  constructor(access: CallerOptions) {
+    this.#access = access;
+    this.#caller = new Caller(access);
+  }
+
+  get users(): Users {
+    return new Users(this.#caller);
+  }
+
+  signInAs(identity: Identity): void {
+    this.#retired.push(this.#caller);
+    this.#access = { ...this.#access, token: undefined, ...identity };
+    this.#caller = new Caller(this.#access);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#caller, ...this.#retired].map((caller) => caller.close()));
+  }
+
+  /** Rejects unless the cluster takes imports from this client. */
+  async check(): Promise<void> {
+    try {
+      await this.import({});
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== "ROUTE_NOT_FOUND") throw error;
+      throw new CommandError("the cluster is too old for this import: upgrade it", EXIT.failed);
+    }
+  }
+
+  async revision(): Promise<number> {
+    return (await listPage(this.#caller, { limit: 1, keysOnly: true })).revision;
+  }
+
+  /** In order, at one revision, and without their leases. */
+  async *keys(prefix: string): AsyncGenerator<KeyValue, void> {
+    for await (const entry of listAll(this.#caller, prefix === "" ? {} : { prefix })) {
+      const { bytes: value, version, createRevision, modRevision } = entry;
+      const key = Buffer.from(entry.key, entry.keyEncoding).toString("latin1") as Key;
+      yield { key, value, version, createRevision, modRevision };
+    }
+  }
+
+  /** `end` is exclusive. */
+  async count(key: Key, end: Key): Promise<number> {
+    const endpoints = this.#access.endpoints.map((url) => endpointOf(url, this.#access));
+    const range = { key: btoa(key), range_end: btoa(end), count_only: true };
+    const gateway = new EtcdGateway(endpoints, this.#access);
+    return Number((await gateway.call<{ count?: string }>("kv/range", range)).count ?? 0);
+  }
+
+  /** The body is that of POST /v1/admin/import. */
+  async import(json: object): Promise<void> {
+    await this.#write("/v1/admin/import", json);
+  }
+
+  /** Resolves to whether anything has changed. */
+  async importUsers(json: object): Promise<boolean> {
+    return (await this.#write<{ changed: boolean }>("/v1/admin/import/users", json)).changed;
+  }
+
+  async compact(revision: number): Promise<void> {
+    try {
+      await this.#write("/v1/admin/compact", { revision });
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== "REVISION_COMPACTED") throw error;
+    }
+  }
+
+  /** All attempts have one idempotency key. */
+  async #write<Body>(path: string, json: object): Promise<Body> {
+    const headers = { "idempotency-key": randomUUID() };
+    const call: Call = { kind: "idempotent", method: "POST", path, json, headers };
+    const isFirst = this.patienceMs === 0;
+    const timeoutMs = Math.max(this.#access.timeoutMs, isFirst ? 0 : WRITE_TIMEOUT_MIN_MS);
+    for (const startedAt = performance.now(); ; await sleep(PAUSE_MS)) {
+      try {
+        return await this.#caller.call<Body>(call, { timeoutMs });
+      } catch (error) {
+        const mayPass = error instanceof QuorateError && isTransient(error);
+        const isLate = performance.now() - startedAt >= this.patienceMs;
+        if (!mayPass || isLate) throw error;
+      }
+    }
+  }
+}

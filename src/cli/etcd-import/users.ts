@@ -1,0 +1,53 @@
+/** Copies the users and roles of etcd. */
+import { Buffer } from "node:buffer";
+import type { AuthData } from "../../etcd-data/auth-records.ts";
+import { ROOT } from "../../kv/auth/users.ts";
+import type { Target } from "./target.ts";
+
+export interface UsersOptions {
+  /** The cluster is to become a copy of etcd. Otherwise it keeps its own users and roles. */
+  readonly replaces: boolean;
+  /** The user who runs the import, and must not lose the password. Null: none. */
+  readonly spared: string | null;
+  readonly warn: (text: string) => void;
+}
+
+/** Resolves to how many users and roles were added or changed. Deletes none. */
+export async function copyUsers(
+  { users, roles }: AuthData,
+  target: Target,
+  { replaces, spared, warn }: UsersOptions,
+): Promise<number> {
+  if (users.length + roles.length === 0) return 0;
+  let changed = 0;
+  for (const { name, permissions } of roles) {
+    const encoded = permissions.map(({ right, key, end }) => {
+      return { right, key: btoa(key), end: typeof end === "string" ? btoa(end) : end };
+    });
+    const role = { name: btoa(name), permissions: encoded };
+    if (await target.importUsers({ role, replace: replaces })) changed++;
+  }
+  const known = new Set([ROOT, ...roles.map(({ name }) => name)]);
+  for (const { name, passwordHash, roles: granted } of users) {
+    const names = granted.filter((role) => known.has(role)).map((role) => btoa(role));
+    const user = { name: btoa(name), password_hash: passwordHash, roles: names };
+    const replace = replaces && textOf(name) !== spared;
+    if (await target.importUsers({ user, replace })) changed++;
+  }
+  if (!replaces) return changed;
+  const theirs = new Set(users.map(({ name }) => textOf(name)));
+  if (spared !== null && theirs.has(spared)) {
+    warn(`user ${spared} runs this import, and keeps the password and roles of this cluster`);
+  }
+  const others = (await target.users.list()).filter(
+    ({ name }) => !theirs.has(name) && name !== spared,
+  );
+  if (others.length > 0) {
+    warn(`these users are not in etcd, and are kept: ${others.map(({ name }) => name).join(", ")}`);
+  }
+  return changed;
+}
+
+function textOf(name: string): string {
+  return Buffer.from(name, "latin1").toString();
+}

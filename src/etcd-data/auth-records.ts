@@ -1,0 +1,153 @@
+/**
+ * etcd's records of users and roles.
+ *
+ * ```
+ * bucket auth       "authEnabled" -> 0 or 1 (1); "authRevision" -> revision (8)
+ * bucket authUsers  name -> authpb.User
+ * bucket authRoles  name -> authpb.Role
+ * ```
+ */
+import type { UsersRecord } from "../kv/auth/codec.ts";
+import { BCRYPT_COST_MAX, bcryptCostOf, bcryptIn, LOCKED } from "../kv/auth/password-hash.ts";
+import { type Permission, RIGHTS, type Role, type User } from "../kv/auth/users.ts";
+import { IMPORTED_NUMBER_MAX } from "../kv/import.ts";
+import type { Key } from "../kv/key.ts";
+import { FIXED } from "../kv/rules.ts";
+import { ByteReader, byteString, bytesOf, MalformedError } from "../lib/bytes.ts";
+import type { BoltReader } from "./bolt-reader.ts";
+import { type NewRecord, recordOf } from "./bolt-writer.ts";
+import { type Obstacles, quoted } from "./obstacles.ts";
+import { encodeFields, type Field, Fields } from "./protobuf.ts";
+import { uint64String } from "./records.ts";
+
+/** As the end of a range: all keys that follow. As its start: the first key. */
+const ZERO = "\0";
+
+export interface AuthData {
+  readonly isEnabled: boolean;
+  readonly revision: number;
+  readonly users: readonly User[];
+  readonly roles: readonly Role[];
+}
+
+/** Throws MalformedError. */
+export function readAuth(bolt: BoltReader, obstacles: Obstacles): AuthData {
+  const stored = bolt.get("auth", "authRevision");
+  const revision = Math.max(1, stored === null ? 0 : new ByteReader(stored).u64());
+  if (revision > IMPORTED_NUMBER_MAX) throw new MalformedError("an invalid auth revision");
+  const all = <Item>(kind: "user" | "role", decode: (name: string, fields: Fields) => Item) => {
+    const items: Item[] = [];
+    for (const { key, value } of bolt.records(kind === "user" ? "authUsers" : "authRoles")) {
+      const [name, fields] = [byteString(key), new Fields(value)];
+      if (fields.string(1) !== name) throw new MalformedError(`an inconsistent ${kind}`);
+      if (items.length === FIXED.usersMax) {
+        obstacles.add(`more than ${FIXED.usersMax} ${kind}s`);
+        break;
+      }
+      if (name.length > FIXED.userBytesMax) {
+        obstacles.add(`${kind} ${quoted(name)}, whose name has over ${FIXED.userBytesMax} bytes`);
+      }
+      items.push(decode(name, fields));
+    }
+    return items;
+  };
+  return {
+    isEnabled: bolt.get("auth", "authEnabled")?.[0] === 1,
+    revision,
+    users: all("user", (name, fields) => ({
+      ...decodeUser(name, fields, obstacles),
+      authRevision: revision,
+    })),
+    roles: all("role", (name, fields) => decodeRole(name, fields, obstacles)),
+  };
+}
+
+function decodeUser(
+  name: string,
+  fields: Fields,
+  obstacles: Obstacles,
+): Omit<User, "authRevision"> {
+  const roles = [...new Set(fields.allBytes(3).map((role) => byteString(role)))].toSorted();
+  if (roles.length > FIXED.grantsMax) {
+    obstacles.add(`user ${quoted(name)}, who has over ${FIXED.grantsMax} roles`);
+  }
+  if (fields.message(4).number(1) !== 0) return { name, roles, passwordHash: null };
+  const hash = fields.string(2);
+  const cost = bcryptCostOf(hash);
+  if (cost !== null && cost > BCRYPT_COST_MAX) {
+    obstacles.add(`the password of ${quoted(name)}, with a bcrypt cost over ${BCRYPT_COST_MAX}`);
+  }
+  return { name, roles, passwordHash: cost === null ? LOCKED : hash };
+}
+
+function decodeRole(name: string, fields: Fields, obstacles: Obstacles): Role {
+  const all = fields.allBytes(2).map((bytes) => decodePermission(new Fields(bytes)));
+  const permissions = all.filter(hasKeys);
+  if (permissions.length > FIXED.grantsMax) {
+    obstacles.add(`role ${quoted(name)}, which has over ${FIXED.grantsMax} permissions`);
+  }
+  if (
+    permissions.some(({ key, end }) => Math.max(key.length, end?.length ?? 0) > FIXED.keyBytesMax)
+  )
+    obstacles.add(`role ${quoted(name)}, which names a key of over ${FIXED.keyBytesMax} bytes`);
+  return { name, permissions, isOperator: false };
+}
+
+function decodePermission(fields: Fields): Permission {
+  const right = RIGHTS[fields.number(1)];
+  if (right === undefined) throw new MalformedError("an unknown kind of permission");
+  const [key, end] = [fields.string(2) as Key, fields.string(3) as Key];
+  return end === "" ? { right, key } : { right, key, end: end === ZERO ? null : end };
+}
+
+/** An empty range grants nothing. One that ends at ZERO would grant everything in etcd. */
+function hasKeys({ key, end }: Permission): boolean {
+  return end === undefined ? key !== "" : end === null || end > (key || ZERO);
+}
+
+export function usersRecordsOf({ isEnabled, revision, users, roles }: AuthData): UsersRecord[] {
+  return [
+    { type: "users", isEnabled, revision },
+    ...users.map((user) => ({ type: "user", ...user }) as const),
+    ...roles.map((role) => ({ type: "role", ...role }) as const),
+  ];
+}
+
+/** Leaves out the tokens. */
+export function authDataOf(records: readonly UsersRecord[]): AuthData {
+  const { isEnabled = false, revision = 1 } = records.find((each) => each.type === "users") ?? {};
+  const byName = (a: User | Role, b: User | Role) => (a.name < b.name ? -1 : 1);
+  const users = records.filter((each) => each.type === "user").toSorted(byName);
+  const roles = records.filter((each) => each.type === "role").toSorted(byName);
+  return { isEnabled, revision, users, roles };
+}
+
+export function authRecordsOf({ isEnabled, revision }: AuthData): NewRecord[] {
+  return [
+    recordOf("authEnabled", Uint8Array.of(isEnabled ? 1 : 0)),
+    recordOf("authRevision", bytesOf(uint64String(revision))),
+  ];
+}
+
+/** Without a bcrypt hash, no password signs the user in to etcd. */
+export function userRecordOf({ name, passwordHash, roles }: User): NewRecord {
+  const fields: Field[] = [
+    [1, name],
+    [2, bcryptIn(passwordHash ?? "") ?? ""],
+    ...roles.map((role): Field => [3, role]),
+    [4, encodeFields([[1, passwordHash === null ? 1 : 0]])],
+  ];
+  return recordOf(name, encodeFields(fields));
+}
+
+export function roleRecordOf({ name, permissions }: Role): NewRecord {
+  const encoded = permissions.filter(hasKeys).map(({ right, key, end = "" }): Field => {
+    const permission = encodeFields([
+      [1, RIGHTS.indexOf(right)],
+      [2, key || ZERO],
+      [3, end ?? ZERO],
+    ]);
+    return [2, permission];
+  });
+  return recordOf(name, encodeFields([[1, name], ...encoded]));
+}

@@ -1,0 +1,217 @@
+/**
+ * Writes a bbolt file as a stream. The meta pages come first and name the last page, so the records
+ * are visited twice: to count the pages, and to write them. Only one page of each level of a tree
+ * is in memory.
+ */
+import { assert } from "../lib/assert.ts";
+import { ByteWriter } from "../lib/bytes.ts";
+import {
+  BUCKET_HEADER_BYTES,
+  ELEMENT_BYTES,
+  IS_BUCKET,
+  MAGIC,
+  Meta,
+  metaChecksum,
+  PAGE_HEADER_BYTES,
+  PageKind,
+  VERSION,
+} from "./bolt-format.ts";
+
+export interface NewRecord {
+  /** A byte string. */
+  readonly key: string;
+  /** Of the value. */
+  readonly length: number;
+  /** Writes the value. */
+  write(out: ByteWriter): void;
+}
+
+/** Records in the order of their keys. Null is a pause in long work. */
+export type NewRecords = Iterable<NewRecord | null>;
+
+/** By name. Each function is called twice, and must give the same records. */
+export type NewBuckets = ReadonlyMap<string, () => NewRecords>;
+
+interface Child {
+  /** The first key below this page. */
+  readonly key: string;
+  readonly id: number;
+}
+
+/** A page whose place is known. `render` makes its bytes. */
+type PlacedPage = { render(): Uint8Array } | null;
+
+const PAGE_BYTES = 4096;
+const FREELIST_PAGE = 2;
+/** Leaves fill several pages, so that little is lost at their ends. bbolt splits them later. */
+const LEAF_BYTES = 8 * PAGE_BYTES;
+/** So many of etcd's revision keys fit into one page. */
+const BRANCH_CHILDREN = 118;
+/** `ByteWriter` moves to other memory unless it has room for the longest number. */
+const SLACK_BYTES = 16;
+const PAUSE = new Uint8Array();
+
+export function recordOf(key: string, value: Uint8Array): NewRecord {
+  return { key, length: value.length, write: (out) => out.bytes(value) };
+}
+
+/** The pages of the file. An empty piece is a pause in long work. */
+export function* writeBolt(buckets: NewBuckets): Generator<Uint8Array, void> {
+  const counted = new Layout();
+  for (const _page of counted.pages(buckets)) yield PAUSE;
+  for (const id of [0, 1]) yield metaPage(id, counted);
+  yield newPage({ id: FREELIST_PAGE, kind: PageKind.freelist, count: 0 }, 0).subarray(
+    0,
+    PAGE_BYTES,
+  );
+  const written = new Layout();
+  for (const page of written.pages(buckets)) yield page?.render() ?? PAUSE;
+  assert(written.pageCount === counted.pageCount, "the records have changed");
+}
+
+/** Gives each page the next free id. A tree is built from its leaves up, so its root comes last. */
+class Layout {
+  pageCount = FREELIST_PAGE + 1;
+  root = 0;
+
+  *pages(buckets: NewBuckets): Generator<PlacedPage, void> {
+    const roots: NewRecord[] = [];
+    for (const [name, records] of [...buckets].toSorted(([a], [b]) => (a < b ? -1 : 1))) {
+      const header = Buffer.alloc(BUCKET_HEADER_BYTES);
+      header.writeBigUInt64LE(BigInt(yield* this.#tree(records(), 0)));
+      roots.push(recordOf(name, header));
+    }
+    this.root = yield* this.#tree(roots, IS_BUCKET);
+  }
+
+  /** Returns the id of the root page. */
+  *#tree(records: NewRecords, flags: number): Generator<PlacedPage, number> {
+    /** For each level, the pages that have no parent yet. */
+    const levels: Child[][] = [];
+    for (const leaf of leavesOf(records)) {
+      if (leaf === null) {
+        yield null;
+        continue;
+      }
+      const id = this.#place(leaf.bytes);
+      yield { render: () => leafPage(id, leaf, flags) };
+      yield* this.#add(levels, 0, { key: leaf.records[0]?.key ?? "", id });
+    }
+    for (let level = 0; ; level++) {
+      const children = levels[level] ?? [];
+      const [only] = children;
+      if (only !== undefined && children.length === 1) return only.id;
+      yield* this.#branch(levels, level, children);
+    }
+  }
+
+  *#add(levels: Child[][], level: number, child: Child): Generator<PlacedPage, void> {
+    const children = (levels[level] ??= []);
+    // Two are left for the last branch: bbolt panics when it rebalances a branch with one child.
+    if (children.push(child) < BRANCH_CHILDREN + 2) return;
+    yield* this.#branch(levels, level, children.splice(0, BRANCH_CHILDREN));
+  }
+
+  *#branch(levels: Child[][], level: number, children: Child[]): Generator<PlacedPage, void> {
+    const bytes = children.reduce((sum, { key }) => sum + ELEMENT_BYTES + key.length, 0);
+    const id = this.#place(bytes);
+    yield { render: () => branchPage(id, children, bytes) };
+    yield* this.#add(levels, level + 1, { key: children[0]?.key ?? "", id });
+  }
+
+  #place(contentBytes: number): number {
+    const id = this.pageCount;
+    this.pageCount += pagesFor(contentBytes);
+    return id;
+  }
+}
+
+interface Leaf {
+  readonly records: NewRecord[];
+  /** Without the page header. */
+  bytes: number;
+}
+
+/** At least one leaf, which is empty only if there are no records. */
+function* leavesOf(records: NewRecords): Generator<Leaf | null, void> {
+  let leaf: Leaf = { records: [], bytes: 0 };
+  for (const record of records) {
+    if (record === null) {
+      yield null;
+      continue;
+    }
+    const bytes = ELEMENT_BYTES + record.key.length + record.length;
+    if (leaf.bytes > 0 && PAGE_HEADER_BYTES + leaf.bytes + bytes > LEAF_BYTES) {
+      yield leaf;
+      leaf = { records: [], bytes: 0 };
+    }
+    leaf.records.push(record);
+    leaf.bytes += bytes;
+  }
+  yield leaf;
+}
+
+function pagesFor(contentBytes: number): number {
+  return Math.ceil((PAGE_HEADER_BYTES + contentBytes) / PAGE_BYTES);
+}
+
+/** Zeros after the header, and SLACK_BYTES more than the page has. */
+function newPage(
+  { id, kind, count }: { readonly id: number; readonly kind: number; readonly count: number },
+  contentBytes: number,
+): Buffer {
+  const pages = pagesFor(contentBytes);
+  const page = Buffer.alloc(pages * PAGE_BYTES + SLACK_BYTES);
+  page.writeBigUInt64LE(BigInt(id), 0);
+  page.writeUInt16LE(kind, 8);
+  page.writeUInt16LE(count, 10);
+  page.writeUInt32LE(pages - 1, 12);
+  return page;
+}
+
+function leafPage(id: number, { records, bytes }: Leaf, flags: number): Uint8Array {
+  const page = newPage({ id, kind: PageKind.leaf, count: records.length }, bytes);
+  let element = PAGE_HEADER_BYTES;
+  let at = element + records.length * ELEMENT_BYTES;
+  for (const record of records) {
+    page.writeUInt32LE(flags, element);
+    page.writeUInt32LE(at - element, element + 4);
+    page.writeUInt32LE(record.key.length, element + 8);
+    page.writeUInt32LE(record.length, element + 12);
+    at += page.write(record.key, at, "latin1");
+    const out = new ByteWriter(page.subarray(at));
+    record.write(out);
+    assert(out.length === record.length, "a record has another length than it has announced");
+    at += record.length;
+    element += ELEMENT_BYTES;
+  }
+  return page.subarray(0, -SLACK_BYTES);
+}
+
+function branchPage(id: number, children: readonly Child[], bytes: number): Uint8Array {
+  const page = newPage({ id, kind: PageKind.branch, count: children.length }, bytes);
+  let element = PAGE_HEADER_BYTES;
+  let at = element + children.length * ELEMENT_BYTES;
+  for (const child of children) {
+    page.writeUInt32LE(at - element, element);
+    page.writeUInt32LE(child.key.length, element + 4);
+    page.writeBigUInt64LE(BigInt(child.id), element + 8);
+    at += page.write(child.key, at, "latin1");
+    element += ELEMENT_BYTES;
+  }
+  return page.subarray(0, -SLACK_BYTES);
+}
+
+function metaPage(id: number, { root, pageCount }: Layout): Uint8Array {
+  const page = newPage({ id, kind: PageKind.meta, count: 0 }, 0);
+  page.writeUInt32LE(MAGIC, Meta.magic);
+  page.writeUInt32LE(VERSION, Meta.version);
+  page.writeUInt32LE(PAGE_BYTES, Meta.pageBytes);
+  page.writeBigUInt64LE(BigInt(root), Meta.root);
+  page.writeBigUInt64LE(BigInt(FREELIST_PAGE), Meta.freelist);
+  page.writeBigUInt64LE(BigInt(pageCount), Meta.pageCount);
+  // bbolt writes each transaction to the meta page of its parity.
+  page.writeBigUInt64LE(BigInt(id), Meta.transaction);
+  page.writeBigUInt64LE(metaChecksum(page), Meta.checksum);
+  return page.subarray(0, PAGE_BYTES);
+}

@@ -1,0 +1,98 @@
+/**
+ * What only Quorate has, in a bucket of its own. etcd keeps the bucket and never reads it, so it is
+ * out of date if etcd has run on the file: see database.ts for what is used then.
+ *
+ * ```
+ * "about"                 version of this bucket (1), revision, bumpRevision (varints)
+ * "expiry/" revision (8)  nothing: the keys of this revision were deleted as their lease expired
+ * "lease/" id (8)         the lease, as in kv/result.ts
+ * "state/" number (8)     a chunk of a snapshot without keys and leases: kv/snapshot.ts
+ * ```
+ */
+import { type Lease, Leases } from "../kv/leases.ts";
+import { decodeLeaseState, encodeLeaseState } from "../kv/result.ts";
+import { encodeSnapshot, type FrozenFields, type KeysView } from "../kv/snapshot.ts";
+import { KvStore } from "../kv/store.ts";
+import type { LeaseId } from "../kv/version.ts";
+import { ByteReader, ByteWriter, NewerError } from "../lib/bytes.ts";
+import type { BoltReader } from "./bolt-reader.ts";
+import { type NewRecords, recordOf } from "./bolt-writer.ts";
+import { uint64String } from "./records.ts";
+
+export const EXTRAS_BUCKET = "quorate";
+const VERSION = 1;
+const EXPIRY = "expiry/";
+const LEASE = "lease/";
+const STATE = "state/";
+/** Changes that are looked at between two pauses. */
+const PAUSE_CHANGES = 2048;
+
+const NO_KEYS: KeysView = {
+  revision: 1,
+  compactRevision: 0,
+  bumpRevision: 0,
+  baseVersions: () => [],
+  changes: () => [],
+};
+
+/** Those of an empty state, if the file has no such bucket. */
+export interface Extras {
+  /** When Quorate wrote the file; 0: it did not. */
+  readonly revision: number;
+  readonly bumpRevision: number;
+  readonly expiries: ReadonlySet<number>;
+  readonly leases: ReadonlyMap<LeaseId, Lease>;
+  /** Without leases. */
+  readonly fields: FrozenFields;
+}
+
+export function* extrasRecordsOf(view: KeysView, fields: FrozenFields): NewRecords {
+  const about = new ByteWriter();
+  about.u8(VERSION);
+  about.varint(view.revision);
+  about.varint(view.bumpRevision);
+  yield recordOf("about", about.finish());
+  let last = 0;
+  let count = 0;
+  for (const { expired, modRevision } of view.changes()) {
+    if (++count % PAUSE_CHANGES === 0) yield null;
+    if (expired !== true || modRevision === last) continue;
+    last = modRevision;
+    yield recordOf(EXPIRY + uint64String(modRevision), new Uint8Array());
+  }
+  for (const lease of fields.leases.values()) {
+    const out = new ByteWriter();
+    encodeLeaseState(out, lease);
+    yield recordOf(LEASE + uint64String(lease.id), out.finish());
+  }
+  let number = 0;
+  for (const chunk of encodeSnapshot(NO_KEYS, { ...fields, leases: new Leases().freeze() })) {
+    yield chunk.length === 0 ? null : recordOf(STATE + uint64String(number++), chunk);
+  }
+}
+
+/** Throws MalformedError. */
+export function readExtras(bolt: BoltReader): Extras {
+  const store = new KvStore();
+  const restorer = store.restorer();
+  const expiries = new Set<number>();
+  const leases = new Map<LeaseId, Lease>();
+  let about = { revision: 0, bumpRevision: 0 };
+  for (const { key, value } of bolt.records(EXTRAS_BUCKET)) {
+    const name = key.toString("latin1");
+    const source = new ByteReader(value);
+    if (name === "about") {
+      if (source.u8() > VERSION) throw new NewerError("this snapshot");
+      about = { revision: source.varint(), bumpRevision: source.varint() };
+    } else if (name.startsWith(EXPIRY)) {
+      expiries.add(new ByteReader(key.subarray(EXPIRY.length)).u64());
+    } else if (name.startsWith(LEASE)) {
+      const lease = decodeLeaseState(source);
+      leases.set(lease.id, lease);
+    } else if (name.startsWith(STATE)) restorer.feed(value);
+  }
+  if (about.revision > 0) restorer.commit();
+  const frozen = store.freeze();
+  frozen.release();
+  return { ...about, expiries, leases, fields: frozen.fields };
+}

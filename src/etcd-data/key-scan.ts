@@ -1,0 +1,179 @@
+/**
+ * The keys of an etcd database and their history. Values stay in the file: the memory that this
+ * takes depends on the number and the length of the keys.
+ */
+import { KEY_BYTES_MAX, type Key } from "../kv/key.ts";
+import { BTree, compareKeys } from "../kv/tree.ts";
+import type { LeaseId } from "../kv/version.ts";
+import { MalformedError } from "../lib/bytes.ts";
+import type { BoltReader, BoltRecord, ByteSource } from "./bolt-reader.ts";
+import { type Obstacles, quoted } from "./obstacles.ts";
+import { decodeKeyRecord, decodePut, decodeRevision, type KeyRecord } from "./records.ts";
+
+export interface ScanOptions {
+  /** Other keys are left out, and not checked against limits. */
+  readonly isWanted: (key: Key) => boolean;
+  readonly valueBytesMax: number;
+}
+
+/** What is known of one key. */
+interface Slot {
+  /** Where its last put before the compaction revision is, or one of the two values below. */
+  baseOffset: number;
+  baseLength: number;
+  lastOffset: number;
+  lastRevision: number;
+  /** The lease that it has after its last record; null: it is deleted. */
+  lease: LeaseId | null;
+}
+
+const NO_BASE = -1;
+/** The key was deleted at the compaction revision, and etcd has dropped what it was before. */
+const UNKNOWN_BASE = -2;
+
+/** Work in steps. Each yields the number of bytes of the file that it has read. */
+export type Steps<Result> = Generator<number, Result, void>;
+
+export class KeyScan {
+  revision = 1;
+  readonly compactRevision: number;
+  liveKeys = 0;
+  /** How many live keys each lease has. */
+  readonly leased = new Map<LeaseId, number>();
+  readonly #bolt: BoltReader;
+  readonly #source: ByteSource;
+  readonly #options: ScanOptions;
+  readonly #slots = new BTree<Key, Slot>(undefined, compareKeys);
+  readonly #changedAtCompaction = new Set<Key>();
+  /** The offsets of deletions of keys that did not exist. etcd ignores those too. */
+  readonly #ignored = new Set<number>();
+
+  /** Throws MalformedError. `scan` must finish before anything else is used. */
+  constructor(bolt: BoltReader, source: ByteSource, options: ScanOptions) {
+    this.#bolt = bolt;
+    this.#source = source;
+    this.#options = options;
+    // etcd completes a scheduled compaction when it starts.
+    const revisions = ["finishedCompactRev", "scheduledCompactRev"].map((name) => {
+      const bytes = bolt.get("meta", name);
+      return bytes === null ? 0 : decodeRevision(bytes);
+    });
+    this.compactRevision = Math.max(...revisions);
+  }
+
+  get hasChangeAtCompaction(): boolean {
+    return this.#changedAtCompaction.size > 0;
+  }
+
+  /** Checks every record. Throws MalformedError. */
+  *scan(obstacles: Obstacles): Steps<void> {
+    const { isWanted, valueBytesMax } = this.#options;
+    for (const stored of this.#bolt.records("key")) {
+      const record = decodeKeyRecord(stored);
+      const { key, modRevision } = record;
+      if (modRevision < 2) throw new MalformedError(`a change at revision ${modRevision}`);
+      this.revision = modRevision;
+      if (key !== "" && isWanted(key)) this.#note(record, stored);
+      yield stored.value.length;
+      if (modRevision < this.compactRevision || !isWanted(key)) continue;
+      checkSize(record, valueBytesMax, obstacles);
+    }
+    this.revision = Math.max(this.revision, this.compactRevision);
+    for (const [key, { baseOffset, baseLength, lease }] of this.#slots.entries()) {
+      const mayBeLarge = key.length > KEY_BYTES_MAX || baseLength > valueBytesMax;
+      if (baseOffset >= 0 && mayBeLarge) {
+        checkSize(decodePut(this.#source.read(baseOffset, baseLength)), valueBytesMax, obstacles);
+      }
+      if (lease !== null) this.liveKeys++;
+      if (lease !== null && lease !== 0) this.leased.set(lease, (this.leased.get(lease) ?? 0) + 1);
+      yield 0;
+    }
+  }
+
+  #note({ key, value, modRevision, lease }: KeyRecord, stored: BoltRecord): void {
+    const { compactRevision } = this;
+    let slot = this.#slots.get(key);
+    if (slot === undefined) {
+      slot = { baseOffset: NO_BASE, baseLength: 0, lastOffset: 0, lastRevision: 0, lease: null };
+      this.#slots.set(key, slot);
+    }
+    const isPut = value !== null;
+    if (modRevision < compactRevision) {
+      slot.baseOffset = isPut ? stored.offset : NO_BASE;
+      slot.baseLength = stored.value.length;
+    } else if (modRevision === compactRevision && !this.#changedAtCompaction.has(key)) {
+      // Older records are dropped, so that it does not matter how far etcd's compaction has come.
+      this.#changedAtCompaction.add(key);
+      const needsBase = !isPut && compactRevision > 2;
+      slot.baseOffset = needsBase ? UNKNOWN_BASE : NO_BASE;
+      slot.lease = needsBase ? 0 : null;
+    }
+    if (!isPut && slot.lease === null && modRevision >= compactRevision) {
+      this.#ignored.add(stored.offset);
+    }
+    slot.lastOffset = stored.offset;
+    // An earlier deletion is not among the `records`, even if etcd has not dropped it yet.
+    slot.lastRevision = isPut || modRevision >= compactRevision ? modRevision : 0;
+    slot.lease = isPut ? lease : null;
+  }
+
+  /** The first key from `start` on that exists at the last revision; null: there is none. */
+  firstLiveFrom(start: Key): Key | null {
+    for (const [key, { lease }] of this.#slots.entries(start)) if (lease !== null) return key;
+    return null;
+  }
+
+  /** The last record of the key; null: etcd has none, not even of a deletion. */
+  lastOf(key: Key): { revision: number; offset: number; isLive: boolean } | null {
+    const slot = this.#slots.get(key);
+    if (slot === undefined) return null;
+    return { revision: slot.lastRevision, offset: slot.lastOffset, isLive: slot.lease !== null };
+  }
+
+  /** The lease that the key has at the last revision; 0: none. */
+  leaseOf(key: Key): LeaseId {
+    return this.#slots.get(key)?.lease ?? 0;
+  }
+
+  /** The keys as they were just before the compaction revision, in the order of their names. */
+  *bases(): Generator<KeyRecord, void> {
+    const before = this.compactRevision - 1;
+    for (const [key, { baseOffset, baseLength }] of this.#slots.entries()) {
+      if (baseOffset >= 0) yield decodePut(this.#source.read(baseOffset, baseLength));
+      if (baseOffset !== UNKNOWN_BASE) continue;
+      // No read can see this version. It only gives the deletion a key to delete.
+      const value = new Uint8Array();
+      yield { key, value, version: 1, createRevision: before, modRevision: before, lease: 0 };
+    }
+  }
+
+  /**
+   * In the order of revisions, from `from` on: the changes from the compaction revision on, and
+   * before that the last put of each key that existed.
+   */
+  *records(from = 0): Generator<KeyRecord & { readonly stored: BoltRecord }, void> {
+    for (const stored of this.#bolt.records("key")) {
+      if (decodeRevision(stored.key) < from || this.#ignored.has(stored.offset)) continue;
+      const record = decodeKeyRecord(stored);
+      const { key, modRevision } = record;
+      if (key === "" || !this.#options.isWanted(key)) continue;
+      const isOld = modRevision < this.compactRevision;
+      if (!isOld || this.#slots.get(key)?.baseOffset === stored.offset) yield { ...record, stored };
+    }
+  }
+}
+
+/** Adds an obstacle if the key or its value is too large. */
+export function checkSize(
+  { key, value, modRevision }: KeyRecord,
+  valueBytesMax: number,
+  obstacles: Obstacles,
+): void {
+  const valueBytes = value?.length ?? 0;
+  if (key.length > KEY_BYTES_MAX) {
+    obstacles.add(`key ${quoted(key)} of ${key.length} bytes (at most ${KEY_BYTES_MAX})`);
+  } else if (valueBytes > valueBytesMax) {
+    const size = `${valueBytes} bytes (at most ${valueBytesMax})`;
+    obstacles.add(`the value of ${quoted(key)} at revision ${modRevision}, of ${size}`);
+  }
+}

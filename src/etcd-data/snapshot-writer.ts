@@ -1,0 +1,119 @@
+/**
+ * A frozen state as a snapshot of etcd: a bbolt file, and its SHA-256.
+ *
+ * The file names no storage version and no members, like one of etcd 3.4. So every version from 3.4
+ * on restores it.
+ */
+import { createHash } from "node:crypto";
+import type { Key } from "../kv/key.ts";
+import type { FrozenStore, KeysView } from "../kv/snapshot.ts";
+import { BTree, compareKeys } from "../kv/tree.ts";
+import { hasOwnOrigin, isLive, type Version } from "../kv/version.ts";
+import { bytesOf } from "../lib/bytes.ts";
+import { authDataOf, authRecordsOf, roleRecordOf, userRecordOf } from "./auth-records.ts";
+import { type NewRecord, type NewRecords, recordOf, writeBolt } from "./bolt-writer.ts";
+import { EXTRAS_BUCKET, extrasRecordsOf } from "./extras.ts";
+import { keyRecordOf, leaseRecordOf, markerOf, revisionString } from "./records.ts";
+
+/** About a millisecond of work. */
+const PAUSE_STEPS = 512;
+const PIECE_BYTES_MAX = 128 * 1024;
+const PAUSE = new Uint8Array();
+const EMPTY_BUCKETS = ["alarm", "cluster", "members", "members_removed"];
+
+interface Plan {
+  /** The keys from before the history, by revision. These are references, 10 to 20 bytes each. */
+  readonly bases: BTree<Version, undefined>;
+  /** For some keys, the revision before which their records are left out. */
+  readonly cuts: ReadonlyMap<Key, number>;
+  readonly compactRevision: number;
+}
+
+/** The bytes in pieces. An empty piece is a pause. The view must stay open until the last one. */
+export function* etcdSnapshot(
+  state: Omit<FrozenStore, "chunks" | "release">,
+): Generator<Uint8Array, void> {
+  const { view, fields } = state;
+  const plan = yield* planOf(view);
+  const auth = authDataOf(fields.users);
+  const buckets = new Map<string, () => NewRecords>([
+    ["key", () => keyRecords(view, plan)],
+    ["meta", () => metaRecords(plan)],
+    ["lease", () => mapped(fields.leases.values(), leaseRecordOf)],
+    ["auth", () => authRecordsOf(auth)],
+    ["authUsers", () => mapped(auth.users, userRecordOf)],
+    ["authRoles", () => mapped(auth.roles, roleRecordOf)],
+    [EXTRAS_BUCKET, () => extrasRecordsOf(view, fields)],
+    ...EMPTY_BUCKETS.map((name) => [name, () => []] as const),
+  ]);
+  const hash = createHash("sha256");
+  for (const pages of writeBolt(buckets)) {
+    if (pages.length === 0) yield PAUSE;
+    for (let at = 0; at < pages.length; at += PIECE_BYTES_MAX) {
+      const piece = pages.subarray(at, at + PIECE_BYTES_MAX);
+      hash.update(piece);
+      yield piece;
+    }
+  }
+  yield hash.digest();
+}
+
+/**
+ * etcd takes the version and the creation revision of a key from its first record, and counts on
+ * from there. If an import has set them in a later change, that change must be the first record of
+ * its key, and the history before it counts as compacted.
+ */
+function* planOf(view: KeysView): Generator<Uint8Array, Plan> {
+  const bases = new BTree<Version, undefined>(undefined, byRevision);
+  const cuts = new Map<Key, number>();
+  let { compactRevision } = view;
+  let steps = 0;
+  for (const step of view.baseVersions()) {
+    if (typeof step === "object") bases.set(step, undefined);
+    if (step === "pause" || ++steps % PAUSE_STEPS === 0) yield PAUSE;
+  }
+  let hasDeleted = false;
+  for (const change of view.changes()) {
+    if (++steps % PAUSE_STEPS === 0) yield PAUSE;
+    // After the deletion of a large range, `prev` does not lead to the records before.
+    hasDeleted ||= !isLive(change);
+    if (!isLive(change) || !hasOwnOrigin(change)) continue;
+    const { key, prev, modRevision } = change;
+    if (!hasDeleted && (prev === null || !isLive(prev))) continue;
+    cuts.set(key, modRevision);
+    compactRevision = modRevision;
+  }
+  return { bases, cuts, compactRevision };
+}
+
+function byRevision(a: Version, b: Version): number {
+  return a.modRevision - b.modRevision || compareKeys(a.key, b.key);
+}
+
+function* keyRecords(view: KeysView, { bases, cuts }: Plan): NewRecords {
+  let revision = 1;
+  let position = 0;
+  for (const changes of [bases.keys(), view.changes()]) {
+    for (const change of changes) {
+      if (cuts.size > 0 && change.modRevision < (cuts.get(change.key) ?? 0)) {
+        yield null;
+        continue;
+      }
+      position = change.modRevision === revision ? position + 1 : 0;
+      revision = change.modRevision;
+      yield keyRecordOf(change, position);
+    }
+  }
+  // etcd continues from the revision of the last record.
+  if (revision < view.revision) yield markerOf(view.revision);
+}
+
+function metaRecords({ compactRevision }: Plan): NewRecords {
+  if (compactRevision === 0) return [];
+  const revision = bytesOf(revisionString(compactRevision));
+  return [recordOf("finishedCompactRev", revision), recordOf("scheduledCompactRev", revision)];
+}
+
+function* mapped<Item>(items: Iterable<Item>, encode: (item: Item) => NewRecord): NewRecords {
+  for (const item of items) yield encode(item);
+}

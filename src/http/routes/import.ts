@@ -1,0 +1,157 @@
+/** Routes for `quorate import etcd`: they repeat what another cluster has. For root only. */
+import { z } from "zod";
+import { BCRYPT_COST_MAX, bcryptCostOf, LOCKED } from "../../kv/auth/password-hash.ts";
+import { RIGHTS } from "../../kv/auth/users.ts";
+import { IMPORT_PARTS_MAX, type ImportedChange } from "../../kv/import.ts";
+import { type Key, keyOf } from "../../kv/key.ts";
+import type { KeyRange } from "../../kv/query.ts";
+import { importUsers } from "../../service/auth/import-users.ts";
+import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
+import { anyParams, leaseId } from "../params.ts";
+import { jsonAnswer, replayHeaders } from "../responses.ts";
+import { route } from "../route.ts";
+import { valueFrom } from "../body.ts";
+
+const base64 = z.string().describe("bytes in base64");
+const number = z.int().nonnegative();
+const range = {
+  key: base64,
+  end: base64.nullable().optional().describe("of a range, in base64; null: it has no end"),
+};
+const parts = <Part extends z.ZodType>(part: Part) =>
+  z.array(part).max(IMPORT_PARTS_MAX).default([]);
+
+const change = z.union([
+  z.strictObject({
+    key: base64,
+    value: base64,
+    version: number,
+    create_revision: number,
+    lease: leaseId.optional(),
+  }),
+  z.strictObject({ delete: z.strictObject(range) }),
+]);
+
+const changesBody = component("ImportRequest", "Leases and changes of another cluster.", {
+  leases: parts(z.strictObject({ id: leaseId, ttl_ms: number, left_ms: number })).describe(
+    "each is granted unless it exists, and expires after left_ms",
+  ),
+  revisions: parts(z.strictObject({ revision: number, changes: parts(change) })).describe(
+    "in order; one without changes only raises the revision of the cluster",
+  ),
+});
+
+const passwordHash = z
+  .string()
+  .refine((hash) => hash === LOCKED || (bcryptCostOf(hash) ?? Number.NaN) <= BCRYPT_COST_MAX, {
+    error: `a bcrypt hash of cost ${BCRYPT_COST_MAX} at most`,
+  })
+  .nullable()
+  .describe(`a bcrypt hash; "${LOCKED}": no password is right; null: the user has none`);
+
+const usersBody = component("ImportUsersRequest", "A role or a user of etcd.", {
+  role: z
+    .strictObject({
+      name: base64,
+      permissions: parts(z.strictObject({ right: z.enum(RIGHTS), ...range })),
+    })
+    .optional(),
+  user: z
+    .strictObject({ name: base64, password_hash: passwordHash, roles: parts(base64) })
+    .optional(),
+  replace: z.boolean().default(false).describe("whether to replace one of the same name"),
+});
+
+export const importRoutes = [
+  route({
+    id: "importChanges",
+    methods: ["post"],
+    path: "/v1/admin/import",
+    tag: "administration",
+    summary: "Repeat changes of another cluster",
+    description:
+      "Keys keep their version and creation revision. A revision keeps its number if this " +
+      "cluster has not reached it yet, and gets the next one otherwise. For root only.",
+    query: anyParams,
+    body: changesBody,
+    successes: {
+      200: json(component("Imported", "The changes are applied.", { revision: z.int() })),
+    },
+    errors: [...WRITE_ERRORS, "INVALID_VALUE", "LEASE_NOT_FOUND", "LEASE_EXISTS", "NO_SPACE"],
+    example: { url: "/v1/admin/import", body: { revisions: [{ revision: 1 }] } },
+    async handle({ service, call, body }) {
+      const leases = body.leases.map(({ id, ttl_ms, left_ms }) => ({
+        id,
+        ttlMs: ttl_ms,
+        leftMs: left_ms,
+      }));
+      const revisions = body.revisions.map(({ revision, changes }) => {
+        return { revision, changes: changes.map(changeFrom) };
+      });
+      const done = await service.write({ type: "import", leases, revisions }, call);
+      const headers = replayHeaders({ isReplay: done.isReplay === true });
+      return { status: 200, headers, body: JSON.stringify({ revision: done.revision }) };
+    },
+  }),
+  route({
+    id: "importUsers",
+    methods: ["post"],
+    path: "/v1/admin/import/users",
+    tag: "administration",
+    summary: "Copy a role or a user of etcd, with the hash of the password",
+    description: "For root only.",
+    query: anyParams,
+    headers: REQUEST,
+    body: usersBody,
+    successes: {
+      200: json(component("ImportedUsers", "It is copied, or exists.", { changed: z.boolean() })),
+    },
+    errors: [
+      ...READ_ERRORS,
+      ...WRITE_ERRORS,
+      "INVALID_VALUE",
+      "NO_SPACE",
+      ...(["ROLE_NOT_FOUND", "ROOT_PROTECTED", "TOO_MANY_USERS"] as const),
+    ],
+    example: { url: "/v1/admin/import/users", body: { role: { name: "aW1wb3J0ZWQ=" } } },
+    async handle({ service, call, body: { role, user, replace } }) {
+      const given = {
+        role: role && {
+          name: bytesIn(role.name),
+          permissions: role.permissions.map((each) => ({ right: each.right, ...rangeFrom(each) })),
+        },
+        user: user && {
+          name: bytesIn(user.name),
+          passwordHash: user.password_hash,
+          roles: user.roles.map(bytesIn),
+        },
+        replaces: replace,
+      };
+      return jsonAnswer({ changed: await importUsers(service, given, call) });
+    },
+  }),
+];
+
+function bytesIn(text: string): Key {
+  return keyOf(valueFrom(text, "base64"));
+}
+
+function rangeFrom({ key, end }: { key: string; end?: string | null | undefined }): KeyRange {
+  return {
+    key: bytesIn(key),
+    ...(end !== undefined && { end: end === null ? null : bytesIn(end) }),
+  };
+}
+
+function changeFrom(given: z.output<typeof change>): ImportedChange {
+  if ("delete" in given) return { type: "delete", range: rangeFrom(given.delete) };
+  const { key, value, version, create_revision: createRevision, lease = 0 } = given;
+  return {
+    type: "put",
+    key: bytesIn(key),
+    value: valueFrom(value, "base64"),
+    version,
+    createRevision,
+    lease,
+  };
+}

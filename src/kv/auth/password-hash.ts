@@ -1,0 +1,38 @@
+/**
+ * The forms in which a password is stored.
+ *
+ * ```
+ * scrypt$salt$hash$$2b$…   set in Quorate, which checks the scrypt hash; bcrypt is for etcd
+ * scrypt$salt$hash         set by an earlier release, and not used since
+ * $2a$…                    set in etcd
+ * ```
+ *
+ * Earlier releases ignore what follows the scrypt hash, so they read the first form too.
+ */
+
+/** No password matches it. */
+export const LOCKED = "locked";
+/** A check takes seconds at this cost, and other users wait for it. */
+export const BCRYPT_COST_MAX = 16;
+const BCRYPT_COST_MIN = 4;
+const BCRYPT = /\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$/;
+
+/** The bcrypt hash in a stored password; null: it has none. */
+export function bcryptIn(stored: string): string | null {
+  return BCRYPT.exec(stored)?.[0] ?? null;
+}
+
+/** Null: this is not a bcrypt hash. */
+export function bcryptCostOf(hash: string): number | null {
+  const cost = bcryptIn(hash) === hash ? Number(hash.slice(4, 6)) : 0;
+  return cost >= BCRYPT_COST_MIN ? cost : null;
+}
+
+export function withBcrypt(scrypt: string, bcrypt: string): string {
+  return `${scrypt}$${bcrypt}`;
+}
+
+/** Whether this password is missing in a snapshot for etcd. */
+export function lacksBcrypt(stored: string | null): stored is string {
+  return stored?.startsWith("scrypt$") === true && bcryptIn(stored) === null;
+}

@@ -1,0 +1,68 @@
+/** Copies users and roles of etcd, whose passwords are known only as hashes. */
+import { bcryptIn, LOCKED } from "../../kv/auth/password-hash.ts";
+import type { Role, User } from "../../kv/auth/users.ts";
+import type { Call } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
+import type { KvService } from "../kv-service.ts";
+
+export interface ImportedUsers {
+  readonly role: Omit<Role, "isOperator"> | undefined;
+  readonly user: Omit<User, "authRevision"> | undefined;
+  /** Whether one of the same name is replaced. */
+  readonly replaces: boolean;
+}
+
+/** Resolves to whether anything was changed. Rejects with a ServiceError. */
+export async function importUsers(
+  service: Pick<KvService, "users" | "write">,
+  { role, user, replaces }: ImportedUsers,
+  call: Call,
+): Promise<boolean> {
+  if (role?.name === "" || user?.name === "")
+    throw new ServiceError("INVALID_PARAM", "a name is empty");
+  // Earlier releases cannot check a bcrypt hash. This is refused as long as one is a member.
+  await service.write(
+    { type: "import", leases: [], revisions: [] },
+    { ...call, idempotencyKey: null },
+  );
+  const { users: admin } = service;
+  const known = await admin.find({ user: user?.name ?? "", role: role?.name ?? "" }, call);
+  let hasChanged = false;
+  if (
+    role !== undefined &&
+    (known.role === undefined || (replaces && !isSameRole(known.role, role)))
+  ) {
+    const isOperator = known.role?.isOperator ?? false;
+    await admin.change(
+      { type: "putRole", role: role.name, permissions: role.permissions, isOperator },
+      call,
+    );
+    hasChanged = true;
+  }
+  if (user === undefined || (known.user !== undefined && !replaces)) return hasChanged;
+  // A new password revokes the user's tokens, so one that is the same is not set again.
+  const passwordHash = known.user === undefined ? user.passwordHash : newHash(known.user, user);
+  const hasSameRoles = known.user?.roles.join("\n") === user.roles.toSorted().join("\n");
+  if (passwordHash === null && hasSameRoles) return hasChanged;
+  await admin.change(
+    { type: "putUser", user: user.name, passwordHash, newRoles: user.roles },
+    call,
+  );
+  return true;
+}
+
+function isSameRole(known: Role, { permissions }: Pick<Role, "permissions">): boolean {
+  const textOf = (all: Role["permissions"]) =>
+    all
+      .map(({ right, key, end }) => JSON.stringify({ right, key, end }))
+      .toSorted()
+      .join();
+  return textOf(known.permissions) === textOf(permissions);
+}
+
+/** Null: the password stays. One that etcd no longer has is locked. */
+function newHash(known: User, { passwordHash }: Pick<User, "passwordHash">): string | null {
+  if (known.passwordHash === null) return passwordHash;
+  const wanted = passwordHash ?? LOCKED;
+  return (bcryptIn(known.passwordHash) ?? known.passwordHash) === wanted ? null : wanted;
+}

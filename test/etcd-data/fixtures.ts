@@ -1,0 +1,88 @@
+/** Files that real etcd has written (see make-fixtures.ts), and ways between them and a store. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { brotliDecompressSync } from "node:zlib";
+import type { ByteSource } from "../../src/etcd-data/bolt-reader.ts";
+import { readSnapshot } from "../../src/etcd-data/files.ts";
+import type { Steps } from "../../src/etcd-data/key-scan.ts";
+import { etcdSnapshot } from "../../src/etcd-data/snapshot-writer.ts";
+import { singly } from "../../src/kv/deleted-range.ts";
+import { KvStore } from "../../src/kv/store.ts";
+import { isLive, valueOf } from "../../src/kv/version.ts";
+import { byteString } from "../../src/lib/bytes.ts";
+import { lineOf } from "./members.ts";
+
+export const VERSIONS = ["3.4", "3.7"] as const;
+type Folder = "stopped" | "ranAgain" | "crashed" | "restored";
+
+export function fixtureOf(version: string) {
+  const file = join(import.meta.dirname, `fixtures/etcd-${version}.json.br`);
+  const { snapshot, folders, ...rest } = JSON.parse(
+    brotliDecompressSync(readFileSync(file)).toString(),
+  );
+  return {
+    ...(rest as { history: ReturnType<typeof historyIn>; clusterId: string; memberId: string }),
+    snapshot: Buffer.from(snapshot, "base64"),
+    wal: Buffer.from(folders.stopped["member/wal/0000000000000000-0000000000000000.wal"], "base64"),
+    unpack(folder: Folder, dataDir: string): void {
+      for (const [path, content] of Object.entries<string>(folders[folder])) {
+        mkdirSync(dirname(join(dataDir, path)), { recursive: true });
+        writeFileSync(join(dataDir, path), content, "base64");
+      }
+    },
+  };
+}
+
+export function sourceOf(data: Uint8Array): ByteSource {
+  const whole = Buffer.from(data.buffer, data.byteOffset, data.length);
+  return { size: data.length, read: (offset, length) => whole.subarray(offset, offset + length) };
+}
+
+export function finish<Result>(steps: Steps<Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
+export function chunksFrom(snapshot: Uint8Array): Uint8Array[] {
+  const database = finish(readSnapshot(sourceOf(snapshot)));
+  return [...database.chunks(finish(database.digest()))].filter(({ length }) => length > 0);
+}
+
+export function storeOf(chunks: readonly Uint8Array[]): KvStore {
+  const store = new KvStore();
+  const reader = store.restorer();
+  for (const chunk of chunks) reader.feed(chunk);
+  reader.commit();
+  return store;
+}
+
+export function storeFrom(snapshot: Uint8Array): KvStore {
+  return storeOf(chunksFrom(snapshot));
+}
+
+export function snapshotFrom(store: KvStore): Buffer {
+  const frozen = store.freeze();
+  const snapshot = Buffer.concat([...etcdSnapshot(frozen)]);
+  frozen.release();
+  return snapshot;
+}
+
+/** As `historyOf` in members.ts, from the compaction revision on. */
+export function historyIn(store: KvStore) {
+  const { revision, compactRevision: from } = store;
+  const keysAt = (at: number) => {
+    const lines: string[] = [];
+    const read = store.readAll(at, ({ items }) => {
+      for (const each of items)
+        lines.push(lineOf({ ...each, value: byteString(each.value ?? new Uint8Array()) }));
+    });
+    while (!read.next().done);
+    return lines;
+  };
+  const events = Array.from(singly(store.changesFrom(from)), (change) => {
+    return lineOf({ ...change, value: isLive(change) ? byteString(valueOf(change)) : null });
+  });
+  return { revision, from, past: keysAt(Math.max(1, from)), now: keysAt(revision), events };
+}

@@ -1,0 +1,30 @@
+/** Every password gets a hash that etcd can check, and that earlier releases ignore. */
+import { compareSync } from "bcryptjs";
+import { expect, onTestFinished, test } from "vitest";
+import { bcryptIn } from "../../src/kv/auth/password-hash.ts";
+import { importUsers } from "../../src/service/auth/import-users.ts";
+import { hashPassword } from "../../src/service/auth/node-secrets.ts";
+import { startEtcdSite } from "../etcd/etcd-site.ts";
+import { within } from "./lab.ts";
+
+test("a password of an earlier release gets it at the next sign-in", async () => {
+  const site = await startEtcdSite();
+  onTestFinished(() => site.close());
+  const { users } = site.service;
+  const whole = await hashPassword("pw");
+  expect(compareSync("pw", bcryptIn(whole) ?? "")).toBe(true);
+  const old = whole.split("$").slice(0, 3).join("$");
+  await users.change({ type: "enable", passwordHash: old }, within());
+  const { revision } = users.status;
+  await users.login({ user: "root", password: "pw" }, within(30_000));
+  const asRoot = { ...within(), author: { user: "root", authRevision: revision } };
+  const { passwordHash } = await users.user("root", asRoot);
+  expect(passwordHash?.startsWith(`${old}$`)).toBe(true);
+  expect(compareSync("pw", bcryptIn(passwordHash ?? "") ?? "")).toBe(true);
+  expect(users.status.revision).toBe(revision);
+  // An import from an etcd that has this password changes nothing either.
+  const user = { name: "root", passwordHash: bcryptIn(passwordHash ?? ""), roles: ["root"] };
+  expect(await importUsers(site.service, { user, role: undefined, replaces: true }, asRoot)).toBe(
+    false,
+  );
+});
