@@ -109,7 +109,7 @@ export class MessageWriter implements FieldWriter {
     for (const item of items) element(this, item);
   }
 
-  /** Writes a message that may have lists. With `choice`, it is that field of a oneof in between. */
+  /** Writes a message that may have lists. `choice` wraps it as that field of a oneof. */
   nested(field: number, inner: MessageWriter, choice?: number): void {
     const { length } = inner;
     if (choice !== undefined) this.#begin(field, 1 + varintBytes(length) + length);

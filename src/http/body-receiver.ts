@@ -35,7 +35,7 @@ export function bodyReceiver(limit: number, onRead: () => void): ReceiveBody {
         if (isFinished) return;
         isFinished = true;
         scope.received(null);
-        // After an error, the rest of the body is dropped, so that the client can read the response.
+        // After an error, the rest is dropped, so that the client can read the response.
         if (error !== null) request.resume();
         if (error !== null || length <= SMALL_BYTES) return resolve(error ?? joined(chunks));
         resolve(inTurn(scope, wanted).then(() => joined(chunks), tooMuch));
@@ -66,7 +66,7 @@ export function bodyReceiver(limit: number, onRead: () => void): ReceiveBody {
         if (!isFinished) scope.received(chunk.length);
       };
       const onCut = () => isFinished || finish(cutOff());
-      // A response that is sent before the end of the body may close the scope, and not the request.
+      // A response before the end of the body closes the scope, but not the request.
       scope.onClose(onCut);
       request.on("timeout", () => finish(silent()));
       request

@@ -1,4 +1,4 @@
-/** A response that is sent in parts. It counts what the client has not read, and paces the sender. */
+/** A response that is sent in parts. It counts what is unread, and paces the sender. */
 import { UNCOUNTED_BYTES } from "./limits.ts";
 import type { MemoryBudget, Reservation, SharedBytes } from "./memory.ts";
 
@@ -88,7 +88,7 @@ export class ResponseStream {
     return () => this.#held.delete(held) && memory.unshare(held);
   }
 
-  /** Resolves when the client takes more, when there is memory again, or when the request closes. */
+  /** Resolves when the client takes more, there is memory again, or the request closes. */
   drained(): Promise<void> {
     if (this.#isClosed || this.hasRoom()) return Promise.resolve();
     const { memory, reservation } = this.#deps;

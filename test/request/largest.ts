@@ -175,7 +175,7 @@ async function crowd(url: string, target: Target, { clients, random, stayMs }): 
   return line;
 }
 
-/** Rejects unless the node serves after each target, and holds no memory for requests at the end. */
+/** Rejects unless the node serves after each target, and releases all request memory. */
 export async function runLargest({
   targets,
   clients,

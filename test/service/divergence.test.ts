@@ -10,17 +10,12 @@ import { type Answered, DivergenceCheck } from "../../src/cluster/divergence.ts"
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
 import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
-import {
-  decodeDigestQuestion,
-  decodeDigestReply,
-  type DigestQuestion,
-  encodeDigestQuestion,
-  encodeDigestReply,
-} from "../../src/transport/call-schemas.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
 import { patch } from "../kv/patch.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
+import type { DigestQuestion } from "../../src/transport/call-schemas.ts";
+import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 
 const term = 7 as Term;
 const [n1, n2, n3, n4, n5] = ["n1", "n2", "n3", "n4", "n5"] as NodeId[] as [
@@ -141,11 +136,12 @@ class Members {
 
   /** As over the wire. */
   async #ask(peer: NodeId, asked: DigestQuestion) {
-    const question = decodeDigestQuestion(encodeDigestQuestion(asked));
+    const { request, reply } = PEER_CALLS.digest;
+    const question = request.decode(request.encode(asked));
     this.questions.push(question);
     if (this.silent.has(peer)) throw new PeerCallError(peer, "it is silent", { sent: false });
     const answer = await this.node(peer).consistencyCheck.answer(question);
-    return decodeDigestReply(encodeDigestReply(answer));
+    return reply.decode(reply.encode(answer));
   }
 }
 
