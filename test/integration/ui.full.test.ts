@@ -70,7 +70,13 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
       method: "PUT",
       body: { enabled: true, password: PASSWORD },
     });
-    const docs = await ConsolePage.open(browser, `${first.url}/docs#/users/getAuth`);
+    const docs = await ConsolePage.open(browser, "about:blank");
+    // Swagger UI takes many seconds to resolve all paths, and one is enough here.
+    await docs.page.route("**/openapi.json", async (route) => {
+      const { paths, ...rest } = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...rest, paths: { "/v1/auth": paths["/v1/auth"] } } });
+    });
+    await docs.page.goto(`${first.url}/docs#/users/getAuth`);
     await docs.page.locator("button.authorize").click();
     await docs.page.locator("input[name=username]").fill("root");
     await docs.page.locator("input[name=password]").fill(PASSWORD);
