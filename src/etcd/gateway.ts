@@ -154,8 +154,10 @@ export function addGateway(app: FastifyInstance, options: GatewayOptions): void 
   app.get("/metrics", async (_request, reply) => {
     return reply.type("text/plain; version=0.0.4").send(await options.metrics());
   });
-  app.get("/health", async (_request, reply) => {
-    const failed = options.gate.checks().find(({ ok }) => !ok);
+  app.get<{ Querystring: { serializable?: unknown } }>("/health", async ({ query }, reply) => {
+    // Liveness probes ask so, as restarting a node does not bring back a quorum.
+    const skipped = query.serializable === "true" ? ["leader", "caught-up"] : [];
+    const failed = options.gate.checks().find(({ name, ok }) => !ok && !skipped.includes(name));
     const body = { health: String(failed === undefined), reason: failed?.name ?? "" };
     void reply.code(failed === undefined ? 200 : 503).type("application/json");
     return reply.send(JSON.stringify(body));

@@ -90,6 +90,9 @@ test("a node serves all its addresses, and one that has joined survives it by --
   const read = async () => (await post(`${own}/v3/kv/range`, { key: pair.key })).body.kvs;
   expect(await read()).toMatchObject([pair]);
   await stopSurvivor();
+  const health = async (query = "") => (await fetch(`${metrics}/health${query}`)).status;
+  await until("the quorum is lost", async () => (await health()) === 503);
+  expect(await health("?serializable=true&exclude=NOSPACE")).toBe(200);
   await stop();
   expect(readFileSync(join(folder, "etcd.log"), "utf8")).toContain("ready to serve");
 
