@@ -135,7 +135,7 @@ export const members: readonly Mutation[] = [
       {
         file: history,
         from: "const { index, configuration } = meta;",
-        to: "const { index } = meta;\n    const configuration = { ...meta.configuration, outgoing: [] };",
+        to: "const { index } = meta, configuration = { ...meta.configuration, outgoing: [] };",
       },
     ],
   },
