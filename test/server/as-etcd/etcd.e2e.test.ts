@@ -45,7 +45,7 @@ test("--version and --help print what scripts parse", () => {
   expect(print("-h")).toContain("\n  --listen-client-urls ");
 });
 
-test("a node serves all its addresses, and one that has joined survives it by --force-new-cluster", async () => {
+test("a node serves all its addresses, and a survivor can force a new cluster", async () => {
   const folder = temporaryFolder();
   linkIn(folder);
   const ports = await freePorts(6);
