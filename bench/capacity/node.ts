@@ -56,24 +56,23 @@ export class Node {
     rmSync(this.dataDir, { recursive: true, force: true });
   }
 
-  status() {
-    return this.#ask("GET", "/v1/status");
+  async status() {
+    const response = await fetch(`${this.url}/v1/status`);
+    if (!response.ok) throw new Error(`the status of ${this.name}: ${await response.text()}`);
+    return response.json();
   }
 
-  saveSnapshot() {
-    return this.#ask("POST", "/v1/admin/snapshot");
+  /** A request waits for a minute at most, and a slow disk may need longer. */
+  async saveSnapshot(): Promise<void> {
+    const { applied } = (await this.status()).log;
+    await (await fetch(`${this.url}/v1/admin/snapshot`, { method: "POST" })).text();
+    await until(async () => (await this.status()).log.snapshot >= applied);
   }
 
   /** The most resident memory since the start of the process. */
   peakBytes(): number {
     const status = readFileSync(`/proc/${this.#child?.pid}/status`, "utf8");
     return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
-  }
-
-  async #ask(method: string, path: string) {
-    const response = await fetch(this.url + path, { method });
-    if (!response.ok) throw new Error(`${path} of ${this.name}: ${await response.text()}`);
-    return response.json();
   }
 }
 

@@ -43,6 +43,8 @@ export interface Description {
   readonly description?: string;
   /** Describes parameters that differ from their text in `dev/openapi/parameters.ts`. */
   readonly texts?: Readonly<Record<string, string>>;
+  /** How long a request may take unless it says so. Left out: the usual time. */
+  readonly timeoutMs?: number;
   /** The request headers that the route reads. */
   readonly headers: readonly RequestHeader[];
   /** The schemas of bodies that are not JSON, by media type. */
@@ -199,7 +201,8 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
     if (wanted === undefined || (wantsEvents && request.method !== "GET")) throw noEvents();
     const query = queryOf(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
-    const timeout = query["timeout"] as number | undefined;
+    const usual = "quorate-timeout-ms" in request.headers ? undefined : declared.timeoutMs;
+    const timeout = (query["timeout"] as number | undefined) ?? usual;
     const call = callOf(request, exchange, { timeout, checksKey });
     service.requestLimit?.take(call, bytesOf(request.body));
     const { body, raw } = bodyOf(request, declared);

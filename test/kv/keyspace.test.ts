@@ -10,7 +10,7 @@ import { IdempotencyTable } from "../../src/kv/idempotency.ts";
 import { encodeSnapshot } from "../../src/kv/snapshot.ts";
 import { SnapshotReader } from "../../src/kv/snapshot-reader.ts";
 import { complete, readQuery } from "../../src/kv/range.ts";
-import type { Version } from "../../src/kv/version.ts";
+import { keyValueOf, type Version } from "../../src/kv/version.ts";
 import { drain, key, shown, sums } from "./fixtures.ts";
 import { Model } from "./model.ts";
 
@@ -33,8 +33,8 @@ function transact(keyspace: Keyspace, model: Model, ops: readonly Op[]): void {
 function allAt(keyspace: Keyspace, revision: number): unknown[] {
   const query = { key: key(""), end: null, limit: 0, keysOnly: false, countOnly: false };
   const found = complete(readQuery(keyspace.index, { query, revision, bytesMax: 1e9 }));
-  expect(found?.count).toBe(found?.items.length);
-  return must(found, "it is small").items.map(shown);
+  expect(found?.count).toBe(found?.versions.length);
+  return must(found, "it is small").versions.map(keyValueOf).map(shown);
 }
 
 function changesOf(keyspace: Keyspace): unknown[] {

@@ -1,5 +1,6 @@
 /** Routes for operators: backups, snapshots, compaction and hashes. */
 import { z } from "zod";
+import { TIMEOUT_MAX_MS } from "../limits.ts";
 import { anyParams, readParams, wholeNumber } from "../params.ts";
 import {
   ANY_ERRORS,
@@ -109,7 +110,8 @@ export const adminRoutes = [
     summary: "Write a snapshot to the disk of this very node",
     description:
       "It has all that is applied on this node when it is asked for. Nodes do that by " +
-      "themselves; by hand it shortens the next start.",
+      "themselves; by hand it shortens the next start. The default timeout is 60 seconds.",
+    timeoutMs: TIMEOUT_MAX_MS,
     query: anyParams,
     headers: ["Request-Id", "Quorate-Timeout-Ms"],
     successes: { 200: json(savedSnapshot) },
