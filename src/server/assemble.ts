@@ -42,7 +42,7 @@ import {
   fitted,
   quotaBytes,
   raftOptions,
-  SEGMENT_BYTES_MAX,
+  segmentBytes,
   serviceSettings,
   snapshotLimits,
 } from "./limits.ts";
@@ -119,7 +119,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     raft: raftOptions(config, self.bootstrap),
     random,
     snapshots: snapshotLimits(config),
-    segmentBytesMax: Math.min(SEGMENT_BYTES_MAX, config.snapshotBytes),
+    segmentBytesMax: segmentBytes(config),
     disk,
     runtime: runtimeOf(options),
     transport,

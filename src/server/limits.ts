@@ -12,6 +12,9 @@ const GIB = 1024 * MIB;
 
 /** The log continues in a new file after this size, so that old files can be removed. */
 export const SEGMENT_BYTES_MAX = 64 * MIB;
+const SEGMENT_BYTES_MIN = 16 * MIB;
+/** The longest log has about so many files. */
+const LOG_SEGMENTS = 256;
 /** The share of the disk for the log before a snapshot, and for history if space is scarce. */
 const DISK_SHARE = 1 / 32;
 const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
@@ -127,6 +130,12 @@ function logBytesMax(config: Config): number {
   const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
   const ofQuota = Math.max(GIB, quotaBytes(config) * LOG_QUOTA_SHARE_MAX);
   return Math.floor(Math.min(availableBytes() * LOG_SHARE_MAX, ofDisk, ofQuota));
+}
+
+/** A start reads the whole segment in which its snapshot ends, and each one stays open. */
+export function segmentBytes(config: Config): number {
+  const bytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(logBytesMax(config) / LOG_SEGMENTS));
+  return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);
 }
 
 export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
