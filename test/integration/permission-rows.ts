@@ -109,6 +109,8 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   backup: [[ROOT, "/v1/admin/backup"]],
   hash: [[OPERATORS, "/v1/admin/hash"]],
   snapshot: [[OPERATORS, "/v1/admin/snapshot"]],
+  importChanges: [[ROOT, "/v1/admin/import", { revisions: [{ revision: 1 }] }]],
+  importUsers: [[ROOT, "/v1/admin/import/users", { role: { name: "cmVhZGluZw==" } }]],
   getAuth: [[ALL, "/v1/auth"]],
   setAuth: [[ROOT, "/v1/auth", { enabled: true }]],
   listUsers: [[ROOT, "/v1/users"]],
