@@ -84,6 +84,10 @@ const MEANINGS = {
 
 export type ErrorCode = keyof typeof MEANINGS;
 
+export function isErrorCode(text: string): text is ErrorCode {
+  return Object.hasOwn(MEANINGS, text);
+}
+
 /** More fields for the response. */
 export type ErrorDetails = Readonly<Record<string, string | number | boolean | null>>;
 
