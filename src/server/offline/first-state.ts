@@ -48,7 +48,7 @@ export async function writeFirstState(
         reject(error);
       }
     };
-    const writer = storage.snapshots.save({ meta, chunks: chunks() }, resolve);
+    const writer = storage.snapshots.save({ meta, chunks: chunks(), now: Date.now }, resolve);
   });
   if (snapshot === null) {
     throw new StorageError(
