@@ -1,4 +1,4 @@
-/** The cases of scaling.ts. They run in one process, on the store, the watch hub and the waiters. */
+/** The cases of scaling.ts. They run in one process, on the store, watch hub and waiters. */
 import type { AuthChange } from "../src/kv/auth/change.ts";
 import type { Command, PlainCommand } from "../src/kv/command.ts";
 import { FORMAT } from "../src/kv/format.ts";

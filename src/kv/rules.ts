@@ -18,7 +18,7 @@ export interface Rules {
   readonly txnReadBytesMax: number;
   /** The keys that a transaction may look at: to return 20,000 takes about 5 ms. */
   readonly txnKeysMax: number;
-  /** A read counts all keys of its range, even with a limit, and the revisions that it goes back. */
+  /** A read counts all keys of its range, even with a limit, and the revisions it goes back. */
   readonly countsWholeRanges: boolean;
   /** The memory of a cached response, besides its label and its bytes. */
   readonly responseOverheadBytes: number;

@@ -74,7 +74,7 @@ function writesTwice(txn: Txn, all: readonly Txn[]): boolean {
  * is done with the smaller one: then no operation is set aside more than log n times.
  */
 class Writes {
-  /** All keys that are put; in order, if a range is deleted. The counts are by their places here. */
+  /** All keys that are put; sorted, if a range is deleted. The counts are by their places here. */
   private readonly keys: readonly Key[];
   private readonly places = new Map<Key, number>();
   private readonly sizeOf: (list: List) => number;

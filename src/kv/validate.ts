@@ -1,6 +1,6 @@
 /**
- * The gate before the log. Every node can decode a command that passes it, and applies it in bounded
- * time and memory. The encoders check nothing themselves.
+ * The gate before the log. Every node can decode a command that passes it, and applies it in
+ * bounded time and memory. The encoders check nothing themselves.
  */
 import { unreachable } from "../lib/assert.ts";
 import type { Uint64 } from "../lib/bytes.ts";
@@ -127,7 +127,13 @@ function ofOperation(operation: Operation, valueBytesMax: number): Problem {
       return ofKey(operation);
     case "get": {
       const { limit, revision = 0, bounds } = operation;
-      const revisions = [revision, ...Object.values({ ...bounds })];
+      const revisions = [
+        revision,
+        bounds?.minModRevision ?? 0,
+        bounds?.maxModRevision ?? 0,
+        bounds?.minCreateRevision ?? 0,
+        bounds?.maxCreateRevision ?? 0,
+      ];
       const ofRevision = (each: number) => ofNumber(each, "a revision");
       return ofKey(operation) ?? ofNumber(limit, "a limit") ?? first(revisions, ofRevision);
     }

@@ -52,7 +52,9 @@ export const snapshots: readonly Mutation[] = [
       {
         file: sending,
         from: "    let frozen: FrozenState | null = machine.freeze();\n",
-        to: "    let frozen: FrozenState | null = machine.freeze();\n    wal.release(meta.index);\n",
+        to:
+          "    let frozen: FrozenState | null = machine.freeze();\n" +
+          "    wal.release(meta.index);\n",
       },
     ],
   },
