@@ -207,6 +207,8 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
     { url: USER.url, status: 200, body: { password: "p" } },
     { url: USER.url, status: 200, body: { roles: ["app"] }, before: [ROLE] },
   ],
+  patchUser: [{ url: USER.url, status: 200, body: { grant: "app" }, before: [USER, ROLE] }],
+  patchRole: [{ url: ROLE.url, status: 200, body: { grant: RIGHTS[0] }, before: [ROLE] }],
   deleteUser: [{ url: USER.url, status: 200, before: [USER] }],
   getRole: [{ url: ROLE.url, status: 200, before: [{ ...ROLE, body: { permissions: RIGHTS } }] }],
   putRole: [{ url: ROLE.url, status: 200, body: { permissions: RIGHTS, operator: true } }],
@@ -380,6 +382,14 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
   putUser: [
     { url: USER.url, status: 400, body: { password: "" } },
     { url: USER.url, status: 404, body: { roles: ["none"] } },
+  ],
+  patchUser: [
+    { url: USER.url, status: 400, body: { grant: "a", revoke: "b" } },
+    { url: USER.url, status: 404, body: { revoke: "app" }, before: [USER] },
+  ],
+  patchRole: [
+    { url: ROLE.url, status: 400, body: {} },
+    { url: ROLE.url, status: 404, body: { revoke: { key: "a" } }, before: [ROLE] },
   ],
   deleteUser: [{ url: "/v1/users/nobody", status: 404 }],
   listRoles: [{ url: "/v1/roles?all", status: 400 }],

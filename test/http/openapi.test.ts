@@ -102,8 +102,6 @@ describe("the document", () => {
     // The others are for changes of users one by one, as etcd has them.
     expect(missing).toEqual([
       "METHOD_NOT_ALLOWED",
-      "ROLE_NOT_GRANTED",
-      "PERMISSION_NOT_GRANTED",
       "AUTH_NOT_ENABLED",
       "USER_EXISTS",
       "ROLE_EXISTS",

@@ -23,6 +23,15 @@ export const rolePut = component("RolePut", "What the users of a role may do; al
     .describe("they may change members and leadership, compact, and save snapshots"),
 });
 
+export const rolePatch = component("RolePatch", "Exactly one of grant and revoke.", {
+  grant: permission.optional(),
+  revoke: z
+    .strictObject(permission.shape)
+    .omit({ right: true })
+    .optional()
+    .describe("the key, prefix or range of the permission to remove"),
+});
+
 export const role = component("Role", "What the users of a role may do.", {
   name,
   permissions: z.array(permission),
@@ -33,6 +42,11 @@ export const roles = component("Roles", "In the order of their names.", { roles:
 export const userPut = component("UserPut", "What is left out stays as it is.", {
   password: z.string().min(1).optional().describe("none: the user has a certificate or a token"),
   roles: z.array(name).max(1_000).optional(),
+});
+
+export const userPatch = component("UserPatch", "Exactly one of grant and revoke.", {
+  grant: name.optional().describe("the role to add"),
+  revoke: name.optional().describe("the role to remove"),
 });
 
 export const user = component("User", "A user. The role root may do everything.", {

@@ -121,6 +121,29 @@ export const userRoutes = [
   }),
   route({
     ...changed,
+    id: "patchUser",
+    methods: ["patch"],
+    path: `${USERS}/{name}`,
+    summary: "Grant or revoke one role",
+    body: shapes.userPatch,
+    successes: { 200: json(shapes.user) },
+    errors: [
+      ...WRITE_ERRORS,
+      "USER_NOT_FOUND",
+      "ROLE_NOT_FOUND",
+      "ROLE_NOT_GRANTED",
+      "ROOT_PROTECTED",
+      "TOO_MANY_USERS",
+    ],
+    example: { url: `${USERS}/ann`, body: { grant: "root" } },
+    async handle({ service, call, path, body }) {
+      const type = body.grant === undefined ? "revokeRole" : "grantRole";
+      const names = { user: byteName(nameIn(path, USERS)), role: byteName(subjectOf(body)) };
+      return listAnswer(describeUser(await service.users.changeUser({ type, ...names }, call)));
+    },
+  }),
+  route({
+    ...changed,
     id: "deleteUser",
     methods: ["delete"],
     path: `${USERS}/{name}`,
@@ -176,6 +199,26 @@ export const userRoutes = [
       const permissions = body.permissions.map(permissionOf);
       const role = { name: byteName(nameIn(path, ROLES)), permissions, isOperator: body.operator };
       return listAnswer(describeRole(await service.users.putRole(role, call)));
+    },
+  }),
+  route({
+    ...changed,
+    id: "patchRole",
+    methods: ["patch"],
+    path: `${ROLES}/{name}`,
+    summary: "Grant or revoke one permission",
+    description: "A granted permission replaces an existing one for the same keys.",
+    body: shapes.rolePatch,
+    successes: { 200: json(shapes.role) },
+    errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "PERMISSION_NOT_GRANTED", "TOO_MANY_USERS"],
+    example: { url: `${ROLES}/app`, body: { grant: { prefix: "shared/", right: "read" } } },
+    async handle({ service, call, path, body }) {
+      const [role, range] = [byteName(nameIn(path, ROLES)), rangeOf(subjectOf(body))];
+      const change =
+        body.grant === undefined
+          ? ({ type: "revokePermission", role, range } as const)
+          : ({ type: "grantPermission", role, permission: permissionOf(body.grant) } as const);
+      return listAnswer(describeRole(await service.users.changeRole(change, call)));
     },
   }),
   route({
@@ -262,11 +305,21 @@ function nameIn(path: string, parent: string): string {
   return textOfName(keyFromPath(path, `${parent}/`));
 }
 
+/** What a PATCH grants or revokes. Throws ServiceError unless it does exactly one of them. */
+function subjectOf<T>(body: {
+  readonly grant?: T | undefined;
+  readonly revoke?: T | undefined;
+}): T {
+  const [subject, other] = [body.grant, body.revoke].filter((each) => each !== undefined);
+  if (subject !== undefined && other === undefined) return subject;
+  throw invalid('specify exactly one of "grant" and "revoke"');
+}
+
 function permissionOf(given: z.output<typeof shapes.permission>): Permission {
   return { right: given.right, ...rangeOf(given) };
 }
 
-function rangeOf(given: z.output<typeof shapes.permission>): KeyRange {
+function rangeOf(given: Omit<z.output<typeof shapes.permission>, "right">): KeyRange {
   const { key, prefix, start, end, key_encoding: encoding } = given;
   const count = [key, prefix, start].filter((each) => each !== undefined).length;
   if (count !== 1 || (end !== undefined && start === undefined)) {

@@ -89,14 +89,24 @@ export class UserAdmin {
     const passwordHash = await this.#hash(password, call);
     const newRoles = roles?.map(byteName) ?? null;
     const name = byteName(user);
-    await this.change({ type: "putUser", user: name, passwordHash, newRoles }, call);
-    return this.#shown(({ users }) => users.get(name));
+    return this.changeUser({ type: "putUser", user: name, passwordHash, newRoles }, call);
+  }
+
+  /** As `change`, and returns the changed user. */
+  async changeUser(change: Extract<AuthChange, { user: string }>, call: Call): Promise<User> {
+    await this.change(change, call);
+    return this.#shown(({ users }) => users.get(change.user));
+  }
+
+  /** As `change`, and returns the changed role. */
+  async changeRole(change: Extract<AuthChange, { role: string }>, call: Call): Promise<Role> {
+    await this.change(change, call);
+    return this.#shown(({ roles }) => roles.get(change.role));
   }
 
   /** Makes the role, or replaces its rights. */
   async putRole({ name: role, ...rights }: Role, call: Call): Promise<Role> {
-    await this.change({ type: "putRole", role, ...rights }, call);
-    return this.#shown(({ roles }) => roles.get(role));
+    return this.changeRole({ type: "putRole", role, ...rights }, call);
   }
 
   async setPassword({ user, password }: Password, call: Call): Promise<void> {
