@@ -1,6 +1,7 @@
 /** Unsynced watchers: they get events from the store's history, a slice at a time. */
 import { Batch, bytesOfEvent } from "./batch.ts";
 import { DeleteRun, type EventRun } from "./delete-run.ts";
+import { Groups } from "./groups.ts";
 import type { Live, WatchContext } from "./live.ts";
 import type { Group, PartialBatch, Watcher } from "./watcher.ts";
 
@@ -9,6 +10,9 @@ const WARM_UP = { changes: 4_000, sliceChanges: 250 };
 
 /** Up to so many watchers skip the changes of other keys. More share the cost of the scan. */
 const SKIPPING_MAX = 32;
+
+/** If a revision has too many events, it is read for so many groups at a time, or for fewer. */
+const NARROW_GROUPS_MAX = 64;
 
 /** A part of the history. */
 interface Slice {
@@ -40,6 +44,8 @@ export class CatchUp {
   #position = 0;
   #isTurnOfPartials = false;
   #changesRead = 0;
+  /** For how many groups the next slice is read; null: for all. */
+  #groupsMax: number | null = null;
 
   constructor(context: WatchContext, live: Live) {
     this.#context = context;
@@ -92,7 +98,12 @@ export class CatchUp {
     const from = this.#nextPosition();
     if (from === null) return;
     const { unsynced, limits } = this.#context;
-    const slice = this.#read(from);
+    const some = this.#someGroupsAt(from);
+    const slice = this.#read(from, some);
+    if (slice === null) {
+      this.#groupsMax = some === null ? NARROW_GROUPS_MAX : Math.ceil(some.size / 4);
+      return;
+    }
     const turn: Turn = { batches: new Map(), count: 0, encoded: 0 };
     let isSentToAll = true;
     for (const watcher of unsynced) {
@@ -100,10 +111,24 @@ export class CatchUp {
       if (partial !== null || cursor < slice.from || cursor > slice.to) continue;
       // Watchers whose events are encoded get them now, and the others in the next turn.
       const isCheap = turn.encoded < limits.sliceBytes || isEncoded(watcher, turn);
-      if (turn.count < limits.writesPerTurn && isCheap) this.#send(watcher, slice, turn);
+      const isRead = some?.has(watcher.group) ?? true;
+      if (isRead && turn.count < limits.writesPerTurn && isCheap) this.#send(watcher, slice, turn);
       else isSentToAll = false;
     }
     if (isSentToAll) this.#position = slice.to;
+    if (some !== null && [...unsynced].every(({ cursor }) => cursor !== from))
+      this.#groupsMax = null;
+  }
+
+  /** The groups for which the history after this revision is read now; null: all. */
+  #someGroupsAt(revision: number): ReadonlySet<Group> | null {
+    if (this.#groupsMax === null) return null;
+    const some = new Set<Group>();
+    for (const { cursor, partial, group } of this.#context.unsynced) {
+      if (partial === null && cursor === revision && some.add(group).size === this.#groupsMax)
+        break;
+    }
+    return some;
   }
 
   /** The next cursor of a watcher in the direction of the scan, or else the oldest; null: none. */
@@ -118,20 +143,26 @@ export class CatchUp {
     return next ?? oldest;
   }
 
-  #read(from: number): Slice {
-    const { store, groups, limits } = this.#context;
+  /** Null: a revision has too many events for these groups. One group gets any number. */
+  #read(from: number, some: ReadonlySet<Group> | null): Slice | null {
+    const { store, limits } = this.#context;
+    const groups = some === null ? this.#context.groups : Groups.of(some);
     const events = new Map<Group, EventRun[]>();
     const { sliceChanges } = this.#changesRead < WARM_UP.changes ? WARM_UP : limits;
     const endsAt = this.#changesRead + Math.min(sliceChanges, limits.sliceChanges);
     let bytes = 0;
     let bytesMax = Number.POSITIVE_INFINITY;
     let to = from;
+    let count = 0;
     for (const change of store.changesFrom(from + 1)) {
-      const isFull = this.#changesRead >= endsAt || bytes >= bytesMax;
+      const isFull =
+        this.#changesRead >= endsAt || bytes >= bytesMax || count > limits.eventsMax / 2;
       if (isFull && change.modRevision > to) return { from, to, events };
+      if (count > limits.eventsMax && some?.size !== 1) return null;
       to = change.modRevision;
       this.#changesRead += 1;
       groups.eventsOf(change, store.compactRevision, (group, run) => {
+        count += 1;
         if (group.synced.size === group.size) return;
         // What is more than a message stays in memory until the client has read that.
         bytesMax = Math.min(bytesMax, group.messageBytes);

@@ -12,6 +12,13 @@ export class Groups {
   readonly #byName = new Map<string, RangeEntry<Group>>();
   readonly #byRange = new RangeIndex<Group>();
 
+  /** An index of some groups, only for `eventsOf`. */
+  static of(groups: Iterable<Group>): Pick<Groups, "eventsOf"> {
+    const some = new Groups();
+    for (const group of groups) some.#byRange.add(spanOf(group.selection), group);
+    return some;
+  }
+
   get isEmpty(): boolean {
     return this.#byName.size === 0;
   }

@@ -71,6 +71,8 @@ export class WatchHub {
   /** When a leader was last known; null: there were no watchers to look for one. */
   #ledAt: number | null = null;
   #roundAt = Number.NEGATIVE_INFINITY;
+  /** Users have changed since the rights of the watchers were checked. */
+  #mustCheckRights = false;
   #isScheduled = false;
   #isTicking = false;
   #isClosed = false;
@@ -181,11 +183,13 @@ export class WatchHub {
   #onChange(change: StoreChange): void {
     if (change === "restored") this.#onRestored();
     if (change === "applied") this.#live.onApplied();
-    else this.#endForbidden();
+    else this.#mustCheckRights = true;
     this.#schedule();
   }
 
+  /** Runs before any event is sent, and only once for many changes of users. */
   #endForbidden(): void {
+    this.#mustCheckRights = false;
     for (const watcher of this.#watchers) {
       if (!watcher.isPermitted()) this.#fail(watcher, "PERMISSION_DENIED");
     }
@@ -201,15 +205,17 @@ export class WatchHub {
 
   /** Runs a turn when there is work: at once for unsynced watchers, else when a round is due. */
   #schedule(): void {
-    if (this.#isScheduled || !(this.#catchUp.hasWork || this.#live.hasWork)) return;
+    const isUrgent = this.#catchUp.hasWork || this.#mustCheckRights;
+    if (this.#isScheduled || !(isUrgent || this.#live.hasWork)) return;
     this.#isScheduled = true;
-    const waitMs = this.#catchUp.hasWork ? 0 : this.#roundDueMs();
+    const waitMs = isUrgent ? 0 : this.#roundDueMs();
     if (waitMs <= 0) this.#deps.clock.defer(() => this.#guarded(() => this.#turn()));
     else this.#deps.clock.after(waitMs, () => this.#guarded(() => this.#turn()));
   }
 
   #turn(): void {
     this.#isScheduled = false;
+    if (this.#mustCheckRights) this.#endForbidden();
     if (this.#live.hasWork && this.#roundDueMs() <= 0) {
       this.#live.step();
       // An unfinished round continues in the next turn.

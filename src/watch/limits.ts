@@ -9,6 +9,11 @@ export interface WatchLimits {
   /** How many changes of the history are read in one turn. */
   readonly sliceChanges: number;
   /**
+   * How many events are collected at once. A change is one event for each group that selects it, so
+   * one large transaction under many overlapping ranges has more than fit into memory.
+   */
+  readonly eventsMax: number;
+  /**
    * About how many bytes are sent to a watcher at once, and how many are encoded in one turn. One
    * event is never cut.
    */
@@ -34,6 +39,8 @@ export const watchLimits: WatchLimits = {
   writesPerTurn: 500,
   // With fewer than the node applies in one turn, a watcher might never catch up.
   sliceChanges: 1_000,
+  // They take about 10 MB.
+  eventsMax: 200_000,
   sliceBytes: 256 * 1024,
   progressMs: 10_000,
   keepAliveMs: 15_000,

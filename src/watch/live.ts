@@ -18,7 +18,7 @@ export interface WatchContext {
 
 /**
  * The groups hold pending events themselves, so that no compaction can remove them before they are
- * sent. There are never more than were applied since the last round.
+ * sent. If there are too many for one round, the watchers read them from the history instead.
  */
 export class Live {
   readonly #context: WatchContext;
@@ -28,6 +28,7 @@ export class Live {
   #sentTo: number;
   /** The groups that have pending events. */
   #changed = new Set<Group>();
+  #pendingCount = 0;
   /** The round that is being sent, and its last revision. */
   #round: { readonly steps: Iterator<void>; readonly to: number } | null = null;
 
@@ -53,12 +54,14 @@ export class Live {
 
   /** Takes the changes that the store has applied. */
   onApplied(): void {
-    const { store, groups } = this.#context;
+    const { store, groups, limits } = this.#context;
     const changes = groups.isEmpty ? [] : store.changesFrom(this.#appliedTo + 1);
     for (const change of changes) {
+      if (this.#pendingCount > limits.eventsMax) return this.reset();
       groups.eventsOf(change, store.compactRevision, (group, events) => {
         if (group.synced.size === 0) return;
         group.pending.push(events);
+        this.#pendingCount += 1;
         this.#changed.add(group);
       });
     }
@@ -94,7 +97,7 @@ export class Live {
     if (!this.hasWork) this.#sentTo = this.#appliedTo;
   }
 
-  /** The store's state was replaced by a snapshot: all watchers must read its history. */
+  /** Drops the pending events, so all watchers must read the history. */
   reset(): void {
     const { store, groups } = this.#context;
     this.#round = null;
@@ -103,6 +106,7 @@ export class Live {
       for (const watcher of group.synced) this.#remove(watcher);
     }
     this.#changed = new Set();
+    this.#pendingCount = 0;
     this.#appliedTo = store.revision;
     this.#sentTo = this.#appliedTo;
   }
@@ -110,6 +114,7 @@ export class Live {
   #begin(): { steps: Iterator<void>; to: number } {
     const changed = this.#changed;
     this.#changed = new Set();
+    this.#pendingCount = 0;
     return { steps: this.#sendAll(changed), to: this.#appliedTo };
   }
 

@@ -1,5 +1,5 @@
 /** How much is encoded, held and read at a time, whatever the keys and values are (K8). */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { encodeEvents } from "../../src/http/routes/sse.ts";
 import { prefixRange } from "../../src/kv/query.ts";
 import type { Fragment } from "../../src/watch/batch.ts";
@@ -187,4 +187,43 @@ describe("changes", () => {
     expect(asked.client.reader.messages).toBe(messages);
     expect(messages.at(-1)?.event).toBe("error");
   });
+});
+
+test("a large revision under many overlapping ranges is collected for a few at a time", () => {
+  const world = new World({ eventsMax: 500 });
+  const ranges = Array.from({ length: 100 }, (_, at) => ({ key: key("a"), end: key(`z${at}`) }));
+  // The kind is looked up once for each event that is made.
+  const kinds = new Set(["put"]);
+  const watches = ranges.map((range) => world.open({ ...range, kinds }));
+  world.clock.pass(SOME_MS);
+  const added = vi.spyOn(kinds, "has");
+  const perStep = (step: () => unknown) => {
+    added.mockClear();
+    step();
+    return added.mock.calls.length;
+  };
+  const puts = Array.from({ length: 100 }, (_, at) => ({ name: `k${at}`, value: "v" }));
+  const counts = [perStep(() => world.transact(puts))];
+  while (counts.length < 100) counts.push(perStep(() => world.clock.turn()));
+  added.mockRestore();
+  expect(Math.max(...counts)).toBeLessThanOrEqual(600);
+  expect(Math.max(...counts)).toBeGreaterThan(0);
+  world.put("later", "v");
+  world.clock.pass(SOME_MS);
+  expect(watches.flatMap((each) => world.problems(each, world.store.revision))).toEqual([]);
+});
+
+test("many changes of users check the rights of a watch once, before its next event", () => {
+  const world = new World();
+  apply(world.store, { type: "format", format: 2 });
+  const isPermitted = vi.fn(() => false);
+  const client = new Client();
+  world.openFor(client, { isPermitted });
+  world.clock.pass(SOME_MS);
+  world.put("a", "v");
+  for (const role of "abc") apply(world.store, { type: "auth", change: { type: "addRole", role } });
+  world.put("a", "secret");
+  world.clock.pass(SOME_MS);
+  expect(isPermitted).toHaveBeenCalledTimes(1);
+  expect([client.failure?.code, client.chunks]).toEqual(["PERMISSION_DENIED", []]);
 });

@@ -16,7 +16,7 @@ class Storm {
   constructor(seed: number) {
     // With the smaller one, revisions of several changes are told in several parts.
     const sliceBytes = seed % 2 === 0 ? 200 : 10;
-    const limits = { roundMs: 5, sliceChanges: 7, sliceBytes, writesPerTurn: 5 };
+    const limits = { roundMs: 5, sliceChanges: 7, sliceBytes, writesPerTurn: 5, eventsMax: 40 };
     this.world = new World(limits);
     this.#random = prng(seed);
   }
