@@ -104,6 +104,8 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   /** The next request waits for its turn. */
   #isWaiting = false;
   #isExpecting = false;
+  /** The reservation covers a large request that is still arriving. */
+  #isReceiving = false;
   #isPaused = false;
   /** A large message is partly written, so the call cannot end with a status. */
   #isInMessage = false;
@@ -156,7 +158,6 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     const { scope } = this;
     return {
       deadline,
-      signal: null,
       client,
       author,
       idempotencyKey: null,
@@ -196,6 +197,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     this.#beginWait();
     const reserved = scope.reserve(workBytes(length));
     scope.received(0);
+    this.#isReceiving = true;
     if (reserved === null) return;
     this.#isExpecting = true;
     scope.run(async () => {
@@ -223,6 +225,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
       return this.fail(new RpcError(Code.internal, "grpc: more than one request for this method"));
     }
     this.#hasRequest = true;
+    this.#isReceiving = false;
     this.#inbox.push(bytes);
     const isCovered = this.#inbox.length === 1 && bytes.length <= this.scope.reservedBytes;
     if (!isCovered) this.#inboxBytes += bytes.length + MESSAGE_BYTES;
@@ -304,7 +307,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   /** A call that stays open for long must not hold memory that others wait for. */
   #keep(bytes: number): void {
     if (this.scope.keep(OPEN_CALL_BYTES + 2 * bytes) === null) throw failure("tooManyRequests");
-    this.scope.settle();
+    if (!this.#isReceiving) this.scope.settle();
   }
 
   /** Handles the waiting requests. The only request of a call waits until no other can follow. */
@@ -363,7 +366,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     if (!this.#isBidi) return;
     const left = this.#inboxBytes - bytes.length - MESSAGE_BYTES;
     this.#inboxBytes = this.#inbox.length === 0 ? 0 : Math.max(0, left);
-    if (bytes.length > SMALL_BYTES) this.scope.settle();
+    if (bytes.length > SMALL_BYTES && !this.#isReceiving) this.scope.settle();
     this.#count();
   }
 

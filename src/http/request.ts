@@ -164,7 +164,6 @@ export function callOf(
   scope.deadline = deadline;
   return {
     deadline,
-    signal: null,
     scope,
     // Reads have no result to remember.
     idempotencyKey:

@@ -344,7 +344,7 @@ export class KvStore {
    * leases, which are listed until then. Returns whether that was all. `apply` does the rest of it.
    */
   settle(): boolean {
-    return this.state.leases.settle(SETTLED_AT_ONCE);
+    return this.guard.critical(() => this.state.leases.settle(SETTLED_AT_ONCE));
   }
 
   /**

@@ -7,12 +7,12 @@ const FREE_PART = 1 / 10;
 
 /** Counts the share of each client. */
 export class Shares {
-  readonly #max: number;
+  readonly max: number;
   readonly #held = new Map<string, number>();
   #all = 0;
 
   constructor(max: number) {
-    this.#max = max;
+    this.max = max;
   }
 
   /** The sum of all shares. */
@@ -27,7 +27,7 @@ export class Shares {
   /** Whether the client may take `amount` more. */
   hasRoom(client: string, amount = 1): boolean {
     const held = this.#held.get(client);
-    const left = this.#max - this.#all - amount;
+    const left = this.max - this.#all - amount;
     return held === undefined ? left >= 0 : left >= (held + amount) * FREE_PART;
   }
 

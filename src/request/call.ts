@@ -7,8 +7,6 @@ import type { RequestScope } from "./scope.ts";
 export interface Call {
   /** By this time of the service's clock, the request ends in a result or an error. */
   readonly deadline: Millis;
-  /** Aborts when the client disconnects. Null: the request is too short to be cancelled. */
-  readonly signal: AbortSignal | null;
   /** The address of the client; empty: there is none. */
   readonly client: string;
   /** Null: the client is anonymous. `node`: this node itself, which may do everything. */
@@ -17,7 +15,7 @@ export interface Call {
   readonly idempotencyKey: string | null;
   /** Whether this node may forward the request to the leader. If not, it throws NotLeaderError. */
   readonly mayForward: boolean;
-  /** Counts the memory of the call. Left out: it is not the request of a client. */
+  /** Counts memory, and closes when the client disconnects. Left out: there is no client. */
   readonly scope?: RequestScope | undefined;
 }
 
@@ -55,10 +53,9 @@ export function readCallWith(
     minRevision,
   }: Pick<ReadCall, "consistency" | "maxStaleMs" | "minRevision">,
 ): ReadCall {
-  const { deadline, signal, client, author, idempotencyKey, mayForward, scope } = call;
+  const { deadline, client, author, idempotencyKey, mayForward, scope } = call;
   return {
     deadline,
-    signal,
     client,
     author,
     idempotencyKey,
@@ -75,7 +72,6 @@ export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeCl
   const deadline = (clock.now() + timeoutMs) as Millis;
   return {
     deadline,
-    signal: null,
     client: "",
     author: null,
     idempotencyKey: null,

@@ -20,6 +20,8 @@ export interface RequestLayerOptions {
 
 /** A node takes one request for each so many bytes of its budget: about what an idle one needs. */
 const REQUEST_BYTES = 8 * 1024;
+/** This share of the open requests is left for short ones, however many watches there are. */
+const SHORT_SHARE = 1 / 16;
 /** How often the memory that a request retains is measured. */
 const RETAINED_MS = 1_000;
 
@@ -215,8 +217,10 @@ export class RequestScope {
 
   /** Counts state that lasts for long. Returns how to release it early; null: there is no room. */
   keep(bytes: number): (() => void) | null {
-    const { memory } = this.layer;
-    if (this.#isClosed || !memory.hasRoom("kept", this.#handler.client)) return null;
+    const { memory, open } = this.layer;
+    const { client } = this.#handler;
+    if (this.#isClosed || !memory.hasRoom("kept", client)) return null;
+    if (this.#held.held.kept === 0 && !open.hasRoom(client, open.max * SHORT_SHARE)) return null;
     let left = bytes;
     memory.add(this.#held, "kept", bytes);
     return () => {

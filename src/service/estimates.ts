@@ -1,4 +1,4 @@
-/** Estimates the size of a result from the present state, so that its memory is reserved first. */
+/** Estimates the size of a result, so that its memory is reserved first. */
 import type { PlainCommand } from "../kv/command.ts";
 import type { Operation } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
@@ -9,12 +9,20 @@ import { rulesOfFormat } from "../kv/rules.ts";
 /** The store refuses a transaction that returns more, so no more is reserved. */
 export const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
 
-type Sums = Pick<KvStore, "sumsOf">;
+/** The memory of a key in a result. A large value is not copied, so it needs no more. */
+const COPIED_KEY_BYTES = 512;
+
+type Sums = Pick<KvStore, "sumsOf" | "revision" | "historyBytes">;
+type Read = KeyRange & { readonly limit?: number; readonly revision?: number | null };
 
 /** The bytes of the first `limit` keys of a range, with values and metadata; 0: of all keys. */
-export function rangeBytes(store: Sums, range: KeyRange, limit = 0): number {
-  const { count, bytes } = store.sumsOf(range);
-  return limit === 0 || limit >= count ? bytes : Math.ceil((bytes / count) * limit);
+export function rangeBytes(store: Sums, read: Read): number {
+  const { count, bytes } = store.sumsOf(read);
+  const most = read.end === undefined ? 1 : read.limit || Number.POSITIVE_INFINITY;
+  const present = most >= count ? bytes : Math.ceil((bytes / count) * most);
+  if ((read.revision ?? store.revision) >= store.revision) return present;
+  // Any key of the history may have been in the range.
+  return Math.max(present, Math.min(bytes + store.historyBytes, most * COPIED_KEY_BYTES));
 }
 
 /** The bytes of the keys that a command or an operation returns. */
@@ -26,8 +34,7 @@ export function returnedBytes(
   if (command.type === "put" || command.type === "delete") {
     return command.returnPrevious ? rangeBytes(store, command) : 0;
   }
-  if (command.type === "get")
-    return command.countOnly ? 0 : rangeBytes(store, command, command.limit);
+  if (command.type === "get") return command.countOnly ? 0 : rangeBytes(store, command);
   if (command.type !== "txn") return 0;
   const sum = (list: readonly Operation[]) => {
     return list.reduce((bytes, each) => bytes + returnedBytes(store, each, bytesMax), 0);

@@ -124,15 +124,15 @@ export class Reads {
     call: ReadCall,
   ): Promise<Listing<PageWithExpiry>> {
     const { store } = this.#deps;
-    const { range, limits } = wanted;
+    const { range, limits, revision } = wanted;
     const need = toReadAll(range);
     const memory = () => {
-      const bytes = rangeBytes(store, { key: range.start, end: range.end }, limits.entries);
-      return workBytes(Math.min(bytes, limits.bytes));
+      const read = { key: range.start, end: range.end, limit: limits.entries, revision };
+      return workBytes(Math.min(rangeBytes(store, read), limits.bytes));
     };
     const { found: page, ...listing } = await this.#read(
-      { call, revision: wanted.revision, needs: [need], memory },
-      (revision) => store.readPage({ ...wanted, revision }),
+      { call, revision, needs: [need], memory },
+      (at) => store.readPage({ ...wanted, revision: at }),
     );
     checkEstimate(
       call,
@@ -181,9 +181,10 @@ export class Reads {
     if (found === null) throw tooLarge(bytesMax);
     checkEstimate(call, listBytes(found.versions.length));
     if (found.bytes > WINDOW_BYTES) {
-      // The result keeps its versions alive, even if they are replaced and compacted meanwhile.
-      const before = store.replacedBytes;
-      call.scope?.retain(() => Math.min(found.bytes, Math.abs(store.replacedBytes - before)));
+      // Once the history has dropped replaced versions, only the result keeps them alive.
+      const before = at === null ? store.replacedBytes : store.replacedBytes - store.historyBytes;
+      const replaced = () => Math.min(found.bytes, Math.abs(store.replacedBytes - before));
+      call.scope?.retain(() => (store.compactRevision > listing.revision ? replaced() : 0));
     }
     return { ...listing, found };
   }
@@ -195,13 +196,13 @@ export class Reads {
   ): Promise<Listing<readonly (WithExpiry<KeyValue> | null)[]>> {
     const needs = wanted.keys.map((key) => needFor({ key }, "read"));
     const { store } = this.#deps;
+    const { keys, revision } = wanted;
     const memory = () => {
-      const bytes = wanted.keys.reduce((sum, key) => sum + rangeBytes(store, { key }), 0);
+      const bytes = keys.reduce((sum, key) => sum + rangeBytes(store, { key, revision }), 0);
       return workBytes(Math.min(bytes, wanted.bytesMax));
     };
-    const { found, ...listing } = await this.#read(
-      { call, revision: wanted.revision, needs, memory },
-      (revision) => store.readKeys({ ...wanted, revision }),
+    const { found, ...listing } = await this.#read({ call, revision, needs, memory }, (at) =>
+      store.readKeys({ ...wanted, revision: at }),
     );
     if (found === null) throw tooLarge(wanted.bytesMax);
     checkEstimate(call, bytesOf(found));

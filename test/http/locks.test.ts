@@ -1,5 +1,6 @@
 /** Locks (http-api.md, section 2). */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { openRequest, testLayer } from "../request/layer.ts";
 import { type Lab, type LabNode, within } from "../service/lab.ts";
 import { connectionsOf, failureIn, type Question, Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
@@ -55,8 +56,11 @@ async function wish(body: Json) {
 
 /** A request whose client is gone when it arrives. */
 function late(owner: string, { ttlMs, waitMs }: { ttlMs: number; waitMs: number }) {
-  const call = { ...within(5_000), signal: AbortSignal.abort() };
-  return node.service.locks.acquire({ name, owner, ttlMs, waitMs }, call);
+  const { scope } = openRequest(testLayer());
+  const taken = node.service.locks.acquire({ name, owner, ttlMs, waitMs }, { ...within(), scope });
+  // It leaves while its key is written.
+  setImmediate(() => scope.close());
+  return taken;
 }
 
 describe("locks", () => {

@@ -9,6 +9,7 @@ import { leadership } from "./catalogue/leadership.ts";
 import { members } from "./catalogue/members.ts";
 import { ranges } from "./catalogue/ranges.ts";
 import { replication } from "./catalogue/replication.ts";
+import { requests } from "./catalogue/requests.ts";
 import { restores } from "./catalogue/restores.ts";
 import { room } from "./catalogue/room.ts";
 import { sessions } from "./catalogue/sessions.ts";
@@ -43,6 +44,7 @@ export const catalogue: readonly Mutation[] = [
   ...webPages,
   ...turns,
   ...crowds,
+  ...requests,
   ...streams,
   ...etcd,
 ];

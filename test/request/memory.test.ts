@@ -153,3 +153,9 @@ test("many small messages that are not read count, and fill their stream", () =>
   while (response.write(new Uint8Array(10))) count += 1;
   expect(layer.memory.bytes).toBeGreaterThan(100 * count);
 });
+
+test("watches and waiters leave room for short requests of their address", () => {
+  const { open } = budget();
+  while (open().scope.keep(100) !== null);
+  expect(open().errors).toEqual([]);
+});

@@ -8,6 +8,7 @@ import type { Call, ReadCall } from "../../src/request/call.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
+import { openRequest, testLayer } from "../request/layer.ts";
 import { eventually } from "../eventually.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";
 
@@ -105,17 +106,17 @@ describe("a lock", () => {
     const { locks } = node.service;
     const author = await withEve(node, "locks/");
     await locks.acquire(wanted("secret", 0), byRoot(node));
-    const gone = new AbortController();
+    const { scope } = openRequest(testLayer());
     const first = failure(locks.acquire(wanted("eve", LONG_MS), by(author)));
     await eventually(async () => {
       expect(await locks.state("l", byRoot(node))).toMatchObject({ waiting: 1 });
     });
     // The key is that of the first request, so this one need not delete it.
-    const call = { ...by(author), signal: gone.signal };
+    const call = { ...by(author), scope };
     const second = failure(locks.acquire(wanted("eve", LONG_MS), call));
     await eventually(() => expect(node.store.get(keyFor("locks/l/eve"))?.version).toBe(2));
     await takeRights(node);
-    gone.abort();
+    scope.close();
     expect(JSON.stringify(await second)).not.toContain("secret");
     await node.service.write(
       { type: "delete", key: keyFor("locks/l/eve"), conditions: [], returnPrevious: false },

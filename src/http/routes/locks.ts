@@ -96,12 +96,10 @@ export const lockRoutes = [
     successes: { 200: json(lock) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD", "NO_SPACE"],
     example: { url: "/v1/locks/deploy", body: { owner: "me", ttl: 30 } },
-    async handle({ service, call, path, body, scope }) {
+    async handle({ service, call, path, body }) {
       const { owner = nameFor(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
-      const gone = new AbortController();
-      scope.onClose(() => gone.abort());
       const wanted = { name: nameIn(path), owner, ttlMs, waitMs };
-      const held = await service.locks.acquire(wanted, { ...call, signal: gone.signal });
+      const held = await service.locks.acquire(wanted, call);
       return { ...jsonAnswer(describeLock(held)), headers: replayHeaders(held) };
     },
   }),

@@ -112,6 +112,8 @@ interface Entry {
 
 /** The size of a lock in a list, if it has long names. */
 const LISTED_LOCK_BYTES = 2 * 1024;
+/** The memory of a request that waits, besides a large body. */
+const WAITER_BYTES = 2 * 1024;
 
 /** Promises reject with a ServiceError. */
 export class Locks {
@@ -135,10 +137,11 @@ export class Locks {
     this.#mustRead(request.name, call);
     const key = keyFor(request.name, request.owner);
     this.#checkQueue(key, request);
+    if (request.waitMs > 0) keepWaiter(call);
     const wanted = { ...request, ...this.#termsOf(call) };
     const { entry, isRepeated } = await this.#enterFirst(key, wanted, call.idempotencyKey);
     try {
-      const held = await this.#waitInQueue(entry, wanted, call.signal);
+      const held = await this.#waitInQueue(entry, wanted, call);
       return { ...held, isReplay: isRepeated && held.token < entry.revision };
     } catch (error) {
       throw afterEntering(error);
@@ -151,11 +154,7 @@ export class Locks {
     this.queues.wakeAll();
   }
 
-  async #waitInQueue(
-    first: Entry,
-    wanted: Acquisition,
-    signal: AbortSignal | null,
-  ): Promise<HeldLock> {
+  async #waitInQueue(first: Entry, wanted: Acquisition, call: Call): Promise<HeldLock> {
     const { clock } = this.#deps;
     const { key } = first;
     const until = (clock.now() + wanted.waitMs) as Millis;
@@ -163,7 +162,7 @@ export class Locks {
     for (;;) {
       const queue = this.#queueNow(wanted.name);
       const own = this.#deps.store.get(key);
-      if (signal?.aborted === true || queue === null) return this.#giveUp(entry, wanted);
+      if (call.scope?.isClosed === true || queue === null) return this.#giveUp(entry, wanted);
       if (own !== null && queue.oldest?.key === key) {
         const held = await this.#hold(own, entry, wanted);
         if (held !== null) return held;
@@ -177,7 +176,7 @@ export class Locks {
       else if (!entry.isOwn && this.#leftMs(own) < until - clock.now()) {
         const ttlMs = Math.ceil(until - clock.now()) + wanted.ttlMs;
         await this.#putSince(own, { kind: "ttl", ttlMs }, wanted);
-      } else if (!(await this.#hasTurn({ name: wanted.name, key }, until, signal)))
+      } else if (!(await this.#hasTurn({ name: wanted.name, key }, until, call)))
         return this.#giveUp(entry, wanted);
     }
   }
@@ -305,7 +304,7 @@ export class Locks {
   #hasTurn(
     { name, key }: { readonly name: string; readonly key: Key },
     until: Millis,
-    signal: AbortSignal | null,
+    { scope }: Call,
   ): Promise<boolean> {
     const { clock } = this.#deps;
     const leftMs = until - clock.now();
@@ -314,13 +313,12 @@ export class Locks {
       const finish = (hasTurn: boolean) => {
         stopTimer();
         stopWaiting();
-        signal?.removeEventListener("abort", onGone);
+        stopListening?.();
         resolve(hasTurn);
       };
-      const onGone = () => finish(false);
       const stopTimer = clock.after(leftMs, () => finish(false));
       const stopWaiting = this.queues.whenTurn(prefixOf(name), key, () => finish(true));
-      signal?.addEventListener("abort", onGone);
+      const stopListening = scope?.onClose(() => finish(false));
     });
   }
 
@@ -381,6 +379,14 @@ export class Locks {
   #queueNow(name: string): LockQueue | null {
     return this.queues.at(prefixOf(name));
   }
+}
+
+/** A request that waits for long must not hold memory that others wait for. */
+function keepWaiter({ scope }: Call): void {
+  if (scope?.keep(WAITER_BYTES + scope.reservedBytes) === null) {
+    throw new ServiceError("OVERLOADED", "this node has too many waiting requests");
+  }
+  scope?.settle();
 }
 
 function entryIn(key: Key, result: KvResult): Entry {

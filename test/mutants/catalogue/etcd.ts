@@ -21,9 +21,9 @@ export const etcd: readonly Mutation[] = [
     breaks: "Clients of etcd that come while a node starts are refused, and give up.",
     edits: [
       {
-        file: "src/server/client-listener.ts",
-        from: "gate.whenStarted(() => grpc.accept(socket));",
-        to: "grpc.accept(socket);",
+        file: "src/http/server.ts",
+        from: "whenStarted: (run) => gate.whenStarted(run),",
+        to: "whenStarted: (run) => run(),",
       },
     ],
     tests: ["test/integration/start-and-stop.e2e.test.ts"],

@@ -1,0 +1,109 @@
+/** Planted bugs: the boundary around requests, their memory budget, and the gate before the log. */
+import type { Mutation } from "../mutation.ts";
+
+export const requests: readonly Mutation[] = [
+  {
+    id: "B8-rejection-is-not-handled",
+    breaks: "A request whose handler rejects gets no response.",
+    edits: [
+      {
+        file: "src/request/scope.ts",
+        from: "this.fail(error);\n          this.#onDone();",
+        to: "this.#onDone();",
+      },
+    ],
+    tests: ["test/request/exceptions.test.ts"],
+  },
+  {
+    id: "B8-core-failure-is-hidden",
+    breaks: "A request catches an exception that has left the leases half changed.",
+    edits: [
+      {
+        file: "src/kv/store.ts",
+        from: "this.guard.critical(() => this.state.leases.settle(SETTLED_AT_ONCE))",
+        to: "this.state.leases.settle(SETTLED_AT_ONCE)",
+      },
+    ],
+    tests: ["test/request/reservations.test.ts"],
+  },
+  {
+    id: "B8-gate-is-open",
+    breaks: "A client's command is encoded although it is invalid.",
+    edits: [
+      {
+        file: "src/service/writes.ts",
+        from: "if (problem !== null) throw new ServiceError(problem.code",
+        to: "if (false) throw new ServiceError(problem.code",
+      },
+    ],
+    tests: ["test/request/reservations.test.ts"],
+  },
+  {
+    id: "B2-nobody-waits-for-memory",
+    breaks: "Every large request gets its memory at once.",
+    edits: [
+      {
+        file: "src/request/memory.ts",
+        from: 'this.#working.size === 0 || this.hasRoom("work", client)',
+        to: "true",
+      },
+    ],
+    tests: ["test/request/memory.test.ts"],
+  },
+  {
+    id: "B2-past-is-not-reserved",
+    breaks: "A read of deleted keys reserves no memory.",
+    edits: [
+      {
+        file: "src/service/estimates.ts",
+        from: "if ((read.revision ?? store.revision) >= store.revision) return present;",
+        to: "return present;",
+      },
+    ],
+    tests: ["test/request/reservations.test.ts"],
+  },
+  {
+    id: "B2-next-request-is-not-counted",
+    breaks: "A stream releases the memory of a request that is still arriving.",
+    edits: [
+      {
+        file: "src/etcd/call.ts",
+        from: "bytes.length > SMALL_BYTES && !this.#isReceiving",
+        to: "bytes.length > SMALL_BYTES",
+      },
+    ],
+    tests: ["test/request/reservations.test.ts"],
+  },
+  {
+    id: "B2-watches-take-all-requests",
+    breaks: "The watches of an address leave no room for its writes.",
+    edits: [
+      {
+        file: "src/request/scope.ts",
+        from: "const SHORT_SHARE = 1 / 16;",
+        to: "const SHORT_SHARE = 0;",
+      },
+    ],
+    tests: ["test/request/memory.test.ts"],
+  },
+  {
+    id: "B2-events-are-collected-at-once",
+    breaks: "One revision makes all events of all overlapping watches at once.",
+    edits: [
+      { file: "src/watch/live.ts", from: "this.#pendingCount > limits.eventsMax", to: "false" },
+    ],
+    tests: ["test/watch/bounds.test.ts"],
+  },
+  {
+    id: "B2-history-is-read-for-all",
+    breaks: "Watches that catch up make all events of a large revision at once.",
+    edits: [
+      {
+        file: "src/watch/catch-up.ts",
+        from: "count > limits.eventsMax && some?.size !== 1",
+        to: "false",
+      },
+    ],
+    tests: ["test/watch/bounds.test.ts"],
+  },
+];

@@ -1,0 +1,129 @@
+/** What the operations of the service reserve, and what they may not hide. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { rpcMethodsOf } from "../../src/etcd/call.ts";
+import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
+import { Leases } from "../../src/kv/leases.ts";
+import { prefixRange } from "../../src/kv/query.ts";
+import { KvStore } from "../../src/kv/store.ts";
+import { Guard } from "../../src/lib/guard.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
+import { eventually } from "../eventually.ts";
+import { keyFor, Lab, linearizable, putOf } from "../service/lab.ts";
+import { ManualClock } from "../watch/world.ts";
+import { openRequest, testLayer } from "./layer.ts";
+
+const MB = 1_000_000;
+const ALL = { ...prefixRange(keyFor("k")), limit: 0, keysOnly: false, countOnly: false };
+const NAMES = Array.from({ length: 500 }, (_, at) => `k${at}`);
+
+let lab, service, clock, layer;
+
+beforeEach(async () => {
+  lab = await Lab.start(["n1"]);
+  ({ service } = await lab.leader());
+  clock = new ManualClock();
+  // The pool for work has 1.2 MB.
+  layer = testLayer({ bytesMax: 4 * MB, scheduler: new Scheduler(clock) });
+});
+
+afterEach(() => lab.close());
+
+function request() {
+  const opened = openRequest(layer);
+  return Object.assign(opened, { call: { ...linearizable(), scope: opened.scope } });
+}
+
+function putAll(value: string) {
+  return Promise.all(NAMES.map((name) => service.write(putOf(name, value), linearizable())));
+}
+
+function txnOf(operation) {
+  return { compares: [], success: [operation], failure: [] };
+}
+
+test.each(["a transaction", "a list", "a batch"])("%s reserves for deleted keys", async (kind) => {
+  await putAll("v");
+  const { revision } = service;
+  await service.txn(txnOf({ ...ALL, type: "delete", returnPrevious: false }), linearizable());
+  const { call, scope } = request();
+  if (kind === "a transaction") await service.txn(txnOf({ ...ALL, type: "get", revision }), call);
+  else if (kind === "a batch") {
+    await service.reads.getMany({ keys: NAMES.map(keyFor), revision, bytesMax: MB }, call);
+  } else {
+    const range = { start: ALL.key, end: ALL.end, isReverse: false, since: 0, grouping: null };
+    const limits = { entries: 1_000, bytes: MB, isKeysOnly: false };
+    await service.reads.list({ range, revision, limits }, call);
+  }
+  expect(scope.reservedBytes).toBeGreaterThan(NAMES.length * 128);
+});
+
+test("a slow range is aborted for replaced values only after the history drops them", async () => {
+  await putAll("v".repeat(4_000));
+  const slow = request();
+  await service.reads.query(ALL, Number.POSITIVE_INFINITY, slow.call);
+  await putAll("w");
+  clock.pass(1_100);
+  expect(slow.isAborted).toBe(false);
+  await service.write({ type: "compact", revision: service.revision }, linearizable());
+  clock.pass(1_100);
+  expect(slow.isAborted).toBe(true);
+});
+
+test("a lock waiter holds no memory that others wait for, and leaves with its client", async () => {
+  const wanted = { name: "job", ttlMs: 60_000, waitMs: 60_000 };
+  const waiting = async () => (await service.locks.state("job", linearizable())).waiting;
+  await service.locks.acquire({ ...wanted, owner: "a" }, linearizable());
+  const { call, scope } = request();
+  await scope.reserve(2 * MB);
+  const wait = service.locks.acquire({ ...wanted, owner: "b" }, call);
+  await eventually(async () => expect(await waiting()).toBe(1));
+  expect(request().scope.reserve(20_000)).toBe(null);
+  const next = service.locks.acquire({ ...wanted, owner: "c" }, request().call);
+  await expect(next).rejects.toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
+  scope.close();
+  await expect(wait).rejects.toMatchObject({ code: "LOCK_HELD" });
+  expect(await waiting()).toBe(0);
+});
+
+test("an exception while a backup settles the store stops the node", () => {
+  const failStop = vi.fn();
+  const store = new KvStore(undefined, new Guard({ failStop, report() {} }));
+  const settle = vi.spyOn(Leases.prototype, "settle").mockImplementationOnce(() => {
+    throw new Error("planted");
+  });
+  try {
+    store.settle();
+  } finally {
+    settle.mockRestore();
+  }
+  expect(failStop).toHaveBeenCalledTimes(1);
+});
+
+test("a stream keeps the memory for its next large request while it handles one", async () => {
+  const handle = vi.fn();
+  const served = { method: Watch.method.watch, unary: null, stream: (it) => it.receive(handle) };
+  const access = { isProbe: () => false, admit: () => null, take() {} };
+  const method = rpcMethodsOf(new Map([["watch", served]]), { requests: layer, access }).get(
+    "watch",
+  );
+  const call = method.open(
+    { client: "a", token: "t", timeoutMs: null },
+    { pause() {}, resume() {} },
+  );
+  // One unknown field of 2^15 bytes.
+  const request = Buffer.concat([Buffer.of(0x7a, 0x80, 0x80, 0x02), Buffer.alloc(2 ** 15)]);
+  call.expect(request.length);
+  call.message(request);
+  call.expect(request.length);
+  await eventually(() => {
+    clock.turn();
+    expect(handle).toHaveBeenCalled();
+  });
+  expect(layer.memory.bytes).toBeGreaterThan(request.length);
+  call.close();
+});
+
+test("an invalid command is refused before it is encoded", async () => {
+  const grant = service.write({ type: "grant", id: 1, ttlMs: 0.5 }, request().call);
+  await expect(grant).rejects.toMatchObject({ code: "INVALID_PARAM", outcome: "not_applied" });
+});
