@@ -1,8 +1,8 @@
 /**
  * The documents as pages of a site: which there are, in which order, and where a link leads.
- * README.md has the order. Documents that it does not name come last, by title.
+ * README.md has the order.
  */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { basename, join, posix } from "node:path";
 
 interface Page {
@@ -14,27 +14,18 @@ interface Page {
 export interface Section {
   readonly text: string;
   readonly items: Page[];
-  readonly collapsed?: true;
 }
 
-/** The sections of "Read on" in README.md, with the documents that each one names. */
+/** The rows of the README's table of pages. One with a first cell starts a section. */
 export function sectionsOf(root: string): Section[] {
   const readme = readFileSync(join(root, "README.md"), "utf8");
-  const [, readOn = ""] = readme.split("\n## Read on\n");
-  const [, ...parts] = readOn.split(/^### /m);
-  const sections = parts.map((part) => {
-    const named = [...part.matchAll(/\]\(([\w/-]+\.md)\)/g)].map(([, path = ""]) => path);
-    return { text: part.split("\n", 1).join(), paths: named };
-  });
-  const named = new Set(sections.flatMap(({ paths }) => paths));
-  const others = documentsIn(root, "docs").filter((path) => !named.has(path));
-  const pagesOf = (paths: readonly string[]) => paths.map((path) => pageOf(root, path));
-  const byTitle = (a: Page, b: Page) => (a.text < b.text ? -1 : 1);
-  return [
-    ...sections.map(({ text, paths }) => ({ text, items: pagesOf(paths) })),
-    { text: "Details", collapsed: true, items: pagesOf(others).sort(byTitle) },
-    { text: "Decisions", collapsed: true, items: pagesOf(documentsIn(root, "docs/adr")) },
-  ];
+  const rows = readme.matchAll(/^\|([^|]*)\|\[.*?\]\(([\w/-]+\.md)\)\|/gm);
+  const sections: Section[] = [];
+  for (const [, text = "", path = ""] of rows) {
+    if (text !== "") sections.push({ text, items: [] });
+    sections.at(-1)?.items.push(pageOf(root, path));
+  }
+  return sections;
 }
 
 /**
@@ -52,12 +43,7 @@ export function pageLink(root: string, from: string, href: string): string | nul
 
 /** Documents are those of `docs`, and those beside README.md. */
 export function isPage(path: string): boolean {
-  return /^(docs\/(adr\/)?)?[\w-]+\.md$/.test(path);
-}
-
-function documentsIn(root: string, folder: string): string[] {
-  const names = readdirSync(join(root, folder)).filter((name) => name.endsWith(".md"));
-  return names.sort().map((name) => `${folder}/${name}`);
+  return /^(docs\/)?[\w-]+\.md$/.test(path);
 }
 
 /** Its title is its first heading. */

@@ -1,5 +1,5 @@
-# One node on this host, and its cluster on several: docs/INSTALL.md. All hosts have this same file,
-# and each has an .env of its own, after the example of n1.env.
+# One node on this host, and its cluster on several: docs/GETTING-STARTED.md. All hosts have this
+# same file, and each has an .env of its own, after the example of n1.env.
 version: "3.4"
 
 services:

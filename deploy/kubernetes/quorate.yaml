@@ -114,7 +114,7 @@ spec:
             - name: QUORATE_PEER_LISTEN
               value: 0.0.0.0:5001
             # Every pod that reaches the ports may do everything. With certificates from a secret,
-            # leave this out: docs/TLS.md.
+            # leave this out: docs/SECURITY.md.
             - name: QUORATE_INSECURE
               value: "true"
             - name: QUORATE_INITIAL_CLUSTER

@@ -1,5 +1,5 @@
 /**
- * Which host names a node goes by, and which web pages may use it: docs/adr/016-web-pages.md.
+ * Which host names a node goes by, and which web pages may use it: docs/SECURITY.md.
  *
  * A browser sends what any page asks it to, to any address. A page whose own name is bound to this
  * node after it was loaded (DNS rebinding) can even read the answers.

@@ -116,8 +116,8 @@ test("configuration-reload: a valid configuration is applied, an invalid one ign
   await example.shows('configuration: {"logLevel":"info","workers":4}');
 });
 
-test("every example is listed in docs/START.md", () => {
-  const steps = readFileSync(join(ROOT, "docs/START.md"), "utf8");
+test("every example is listed in docs/GETTING-STARTED.md", () => {
+  const steps = readFileSync(join(ROOT, "docs/GETTING-STARTED.md"), "utf8");
   const names = readdirSync(join(ROOT, "examples"));
   expect(names.filter((name) => !steps.includes(`examples/${name}`))).toEqual([]);
 });

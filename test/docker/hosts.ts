@@ -26,7 +26,7 @@ export const compose =
 export class Hosts {
   readonly #folder = mkdtempSync(join(tmpdir(), "quorate-hosts-"));
 
-  /** Follows docs/INSTALL.md, with other addresses. */
+  /** Follows docs/GETTING-STARTED.md, with other addresses. */
   async start(image: string): Promise<void> {
     const certs = join(this.#folder, "certs");
     const nodes = NAMES.map((name, at) => `${name}=${HOSTS}${at + 1}`);

@@ -1,4 +1,4 @@
-/** A cluster moves to TLS and users, and back, node by node, while clients write: docs/TLS.md. */
+/** A cluster moves to TLS and users, and back, node by node, while clients write. */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";

@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { pageLink, sectionsOf } from "../../dev/pages.ts";
 import { ROOT, toolMissing } from "./make-run.ts";
 
-const documents = globSync(["*.md", "docs/*.md", "docs/adr/*.md"], { cwd: ROOT });
+const documents = globSync(["*.md", "docs/*.md"], { cwd: ROOT });
 
 function textOf(path: string): string {
   return readFileSync(join(ROOT, path), "utf8");
@@ -41,15 +41,13 @@ test("links between documents lead to a file, and to a heading that it has", () 
 });
 
 test("a link to a file that does not exist is an error", () => {
-  expect(pageLink(ROOT, "docs/TLS.md", "adr/016-web-pages.md#x")).toBe(
-    "/docs/adr/016-web-pages.md#x",
-  );
-  expect(pageLink(ROOT, "docs/TLS.md", "../README.md")).toBe("/");
-  expect(pageLink(ROOT, "docs/TLS.md", "../src/main.ts#L1")).toBeNull();
-  expect(() => pageLink(ROOT, "docs/TLS.md", "API2.md")).toThrow("docs/TLS.md links to API2.md");
+  expect(pageLink(ROOT, "docs/API.md", "SECURITY.md#tls")).toBe("/docs/SECURITY.md#tls");
+  expect(pageLink(ROOT, "docs/API.md", "../README.md")).toBe("/");
+  expect(pageLink(ROOT, "docs/API.md", "../src/main.ts#L1")).toBeNull();
+  expect(() => pageLink(ROOT, "docs/API.md", "API2.md")).toThrow("docs/API.md links to API2.md");
 });
 
-test("every document of docs is once in the side bar", () => {
+test("the README's table lists every page once, and the side bar follows it", () => {
   const listed = sectionsOf(ROOT).flatMap(({ items }) => items.map(({ link }) => link));
   const inDocs = listed.filter((link) => link.startsWith("/docs/"));
   const expected = documents.filter((path) => path.startsWith("docs/")).map((path) => `/${path}`);
@@ -64,5 +62,5 @@ test.skipIf(toolMissing !== null)("make site builds it", async (context) => {
   context.skip(isOffline, "its packages are not installed, and no registry answers");
   await built;
   const page = readFileSync(join(ROOT, "docs/site/dist/docs/SECURITY.html"), "utf8");
-  expect(page).toContain('href="/docs/TLS.html"');
+  expect(page).toContain('href="/docs/CONFIGURATION.html"');
 });

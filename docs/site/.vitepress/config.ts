@@ -58,7 +58,7 @@ const sections = sectionsOf(ROOT);
 
 export default defineConfig({
   title: "Quorate",
-  description: "A small, linearizable key-value server",
+  description: "A fault-tolerant key-value server with an HTTP API and the etcd v3 API",
   srcDir: ROOT,
   srcExclude: ["!(docs)/**/*", "docs/site/**"],
   rewrites: { "README.md": "index.md" },
@@ -70,7 +70,7 @@ export default defineConfig({
     logo,
     outline: [2, 3],
     search: { provider: "local" },
-    nav: sections.slice(0, 4).map(({ text, items }) => ({ text, link: items[0]?.link ?? "/" })),
+    nav: sections.map(({ text, items }) => ({ text, link: items[0]?.link ?? "/" })),
     sidebar: sections,
   },
   transformPageData: ({ filePath }) => {
