@@ -17,7 +17,7 @@ const POLL_MS = 100;
 const JOIN_SECONDS = 60;
 
 const USERS_WITHOUT_CERTS =
-  "this cluster has users: start it with CERTS=certs, as docs/START.md says under Protect it";
+  "this cluster has users: start it with CERTS=certs, as described in docs/SECURITY.md";
 
 export interface DevClusterOptions {
   readonly folder: string;

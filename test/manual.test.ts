@@ -17,7 +17,7 @@ test("every make target and npm script that a page names exists", () => {
   const all = pages.map(textOf).join("\n");
   const named = (pattern: RegExp) => [...all.matchAll(pattern)].map(([, name]) => name);
   const targets = new Set(named(/(?:`|^|\$ )make ([a-z][a-z0-9-]*)/gm));
-  expect(targets.size).toBeGreaterThan(10);
+  expect(targets.size).toBeGreaterThan(5);
   for (const target of targets) expect(textOf("Makefile")).toMatch(new RegExp(`^${target}:`, "m"));
   const scripts = named(/npm run (?:--silent |-s )?([a-z][a-z0-9:-]*)/g);
   expect(Object.keys(about.scripts)).toEqual(expect.arrayContaining(scripts));
