@@ -1,7 +1,7 @@
 /**
  * Notices an older copy of a data directory in which this node is the only voter. Such a node needs
  * no other to acknowledge writes, and may know none that could refuse it. So it relies on the
- * members that call it: docs/adr/018-older-copies.md.
+ * members that call it: docs/DESIGN-NOTES.md#older-copies.
  */
 import { isOlderCopy } from "../node/identity.ts";
 import type { CurrentConfiguration } from "../node/node.ts";

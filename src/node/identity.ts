@@ -154,7 +154,7 @@ export interface Known {
 /**
  * The known incarnation of each peer: the first one that this node has met, until another one has
  * recovered and replaces it. The newest start of each peer is kept too, so that an older copy of
- * its data directory is noticed (docs/adr/018-older-copies.md).
+ * its data directory is noticed (docs/DESIGN-NOTES.md#older-copies).
  */
 export class PeerBook {
   private readonly disk: Disk;

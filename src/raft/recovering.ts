@@ -2,7 +2,7 @@
  * A recovering node has lost its log, or a part of it. It may have voted and acknowledged what it
  * no longer remembers. So it takes entries like every follower, but it neither votes nor counts
  * towards a quorum until it has again everything that it may have promised
- * (docs/adr/009-in-doubt.md has the proof).
+ * (docs/DESIGN-NOTES.md#recovering-nodes has the proof).
  *
  * It sends its leader a recovery request, and the leader appends that to the log as an entry with
  * the node's name and its new incarnation. The entry was made after the loss, and a majority of the

@@ -1,6 +1,6 @@
 /**
  * Checks that the disk has the space that a node needs to free space by itself: for a new snapshot,
- * and for the log until then (docs/adr/019-full-disks.md).
+ * and for the log until then (docs/DESIGN-NOTES.md#full-disks).
  *
  * Other programs may fill the disk, too. So a file is kept in reserve, and removed when the disk is
  * full: then there is space for elections, deletes and compaction.

@@ -1,4 +1,4 @@
-/** The disks of all nodes fill: nothing is lost, and a delete makes room (docs/adr/019). */
+/** The disks of all nodes fill: nothing is lost, and a delete makes room. */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { call, keyUrl, put } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";

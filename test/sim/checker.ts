@@ -1,5 +1,5 @@
 /**
- * What must hold in the whole cluster after every event. The names are those of docs/INVARIANTS.md.
+ * What must hold in the whole cluster after every event. The names are those of docs/TESTING.md.
  * All checks look only at what has changed since the node was looked at before.
  */
 import { assert } from "../../src/lib/assert.ts";

@@ -1,6 +1,6 @@
 /**
- * Rare states that a simulation must have been in, or it has proved little. A long run that never
- * saw one of them fails (docs/INVARIANTS.md tells why each matters).
+ * Rare states that a simulation must reach. Each exercises a rule that ordinary runs leave
+ * untested, so a long run that misses one fails.
  */
 const RARE = [
   "an election ended without a leader",

@@ -178,7 +178,7 @@ export class Troubles {
 
   /**
    * Whether everybody else has heard of a later start of the node than the copy of its disk has. A
-   * node that has not would take the copy for all there is (docs/adr/018-older-copies.md).
+   * node that has not would take the copy for all there is (docs/DESIGN-NOTES.md#older-copies).
    */
   private isCopyOutdated(node: SimNode): boolean {
     const others = this.deps.nodes.filter((one) => one.isPresent && one !== node);
@@ -211,7 +211,7 @@ const RESTART_MS = 500;
 
 /**
  * Whether nobody has told the node that its disk is an older copy. After another start from there
- * nobody could: see docs/adr/018-older-copies.md.
+ * nobody could: see docs/DESIGN-NOTES.md#older-copies.
  */
 function isFromCopy({ isRolledBack, identity }: SimNode): boolean {
   return isRolledBack && identity?.since !== null;

@@ -1,4 +1,4 @@
-/** When a disk is low, and what a node does to have room again (docs/adr/019-full-disks.md). */
+/** When a disk is low, and how a node makes room (docs/DESIGN-NOTES.md#full-disks). */
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
 import { RESERVE } from "../../src/storage/disk.ts";
