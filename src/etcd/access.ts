@@ -4,8 +4,10 @@ import type { Author } from "../kv/auth/users.ts";
 import type { AuthRequest } from "../service/auth/credentials.ts";
 import type { Gate } from "../service/gate.ts";
 import { ServiceError } from "../request/errors.ts";
+import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
+import { failure } from "./errors.ts";
 import { Election } from "./proto/election_pb.ts";
-import { Auth, Watch } from "./proto/etcd_pb.ts";
+import { Auth, KV, Watch } from "./proto/etcd_pb.ts";
 import { Health } from "./proto/health_pb.ts";
 import { Lock } from "./proto/lock_pb.ts";
 
@@ -35,6 +37,29 @@ export class CallAccess {
   /** Whether the call keeps its only request in memory for long. */
   mayLast(method: DescMethod): boolean {
     return method.methodKind !== "unary" || WAITING.has(method);
+  }
+
+  /** Throws if this node runs and knows no leader. */
+  requireLeader(): void {
+    if (this.#gate.service?.leadership.leader === null) throw failure("noLeader");
+  }
+
+  /** Calls `run` when this node has had no leader for long. Returns how to cancel that. */
+  whenCutOff(run: () => void): () => void {
+    return this.#gate.service?.leaderLoss.whenCutOff(run) ?? (() => {});
+  }
+
+  /**
+   * How long a request may wait for the cluster. As in etcd, a client with a later deadline gets an
+   * error after 5 s and two election timeouts, and can try another node.
+   */
+  waitMs(method: DescMethod, timeoutMs: number): number {
+    const { service } = this.#gate;
+    if (service === null) return Math.min(timeoutMs, TIMEOUT_DEFAULT_MS);
+    // Clients repeat a read at another node, if they have time left.
+    const isInDanger = service.leadership.leader === null && method === KV.method.range;
+    const ownMs = TIMEOUT_DEFAULT_MS + 2 * service.electionMs;
+    return Math.min(isInDanger ? timeoutMs / 2 : timeoutMs, ownMs);
   }
 
   /** Null: the call may begin at once. Rejects with a ServiceError if it may not begin. */

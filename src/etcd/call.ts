@@ -5,7 +5,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
 import type { Millis } from "../lib/clock.ts";
 import { type Call } from "../request/call.ts";
-import { TIMEOUT_DEFAULT_MS, SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { SMALL_BYTES, workBytes } from "../request/limits.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import {
@@ -24,8 +24,8 @@ import { encoded } from "./messages.ts";
 
 /** How a transport represents messages. */
 export interface MessageFormat {
-  /** Returns the requests in the bytes, at least one. Throws RpcError. */
-  decode(schema: DescMessage, bytes: Uint8Array): readonly unknown[];
+  /** Throws RpcError. */
+  decode(schema: DescMessage, bytes: Uint8Array): unknown;
   /** Converts the large response of a unary call from protobuf. */
   convert(schema: DescMessage, body: LargeBody): LargeBody;
 }
@@ -43,6 +43,9 @@ export interface CallTarget extends CallDeps {
 
 /** How long a call without a timeout may wait for memory, and read. */
 const PATIENCE_MS = 60_000;
+/** A call that ends at its deadline gives its handler so much longer, so that its error is first. */
+const DEADLINE_SLACK_MS = 5;
+const DEADLINE_EXCEEDED = "context deadline exceeded";
 /** The requests of one stream that are handled at once. */
 const PENDING_MAX = 1_000;
 /** The memory of a waiting request besides its bytes. */
@@ -55,7 +58,7 @@ const PROTOBUF: MessageFormat = {
     try {
       checkFieldCount(schema, bytes);
       // Unknown fields would take a hundred times their size.
-      return [fromBinary(schema, bytes, { readUnknownFields: false })];
+      return fromBinary(schema, bytes, { readUnknownFields: false });
     } catch (error) {
       const text = error instanceof Error ? error.message : String(error);
       throw new RpcError(Code.internal, `grpc: error unmarshalling request: ${text}`);
@@ -110,6 +113,10 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   /** A large message is partly written, so the call cannot end with a status. */
   #isInMessage = false;
   #hasEnded = false;
+  #endsAtDeadline = false;
+  /** The length of the finished waits for other clients, and the start of the current one. */
+  #waitedMs = 0;
+  #waitingSince: number | null = null;
 
   constructor(target: CallTarget, caller: RpcCaller, transport: RpcTransport) {
     const { client, token, authorization, certificate } = caller;
@@ -153,7 +160,9 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   get call(): Call {
     const { access, served } = this.#target;
     const { client, timeoutMs } = this.#caller;
-    const deadline = (this.#beginWait() + (timeoutMs ?? TIMEOUT_DEFAULT_MS)) as Millis;
+    const slackMs = this.#endsAtDeadline ? DEADLINE_SLACK_MS : 0;
+    const waitMs = access.waitMs(served.method, (timeoutMs ?? PATIENCE_MS) + slackMs);
+    const deadline = (this.#beginWait() + waitMs) as Millis;
     const author = access.authorOf(served.method, this.#sender);
     const { scope } = this;
     return {
@@ -166,14 +175,40 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     };
   }
 
+  get waitedMs(): number {
+    const since = this.#waitingSince;
+    return this.#waitedMs + (since === null ? 0 : performance.now() - since);
+  }
+
+  async untimed(wait: Promise<void>): Promise<void> {
+    this.#waitingSince = performance.now();
+    try {
+      await wait;
+    } finally {
+      this.#waitedMs = this.waitedMs;
+      this.#waitingSince = null;
+    }
+  }
+
+  /** Fails the call when the client's timeout has passed. A short gRPC call needs no such timer. */
+  endAtDeadline(): void {
+    const { timeoutMs } = this.#caller;
+    if (timeoutMs === null || this.#endsAtDeadline) return;
+    this.#endsAtDeadline = true;
+    const expire = () => this.scope.fail(new RpcError(Code.deadlineExceeded, DEADLINE_EXCEEDED));
+    this.onClose(this.#target.requests.scheduler.clock.after(timeoutMs, expire));
+  }
+
   admit(scope: RequestScope): Promise<void> | null {
     this.#scope = scope;
     scope.timeoutMs = this.#caller.timeoutMs ?? PATIENCE_MS;
+    if (this.#caller.needsLeader) this.#target.access.requireLeader();
     return this.#target.access.admit(this.#target.served.method, this.#sender);
   }
 
   serve(): void {
-    const { unary, stream } = this.#target.served;
+    const { unary, stream, method } = this.#target.served;
+    if (this.#target.access.mayLast(method)) this.#supervise();
     if (this.#isBidi) this.#keep(0);
     if (unary === null) stream?.(this);
     else
@@ -291,6 +326,16 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     this.#transport.abort();
   }
 
+  /** Ends a long call at its deadline, or when it needs a leader and this node has lost it. */
+  #supervise(): void {
+    const { access } = this.#target;
+    this.endAtDeadline();
+    if (!this.#caller.needsLeader) return;
+    // The leader may have been lost while the call was admitted.
+    access.requireLeader();
+    this.onClose(access.whenCutOff(() => this.scope.fail(failure("noLeader"))));
+  }
+
   /** Gives the call its whole time again. Returns the present time. */
   #beginWait(): number {
     const now = this.#target.requests.scheduler.clock.now();
@@ -354,15 +399,11 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     const { access, served, format, requests } = this.#target;
     const { method } = served;
     requests.scheduler.onWork(served.path);
-    const all = format.decode(method.input, bytes);
-    const messages = this.#isBidi || all.length === 1 ? all : all.slice(0, 1);
-    // Each message is a request. The first one is counted with all bytes.
-    for (let at = 0; at < messages.length; at++) {
-      access.take(method, this.#sender, at === 0 ? bytes.length : 0);
-    }
+    const message = format.decode(method.input, bytes);
+    access.take(method, this.#sender, bytes.length);
     if (!this.#isBidi && access.mayLast(method)) this.#keep(bytes.length);
     this.isServing = true;
-    for (const message of messages) this.scope.run(() => this.#handle(message));
+    this.scope.run(() => this.#handle(message));
     if (!this.#isBidi) return;
     const left = this.#inboxBytes - bytes.length - MESSAGE_BYTES;
     this.#inboxBytes = this.#inbox.length === 0 ? 0 : Math.max(0, left);

@@ -85,6 +85,7 @@ async function observe(
   let changed = Promise.withResolvers<void>();
   watchChanges(backend, exchange, {
     selection: { ...prefixRange(prefixOf(name)), kinds: new Set(EVENT_KINDS), withPrevious: false },
+    needsLeader: false,
     onChange: () => changed.resolve(),
     onEnd: (error) => exchange.end(error),
   });

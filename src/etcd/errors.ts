@@ -37,6 +37,7 @@ const texts = {
   badTransferee: [Code.failedPrecondition, "bad leader transferee"],
   notLeader: [Code.failedPrecondition, "not leader"],
   noLeader: [Code.unavailable, "no leader"],
+  leaderChanged: [Code.unavailable, "leader changed"],
   stopped: [Code.unavailable, "server stopped"],
   timeout: [Code.unavailable, "request timed out"],
   timeoutLostLeader: [

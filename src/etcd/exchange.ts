@@ -21,6 +21,8 @@ export interface CallContext {
   readonly scope: RequestScope;
   /** Calls `run` once when the call is over, however that came. */
   onClose(run: () => void): void;
+  /** Waits for another client. The metrics do not count that as handling time. */
+  untimed(wait: Promise<void>): Promise<void>;
 }
 
 /** The messages of a stream. */

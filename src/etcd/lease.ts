@@ -99,9 +99,15 @@ async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readon
 /** Renews a lease for each request. The responses come in the order of the requests. */
 function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveRequestSchema>): void {
   let last: Promise<void> = Promise.resolve();
+  // A short lease would expire while its renewal waits here, so the client must try another node.
+  // After "no leader", etcd's Go client would stop renewing some leases.
+  const giveUp = () => exchange.scope.fail(failure("leaderChanged"));
   const renew = async (ID: bigint) => {
     const header = backend.header();
-    const lease = await backend.service.renew(leaseIdOf(ID), exchange.call);
+    const { service } = backend;
+    const { call, needsLeader } = exchange;
+    const stopLooking = needsLeader ? service.leaderLoss.whenSilent(() => giveUp()) : undefined;
+    const lease = await service.renew(leaseIdOf(ID), call).finally(stopLooking);
     const TTL = lease === null ? 0n : BigInt(Math.floor(lease.ttlMs / 1_000));
     return { header, ID, TTL };
   };

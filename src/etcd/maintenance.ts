@@ -111,7 +111,10 @@ function statusOf(backend: Backend) {
     raftIndex: BigInt(committed),
     raftAppliedIndex: BigInt(applied),
     raftTerm: BigInt(term),
-    errors: alarmsOf(backend).map(() => "NOSPACE"),
+    errors: [
+      ...(leader === null ? [failure("noLeader").message] : []),
+      ...alarmsOf(backend).map(() => "NOSPACE"),
+    ],
     isLearner: backend.isLearner,
     downgradeInfo: {},
   };

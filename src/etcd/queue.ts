@@ -88,7 +88,8 @@ export async function waitForTurn(
   try {
     await untilOldest(backend, place, context);
   } catch (error) {
-    await place.leave();
+    // The client tries another node with the same key, and a late delete would take its lock.
+    if (backend.gate.service?.leaderLoss.isCutOff !== true) await place.leave();
     throw error;
   }
 }
@@ -121,10 +122,11 @@ async function untilOldest(
       const selection = { key, kinds: ANY_END, withPrevious: false };
       watch ??= watchChanges(backend, context, {
         selection,
+        needsLeader: true,
         onChange: () => turn.resolve(),
         onEnd,
       });
-      await turn.promise;
+      await context.untimed(turn.promise);
       turn = Promise.withResolvers();
       if (problem !== null) throw problem as RpcError;
     }
@@ -164,6 +166,8 @@ async function grant(backend: Backend, call: Call): Promise<LeaseId> {
 
 interface Changes {
   readonly selection: Selection;
+  /** Whether the watch ends when this node has had no leader for long. */
+  readonly needsLeader: boolean;
   readonly onChange: () => void;
   /** This node can tell of no more changes, or the client may not know of them any more. */
   readonly onEnd: (error: RpcError) => void;
@@ -173,7 +177,7 @@ interface Changes {
 export function watchChanges(
   backend: Backend,
   context: CallContext,
-  { selection, onChange, onEnd }: Changes,
+  { selection, needsLeader, onChange, onEnd }: Changes,
 ): Watch {
   const sink = {
     hasRoom: () => true,
@@ -184,11 +188,13 @@ export function watchChanges(
     progress: () => true,
     keepAlive: () => true,
     fail: ({ code }: WatchFailure) => {
-      onEnd(failure(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
+      if (code === "NO_LEADER") onEnd(failure("noLeader"));
+      else onEnd(failure(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
     },
     abort: () => onEnd(failure("stopped")),
   };
   const progressMs = Number.POSITIVE_INFINITY;
   const { service } = backend;
-  return service.watch({ selection, since: service.revision, progressMs, sink }, context.call);
+  const since = service.revision;
+  return service.watch({ selection, since, progressMs, needsLeader, sink }, context.call);
 }

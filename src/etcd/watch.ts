@@ -136,7 +136,6 @@ class WatchStream {
   }
 
   onFailure(watch: StreamWatch, { code, oldest }: WatchFailure): void {
-    if (code === "NO_LEADER") return this.#exchange.end(failure("noLeader"));
     if (code === "SHUTTING_DOWN") return this.#exchange.end(failure("stopped"));
     this.#remove(watch);
     if (code === "PERMISSION_DENIED") return this.#cancel(watch.id, failure("permissionDenied"));
@@ -205,7 +204,8 @@ class WatchStream {
       sink: watch,
       messageBytes: MESSAGE_BYTES,
       progressMs: request.progressNotify ? this.#progressMs : Number.POSITIVE_INFINITY,
-      needsLeader: this.#exchange.needsLeader,
+      // The call ends the whole stream if the client requires a leader.
+      needsLeader: false,
     });
     if (opened instanceof RpcError) return this.#refuse(textOf(opened));
     if (opened === "TOO_MANY") return this.#refuse(failure("tooManyRequests").message);

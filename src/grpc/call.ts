@@ -64,7 +64,8 @@ export class GrpcCall implements RpcTransport, StreamHandler {
 
   /** The method learns of it in a microtask, as it may be the one that is ending the stream. */
   onClose(): void {
-    this.#method.stats.end(this.#code ?? Code.canceled, this.#startedAt, performance.now());
+    const startedAt = this.#startedAt + (this.#call?.waitedMs ?? 0);
+    this.#method.stats.end(this.#code ?? Code.canceled, startedAt, performance.now());
     void SETTLED.then(() => this.#close());
   }
 

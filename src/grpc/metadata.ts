@@ -73,7 +73,7 @@ function statusOf({ code, message }: RpcError): [string, string][] {
 }
 
 /** Milliseconds; null: the text is no timeout. */
-function timeoutOf(text: string): number | null {
+export function timeoutOf(text: string): number | null {
   if (!TIMEOUT.test(text)) return null;
   const unitMs = MS_OF_UNIT[text.charAt(text.length - 1)] ?? 1;
   return Math.min(Number.parseInt(text, 10) * unitMs, TIMEOUT_MAX_MS);

@@ -46,6 +46,8 @@ export interface RpcTransport extends Sink {
 
 /** None of these throws. */
 export interface RpcCall {
+  /** How long the call has waited by design, as for a lock. That is no handling time. */
+  readonly waitedMs: number;
   /** A message of more than SMALL_BYTES is announced. May pause until there is memory for it. */
   expect(length: number): void;
   /** Sets how much incomplete input the transport holds that `expect` has not granted. */

@@ -14,14 +14,19 @@ const PAUSED_BYTES = 64 * 1024;
 /** A body, or the reason why it was not received. */
 export type Received = Buffer | Failure;
 
-export type ReceiveBody = (request: IncomingMessage, scope: RequestScope) => Promise<Received>;
+/** `limit`: of this body, in place of the usual one. */
+export type ReceiveBody = (
+  request: IncomingMessage,
+  scope: RequestScope,
+  limit?: number,
+) => Promise<Received>;
 
 /**
- * Receives bodies of at most `limit` bytes. A large body is read on when there is memory for it,
+ * Receives bodies of at most `usualLimit` bytes. A large body is read on when there is memory for it,
  * and handed over in a slice, as parsing it takes long. `onRead` is called for each chunk.
  */
-export function bodyReceiver(limit: number, onRead: () => void): ReceiveBody {
-  return (request, scope) => {
+export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBody {
+  return (request, scope, limit = usualLimit) => {
     const declared = Number(request.headers["content-length"] ?? 0);
     if (declared > limit) return Promise.resolve(tooLarge(limit));
     return new Promise((resolve) => {

@@ -6,15 +6,18 @@ const JSON_PARTS_MAX = 10_000;
 export const JSON_OUTSIDE_BYTES_MAX = 256 * 1024;
 /** The nesting of arrays and objects: several times what any request needs. */
 const JSON_DEPTH_MAX = 16;
+const OUTLINE_MAX = {
+  parts: JSON_PARTS_MAX,
+  depth: JSON_DEPTH_MAX,
+  outside: JSON_OUTSIDE_BYTES_MAX,
+};
 
 /** Why a request must not be parsed: a million parts would hold the event loop for seconds. */
-export function excessOf(text: Uint8Array): string | null {
-  const { parts, depth, outside } = outlineOf(text, JSON_OUTSIDE_BYTES_MAX);
-  if (outside > JSON_OUTSIDE_BYTES_MAX) {
-    return `more than ${JSON_OUTSIDE_BYTES_MAX} bytes are outside of strings`;
-  }
-  if (depth > JSON_DEPTH_MAX) return `it is nested more than ${JSON_DEPTH_MAX} deep`;
-  return parts > JSON_PARTS_MAX ? `it has more than ${JSON_PARTS_MAX} parts` : null;
+export function excessOf(text: Uint8Array, most: Outline = OUTLINE_MAX): string | null {
+  const { parts, depth, outside } = outlineOf(text, most.outside);
+  if (outside > most.outside) return `more than ${most.outside} bytes are outside of strings`;
+  if (depth > most.depth) return `it is nested more than ${most.depth} deep`;
+  return parts > most.parts ? `it has more than ${most.parts} parts` : null;
 }
 
 export const QUOTE = 0x22;
@@ -68,7 +71,7 @@ function outlineOf(text: Uint8Array, outsideMax: number): Outline {
 }
 
 /** Where the quote is that ends a string, or the text if none does. */
-export function endOfString(text: Uint8Array, from: number): number {
+function endOfString(text: Uint8Array, from: number): number {
   const quote = text.indexOf(QUOTE, from);
   if (quote !== -1 && text[quote - 1] !== BACKSLASH) return quote;
   // Very many quotes may be escaped, and to search for each of them would take much longer.

@@ -68,6 +68,9 @@ export class ClientListener {
       gate,
       requests,
       receiveBody,
+      messageBytesMax,
+      isEtcd: config.isEtcd,
+      traffic: grpc.traffic,
       metrics: () => metrics.text(),
     });
     this.#drain = drainable(this.#http.app);

@@ -25,6 +25,7 @@ import { ServiceError } from "../request/errors.ts";
 import { ConsistencyCheck } from "../cluster/consistency-check.ts";
 import { Freshness, type FreshnessDeps } from "../cluster/read-barrier.ts";
 import { forwardCalls, readIndexCalls } from "../cluster/leader-calls.ts";
+import { LeaderLoss } from "../cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "../cluster/leader-watch.ts";
 import { Renewals, startExpiry } from "./leases.ts";
 import type { ServiceLimits } from "./limits.ts";
@@ -131,6 +132,7 @@ export class KvService {
   readonly requestLimit: RequestLimit | null;
   readonly users: UserAdmin;
   readonly spaceAlarm: SpaceAlarm;
+  readonly leaderLoss: LeaderLoss;
   readonly load = new Load();
   /** Null: what clients do is not recorded. */
   readonly audit: AuditLog | null;
@@ -153,6 +155,7 @@ export class KvService {
     const sliced = scheduler.clockFor("watches");
     this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: limits.watches });
     leaders.update(node.status());
+    this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, callTimeoutMs });
     const freshness = new Freshness({ ...deps, readIndexes, load: this.load });
     this.#freshness = freshness;
@@ -210,12 +213,14 @@ export class KvService {
     const stopListening = leaders.listen(lead);
     const stopCompaction = startCompaction({ ...this.#deps, retention, scheduler: this.scheduler });
     const stopExpiry = startExpiry(this.#deps);
+    const stopLeaderLoss = this.leaderLoss.start();
     void this.#catchUpAfterStart();
     return () => {
       this.#isStopped = true;
       stopListening();
       stopCompaction();
       stopExpiry();
+      stopLeaderLoss();
     };
   }
 
@@ -335,6 +340,10 @@ export class KvService {
   /** The clock for the deadlines of leases. */
   get clusterTime(): ClusterTime {
     return this.#deps.node.clusterTime();
+  }
+
+  get electionMs(): number {
+    return this.#deps.limits.electionMs;
   }
 
   get leadership(): Leadership {

@@ -5,6 +5,7 @@ import type { WriteLimits } from "./writes.ts";
 
 export interface ServiceLimits {
   readonly writes: WriteLimits;
+  readonly electionMs: number;
   /** The timeout of calls from this node to the leader. */
   readonly callTimeoutMs: number;
   /** Null: only clients compact the history. */
@@ -24,11 +25,12 @@ const MIB = 1024 * 1024;
 
 export function serviceLimits(
   electionMs: number,
-  settings: Omit<ServiceLimits, "writes" | "callTimeoutMs">,
+  settings: Omit<ServiceLimits, "writes" | "electionMs" | "callTimeoutMs">,
 ): ServiceLimits {
   return {
     // A leader takes about as many writes in a second.
     writes: { writesMax: 20_000, bytesMax: 128 * MIB },
+    electionMs,
     // A leader that works answers much sooner, and clients do not wait too long for an error.
     callTimeoutMs: 4 * electionMs,
     ...settings,

@@ -7,7 +7,7 @@ import { Backend } from "../../src/etcd/backend.ts";
 import { addGateway } from "../../src/etcd/gateway.ts";
 import { GrpcServer, messageBytesFor } from "../../src/grpc/server.ts";
 import { Site } from "../http/site.ts";
-import type { LabOptions } from "../service/lab.ts";
+import { Lab, type LabOptions } from "../service/lab.ts";
 import { rpcMethodsOf } from "../../src/etcd/call.ts";
 
 const HOST = "127.0.0.1";
@@ -15,8 +15,26 @@ const HOST = "127.0.0.1";
 export type EtcdSite = Awaited<ReturnType<typeof startEtcdSite>>;
 
 /** Close it in the end, which fails if `fatal` was called. */
-export async function startEtcdSite(options: LabOptions = {}) {
-  const { site, lab, node } = await Site.alone({ lab: options });
+export async function startEtcdSite(
+  options: LabOptions = {},
+  { isEtcd = false, limits = {} } = {},
+) {
+  return serveEtcd(await Site.alone({ lab: options, limits }), isEtcd);
+}
+
+/** The front ends of a follower in a cluster of three. */
+export async function startEtcdFollower(options: LabOptions = {}) {
+  const lab = await Lab.start(["n1", "n2", "n3"], options);
+  const node = await lab.follower();
+  const site = new Site(node.id);
+  site.gate.serve(node.service);
+  return serveEtcd({ site, lab, node }, true);
+}
+
+async function serveEtcd(
+  { site, lab, node }: Awaited<ReturnType<typeof Site.alone>>,
+  isEtcd: boolean,
+) {
   const { app, gate, fatal, requests, receiveBody } = site;
   const backend = new Backend({ gate, cluster: () => "test" });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
@@ -26,11 +44,21 @@ export async function startEtcdSite(options: LabOptions = {}) {
     messageBytesMax: messageBytesFor(0),
     scheduler: requests.scheduler,
   });
-  addGateway(app, { ...shared, gate, receiveBody, metrics: async () => new Uint8Array() });
+  const gateway = { messageBytesMax: messageBytesFor(0), isEtcd, traffic: site.grpc.traffic };
+  addGateway(app, {
+    ...shared,
+    ...gateway,
+    gate,
+    receiveBody,
+    metrics: async () => new Uint8Array(),
+  });
   const port = await site.listen();
   return {
     service: node.service,
     site,
+    lab,
+    node,
+    url: `http://${HOST}:${port}`,
     methods,
     fatal,
     /** A connection for gRPC. */

@@ -74,6 +74,7 @@ export class SimServices {
       clock,
       limits: {
         writes: { writesMax: 100, bytesMax: 1_000_000 },
+        electionMs: this.deps.electionMs,
         callTimeoutMs: 4 * this.deps.electionMs,
         retention: RETENTION,
         valueBytesMax: 1_000_000,

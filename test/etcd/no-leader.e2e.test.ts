@@ -1,0 +1,100 @@
+/** A node that is cut off from its peers sends clients of etcd to another node. */
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { CallAccess } from "../../src/etcd/access.ts";
+import { Election } from "../../src/etcd/proto/election_pb.ts";
+import { KV, Lease, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
+import { Lock } from "../../src/etcd/proto/lock_pb.ts";
+import { eventually } from "../eventually.ts";
+import { type EtcdSite, startEtcdFollower } from "./etcd-site.ts";
+import { RpcClient } from "./rpc-client.ts";
+
+const REQUIRED = { hasleader: "true" };
+const NO_LEADER = { code: 14, message: "etcdserver: no leader" };
+const key = Buffer.from("k");
+const createRequest = { requestUnion: { case: "createRequest", value: { key } } } as const;
+
+let site: EtcdSite;
+let client: RpcClient;
+
+beforeAll(async () => {
+  site = await startEtcdFollower();
+  client = new RpcClient(site.url);
+});
+
+afterAll(async () => {
+  client.close();
+  await site.close();
+});
+
+function post(path: string, body: object, headers: Record<string, string>) {
+  return fetch(`${site.url}/v3/${path}`, { method: "POST", body: JSON.stringify(body), headers });
+}
+
+function begin(method, request, headers = {}) {
+  const call = client.open(method, headers).send(request);
+  call.stream.end();
+  return call;
+}
+
+test("open calls that require a leader end, a waiting renewal first, and others stay", async () => {
+  const name = Buffer.from("lock");
+  await client.call(Lock.method.lock, { name });
+  const lock = begin(Lock.method.lock, { name }, REQUIRED);
+  const observe = begin(Election.method.observe, { name }, REQUIRED);
+  const watch = begin(Watch.method.watch, createRequest, REQUIRED);
+  const patient = begin(Watch.method.watch, createRequest);
+  const idle = client.open(Lease.method.leaseKeepAlive, REQUIRED).send({ ID: 1n });
+  const busy = client.open(Lease.method.leaseKeepAlive, REQUIRED).send({ ID: 1n });
+  const byGateway = await post(
+    "watch",
+    { create_request: { key: "aw==" } },
+    {
+      "grpc-metadata-hasleader": "true",
+    },
+  );
+  await Promise.all([observe, watch, patient, idle, busy].map((call) => call.response(0)));
+  // The second client of the lock waits when it has a watch.
+  await eventually(() => expect(site.service.watches.count).toBe(5));
+  const write = vi.spyOn(site.service, "write");
+
+  site.lab.cut(site.node.id);
+  busy.send({ ID: 1n });
+  expect(await busy.ended()).toEqual({ code: 14, message: "etcdserver: leader changed" });
+  for (const call of [lock, observe, watch, idle]) expect(await call.ended()).toEqual(NO_LEADER);
+  const lines = (await byGateway.text()).trim().split("\n");
+  expect(JSON.parse(lines.at(-1) ?? "")).toEqual({ error: NO_LEADER });
+  await eventually(() => expect(site.service.watches.count).toBe(1));
+  expect(patient.status).toBeNull();
+  // A delete that waits here could remove the key after its client got the lock at another node.
+  expect(write).not.toHaveBeenCalled();
+});
+
+test("every method refuses a call that requires a leader, before it has a request", async () => {
+  for (const { method } of site.methods.values()) {
+    expect(await client.open(method, REQUIRED).ended(), method.name).toEqual(NO_LEADER);
+  }
+  const response = await post("kv/put", {}, { "grpc-metadata-hasleader": "true" });
+  expect([response.status, await response.json()]).toEqual([503, NO_LEADER]);
+});
+
+test("serializable reads and the status work, and the status has the error", async () => {
+  const range = await client.call(KV.method.range, { key, serializable: true });
+  expect(range).toMatchObject({ count: 0n });
+  const status = await client.call(Maintenance.method.status, {});
+  expect(status).toMatchObject({ leader: 0n, errors: [NO_LEADER.message] });
+});
+
+test("a call gives up before a late deadline, and a read leaves time for another node", async () => {
+  const access = new CallAccess(site.site.gate);
+  expect(access.waitMs(KV.method.put, 60_000)).toBe(5_000 + 2 * site.service.electionMs);
+  expect(access.waitMs(KV.method.put, 4_000)).toBe(4_000);
+  expect(access.waitMs(KV.method.range, 4_000)).toBe(2_000);
+  const read = begin(KV.method.range, { key }, { "grpc-timeout": "40m" });
+  expect(await read.ended()).toEqual(NO_LEADER);
+});
+
+test("the gateway ends a call at its deadline", async () => {
+  const response = await post("kv/put", { key: "aw==" }, { "grpc-timeout": "20m" });
+  expect(response.status).toBe(504);
+  expect(await response.json()).toEqual({ code: 4, message: "context deadline exceeded" });
+});
