@@ -9,6 +9,7 @@ import { KvStore } from "../src/kv/store.ts";
 import { assert } from "../src/lib/assert.ts";
 import { Waiters } from "../src/node/waiters.ts";
 import { asIndex, asTerm } from "../src/raft/types.ts";
+import { LockQueues } from "../src/service/locks/queues.ts";
 import { apply, ask, key, run } from "../test/kv/fixtures.ts";
 import { Client, World } from "../test/watch/world.ts";
 
@@ -146,6 +147,27 @@ function waiters(count: number): Waiters<number> {
   return all;
 }
 
+/** Ten for each lock. Each release reads the whole queue of its own lock, as in etcd. */
+function lockWaiters(count: number): LockQueues {
+  const store = newStore();
+  const reached: (() => void)[] = [];
+  const node = { status: () => ({ applied: 0 }), whenReached: (_, run) => reached.push(run) };
+  const queues = new LockQueues({ store, node });
+  const prefixOf = (at: number) => `${nameOf(at % (count / 10))}/` as Key;
+  const keyOf = (at: number) => `${prefixOf(at)}${at}` as Key;
+  let woken = 0;
+  times(count, (at) => {
+    must(store, putOf(keyOf(at)));
+    queues.whenTurn(prefixOf(at), keyOf(at), () => woken++);
+  });
+  times(count / 2, (at) => {
+    must(store, { type: "delete", key: keyOf(at), conditions: [], returnPrevious: false });
+    reached.shift()?.();
+  });
+  assert(woken === count, "each release wakes the holder and the next waiter");
+  return queues;
+}
+
 function by(store: KvStore, user: string, command: PlainCommand): void {
   must(store, { type: "as", author: { user, authRevision: store.users.revision }, command });
 }
@@ -263,6 +285,7 @@ export const CASES: readonly ScalingCase[] = [
     run: watches((at) => ({ key: nameOf(at) }), { isLate: true }),
   },
   { name: "waiters", count: 20_000, run: waiters },
+  { name: "lock waiters", count: 5_000, run: lockWaiters },
   { name: "users", count: 990, run: users },
   {
     name: "sessions",
