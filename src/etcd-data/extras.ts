@@ -10,7 +10,7 @@
  * ```
  */
 import { type Lease, Leases } from "../kv/leases.ts";
-import { decodeLeaseState, encodeLeaseState } from "../kv/result.ts";
+import { leaseCodec } from "../kv/result.ts";
 import { encodeSnapshot, type FrozenFields, type KeysView } from "../kv/snapshot.ts";
 import { KvStore } from "../kv/store.ts";
 import type { LeaseId } from "../kv/version.ts";
@@ -62,7 +62,7 @@ export function* extrasRecordsOf(view: KeysView, fields: FrozenFields): NewRecor
   }
   for (const lease of fields.leases.values()) {
     const out = new ByteWriter();
-    encodeLeaseState(out, lease);
+    leaseCodec.encode(out, lease);
     yield recordOf(LEASE + uint64String(lease.id), out.finish());
   }
   let number = 0;
@@ -87,7 +87,7 @@ export function readExtras(bolt: BoltReader): Extras {
     } else if (name.startsWith(EXPIRY)) {
       expiries.add(new ByteReader(key.subarray(EXPIRY.length)).u64());
     } else if (name.startsWith(LEASE)) {
-      const lease = decodeLeaseState(source);
+      const lease = leaseCodec.decode(source);
       leases.set(lease.id, lease);
     } else if (name.startsWith(STATE)) restorer.feed(value);
   }

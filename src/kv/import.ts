@@ -47,19 +47,15 @@ export interface Import {
 
 type Bytes<Value> = Codec<Value, CommandWriter, ByteReader>;
 
-const { fields, list, number, variants } = byteCodecs<CommandWriter>();
+const { bytes, fields, list, number, variants } = byteCodecs<CommandWriter>();
 const key: Bytes<Key> = { encode: (out, name) => out.sizedString(name), decode: decodeKey };
 const range: Bytes<KeyRange> = { encode: encodeRange, decode: decodeRange };
-const value: Bytes<Uint8Array> = {
-  encode: (out, bytes) => out.sized(bytes),
-  decode: (source) => source.sized(),
-};
 const lease: Bytes<LeaseId> = {
   encode: (out, id) => out.lease(id),
   decode: (source) => source.varint64(),
 };
 const change: Bytes<ImportedChange> = variants({
-  put: fields({ key, value, version: number, createRevision: number, lease }),
+  put: fields({ key, value: bytes, version: number, createRevision: number, lease }),
   delete: fields({ range }),
 });
 

@@ -16,10 +16,11 @@
  */
 import { unreachable } from "../lib/assert.ts";
 import { type ByteReader, type ByteWriter, MalformedError } from "../lib/bytes.ts";
+import { byteCodecs, type Codec, merged, recursive } from "../lib/codec.ts";
 import type { RangeResult } from "./answer.ts";
-import { keyOf } from "./key.ts";
+import type { Key } from "./key.ts";
 import type { Lease } from "./leases.ts";
-import { decodeSigned, DEPTH_MAX, encodeSigned, OPERATIONS } from "./operation.ts";
+import { decodeSigned, DEPTH_MAX, encodeSigned } from "./operation.ts";
 import type { KeyValue, Metadata } from "./version.ts";
 
 /** The order is a part of the digest. */
@@ -97,181 +98,87 @@ export interface Refused {
 
 export type KvResult = Done | Refused;
 
+type Bytes<Value> = Codec<Value, ByteWriter, ByteReader>;
+
+const { bytes, fields, flag, list, maybe, number, text, uint64, variants } = byteCodecs();
+
+/** Written by hand, as every put has it. */
+const metadata: Bytes<Metadata> = {
+  encode(out, { version, createRevision, modRevision, lease = 0 }) {
+    out.varint(version);
+    out.varint(createRevision);
+    out.varint(modRevision);
+    out.varint64(lease);
+  },
+  decode(source) {
+    const version = source.varint();
+    const known = { version, createRevision: source.varint(), modRevision: source.varint() };
+    const lease = source.varint64();
+    return lease > 0 ? { ...known, lease } : known;
+  },
+};
+/** A copy: results outlive what they were read from. */
+const value: Bytes<Uint8Array> = { ...bytes, decode: (source) => source.sized().slice() };
+const keyValue = merged(merged(fields({ key: text as Bytes<Key> }), metadata), fields({ value }));
+const current = maybe(metadata);
+const previous = maybe(keyValue);
+const txn = recursive<TxnResult, ByteWriter, ByteReader>(DEPTH_MAX, (nested) => {
+  const operation = variants({
+    put: fields({ current: metadata, previous }),
+    delete: fields({ deleted: number, previous: list(keyValue) }),
+    get: fields({ count: number, more: flag, items: list(keyValue) }),
+    increment: fields({ value: { encode: encodeSigned, decode: decodeSigned }, current: metadata }),
+    txn: nested,
+  });
+  return fields({ succeeded: flag, results: list(operation) });
+});
+
+export const leaseCodec: Bytes<Lease> = fields({
+  id: uint64,
+  ttlMs: number,
+  deadline: number,
+  isTtlLease: flag,
+});
+const leases = list(maybe(leaseCodec));
+
 export function encodeResult(out: ByteWriter, result: KvResult): void {
   out.u8(result.ok ? 0 : REFUSALS.indexOf(result.code) + 1);
   out.varint(result.revision);
-  encodeMaybe(out, result.current, encodeMetadata);
+  current.encode(out, result.current);
   if (!result.ok) return;
-  encodeMaybe(out, result.previous, encodeKeyValue);
+  previous.encode(out, result.previous);
   out.varint(result.deleted);
-  const { txn, leases } = result;
-  if (txn !== undefined) {
+  if (result.txn !== undefined) {
     out.u8(1);
-    encodeTxnResult(out, txn);
-  } else if (leases !== undefined) {
+    txn.encode(out, result.txn);
+  } else if (result.leases !== undefined) {
     out.u8(2);
-    encodeList(out, leases, (to, lease) => encodeMaybe(to, lease, encodeLeaseState));
+    leases.encode(out, result.leases);
   } else {
     out.u8(0);
   }
 }
 
-export function encodeLeaseState(
-  out: ByteWriter,
-  { id, ttlMs, deadline, isTtlLease }: Lease,
-): void {
-  out.varint64(id);
-  for (const number of [ttlMs, deadline]) out.varint(number);
-  out.u8(isTtlLease ? 1 : 0);
-}
-
-function encodeMetadata(out: ByteWriter, metadata: Metadata): void {
-  const { version, createRevision, modRevision, lease = 0 } = metadata;
-  for (const number of [version, createRevision, modRevision]) out.varint(number);
-  out.varint64(lease);
-}
-
-function encodeKeyValue(out: ByteWriter, found: KeyValue): void {
-  out.sizedString(found.key);
-  encodeMetadata(out, found);
-  out.sized(found.value);
-}
-
-function encodeTxnResult(out: ByteWriter, { succeeded, results }: TxnResult): void {
-  out.u8(succeeded ? 1 : 0);
-  encodeList(out, results, encodeOperationResult);
-}
-
-function encodeOperationResult(out: ByteWriter, result: OperationResult): void {
-  out.u8(OPERATIONS.indexOf(result.type));
-  switch (result.type) {
-    case "put":
-      encodeMetadata(out, result.current);
-      return encodeMaybe(out, result.previous, encodeKeyValue);
-    case "delete":
-      out.varint(result.deleted);
-      return encodeList(out, result.previous, encodeKeyValue);
-    case "get":
-      out.varint(result.count);
-      out.u8(result.more ? 1 : 0);
-      return encodeList(out, result.items, encodeKeyValue);
-    case "increment":
-      encodeSigned(out, result.value);
-      return encodeMetadata(out, result.current);
-    case "txn":
-      return encodeTxnResult(out, result);
-    default:
-      unreachable(result);
-  }
-}
-
-type Encode<Item> = (out: ByteWriter, item: Item) => void;
-
-function encodeMaybe<Item>(out: ByteWriter, item: Item | null, encode: Encode<Item>): void {
-  out.u8(item === null ? 0 : 1);
-  if (item !== null) encode(out, item);
-}
-
-function encodeList<Item>(out: ByteWriter, items: readonly Item[], encode: Encode<Item>): void {
-  out.varint(items.length);
-  for (const item of items) encode(out, item);
-}
-
 /** Reads a result. Throws MalformedError if the bytes are not valid. */
 export function decodeResult(source: ByteReader): KvResult {
   const code = source.u8();
-  const revision = source.varint();
-  const current = decodeMaybe(source, decodeMetadata);
+  const about = { revision: source.varint(), current: current.decode(source) };
   if (code > 0) {
     const refusal = REFUSALS[code - 1];
     if (refusal === undefined) throw new MalformedError(`unknown refusal ${code}`);
-    return { ok: false, code: refusal, revision, current };
+    return { ok: false, code: refusal, ...about };
   }
-  const previous = decodeMaybe(source, decodeKeyValue);
-  const done = { ok: true, revision, current, previous, deleted: source.varint() } as const;
-  switch (source.u8()) {
-    case 0:
-      return done;
-    case 1:
-      return { ...done, txn: decodeTxnResult(source) };
-    case 2:
-      return { ...done, leases: decodeList(source, () => decodeMaybe(source, decodeLeaseState)) };
-    default:
-      throw new MalformedError("a result of an unknown kind");
-  }
-}
-
-export function decodeLeaseState(source: ByteReader): Lease {
-  const [id, ttlMs, deadline] = [source.varint64(), source.varint(), source.varint()];
-  return { id, ttlMs, deadline, isTtlLease: decodeFlag(source) };
-}
-
-function decodeMetadata(source: ByteReader): Metadata {
-  const [version, createRevision, modRevision] = [
-    source.varint(),
-    source.varint(),
-    source.varint(),
-  ];
-  const lease = source.varint64();
-  return { version, createRevision, modRevision, ...(lease > 0 && { lease }) };
-}
-
-/** A copy: results outlive what they were read from. */
-function decodeKeyValue(source: ByteReader): KeyValue {
-  const key = keyOf(source.sized());
-  const metadata = decodeMetadata(source);
-  return { key, value: source.sized().slice(), ...metadata };
-}
-
-function decodeTxnResult(source: ByteReader, depth = 0): TxnResult {
-  if (depth > DEPTH_MAX) throw new MalformedError("too many transactions in each other");
-  const succeeded = decodeFlag(source);
-  return { succeeded, results: decodeList(source, () => decodeOperationResult(source, depth)) };
-}
-
-function decodeOperationResult(source: ByteReader, depth: number): OperationResult {
-  const type = OPERATIONS[source.u8()];
-  switch (type) {
-    case "put":
-      return {
-        type,
-        current: decodeMetadata(source),
-        previous: decodeMaybe(source, decodeKeyValue),
-      };
-    case "delete": {
-      const deleted = source.varint();
-      return { type, deleted, previous: decodeList(source, () => decodeKeyValue(source)) };
-    }
-    case "get": {
-      const count = source.varint();
-      const more = decodeFlag(source);
-      return { type, count, more, items: decodeList(source, () => decodeKeyValue(source)) };
-    }
-    case "increment":
-      return { type, value: decodeSigned(source), current: decodeMetadata(source) };
-    case "txn":
-      return { type, ...decodeTxnResult(source, depth + 1) };
-    case undefined:
-      throw new MalformedError("a result of an unknown operation");
-    default:
-      return unreachable(type);
-  }
-}
-
-function decodeFlag(source: ByteReader): boolean {
-  const flag = source.u8();
-  if (flag > 1) throw new MalformedError(`neither yes nor no: ${flag}`);
-  return flag === 1;
-}
-
-function decodeMaybe<Item>(source: ByteReader, decode: (source: ByteReader) => Item): Item | null {
-  return decodeFlag(source) ? decode(source) : null;
-}
-
-function decodeList<Item>(source: ByteReader, decode: () => Item): Item[] {
-  const count = source.varint();
-  if (count > source.remaining) throw new MalformedError("a list that is longer than its bytes");
-  return Array.from({ length: count }, decode);
+  const done: Done = {
+    ok: true,
+    ...about,
+    previous: previous.decode(source),
+    deleted: source.varint(),
+  };
+  const more = source.u8();
+  if (more === 0) return done;
+  if (more === 1) return { ...done, txn: txn.decode(source) };
+  if (more === 2) return { ...done, leases: leases.decode(source) };
+  throw new MalformedError("a result of an unknown kind");
 }
 
 /** A result without the values it may carry. */
@@ -280,9 +187,8 @@ const RESULT_BYTES = 256;
 /** How much memory a result keeps alive, about. */
 export function resultBytes(result: KvResult): number {
   if (!result.ok) return RESULT_BYTES;
-  const { txn, previous, leases = [] } = result;
-  const values = (previous?.value.length ?? 0) + (txn === undefined ? 0 : bytesOfTxn(txn));
-  return RESULT_BYTES * (1 + leases.length) + values;
+  const own = RESULT_BYTES * (1 + (result.leases?.length ?? 0));
+  return own + (result.previous?.value.length ?? 0) + (result.txn ? bytesOfTxn(result.txn) : 0);
 }
 
 function bytesOfTxn({ results }: TxnResult): number {
@@ -307,5 +213,5 @@ function bytesOfOperation(result: OperationResult): number {
 }
 
 function bytesOfAll(found: readonly KeyValue[]): number {
-  return found.reduce((sum, { key, value }) => sum + RESULT_BYTES + key.length + value.length, 0);
+  return found.reduce((sum, each) => sum + RESULT_BYTES + each.key.length + each.value.length, 0);
 }

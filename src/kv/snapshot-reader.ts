@@ -12,7 +12,7 @@ import { LeasedKeys, Leases } from "./leases.ts";
 import { decodeKey as readKey } from "./query.ts";
 import { IdempotencyTable, keyIn, RESPONSE_BYTES_MAX } from "./idempotency.ts";
 import { NO_QUOTA, type State } from "./quota.ts";
-import { decodeLeaseState, decodeResult } from "./result.ts";
+import { decodeResult, leaseCodec } from "./result.ts";
 import {
   AFTER_GAP,
   BASES,
@@ -228,7 +228,7 @@ export class SnapshotReader {
   }
 
   private readLease(source: ByteReader): void {
-    const lease = decodeLeaseState(source);
+    const lease = leaseCodec.decode(source);
     if (lease.id <= this.lastLease) throw new MalformedError("leases out of order");
     this.leases.load(lease);
     this.lastLease = lease.id;

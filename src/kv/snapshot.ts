@@ -43,7 +43,7 @@ import type { Step, View } from "./keyspace.ts";
 import type { LeaseTree } from "./leases.ts";
 import { NO_QUOTA } from "./quota.ts";
 import type { CachedResponse, ResponseTree } from "./idempotency.ts";
-import { encodeLeaseState } from "./result.ts";
+import { leaseCodec } from "./result.ts";
 import {
   bytesOfStored,
   hasOwnOrigin,
@@ -151,7 +151,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
     last = change.modRevision;
   });
 
-  const leases = yield* encodeRecords(LEASES, fields.leases.values(), encodeLeaseState);
+  const leases = yield* encodeRecords(LEASES, fields.leases.values(), leaseCodec.encode);
   const responses = yield* encodeRecords(RESPONSES, fields.responses.values(), encodeResponse);
 
   const counts = [bases, changes, leases, responses];

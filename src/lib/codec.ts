@@ -3,12 +3,18 @@
  * bytes or msgpack, supplies the codecs of single values, and `combinators` builds on them.
  */
 import { assert } from "./assert.ts";
-import { type ByteReader, type ByteWriter, MalformedError, NewerError } from "./bytes.ts";
+import {
+  type ByteReader,
+  type ByteWriter,
+  MalformedError,
+  NewerError,
+  type Uint64,
+} from "./bytes.ts";
 
 export interface Codec<Value, Out, In> {
-  encode(out: Out, value: Value): void;
+  encode(this: void, out: Out, value: Value): void;
   /** Throws MalformedError. */
-  decode(source: In): Value;
+  decode(this: void, source: In): Value;
 }
 
 export type ValueOf<C> = C extends { decode(...input: never): infer Value } ? Value : never;
@@ -110,6 +116,27 @@ export function mapped<Stored, Value, Out, In>(
   };
 }
 
+/** A format that contains itself. Refuses to read it more than `depthMax` levels deep. */
+export function recursive<Value, Out, In>(
+  depthMax: number,
+  make: (nested: Codec<Value, Out, In>) => Codec<Value, Out, In>,
+): Codec<Value, Out, In> {
+  let depth = 0;
+  const codec = make({
+    encode: (out, value) => codec.encode(out, value),
+    decode(source) {
+      if (depth === depthMax) throw new MalformedError("parts are nested too deeply");
+      depth += 1;
+      try {
+        return codec.decode(source);
+      } finally {
+        depth -= 1;
+      }
+    },
+  });
+  return codec;
+}
+
 /** Refuses to read a value that is not valid, with `problem` as the message. */
 export function checked<Value, Out, In>(
   codec: Codec<Value, Out, In>,
@@ -130,7 +157,7 @@ export function checked<Value, Out, In>(
  * The codecs and combinators for plain bytes.
  *
  * ```
- * number = varint                    text  = length (varint), bytes
+ * number, uint64 = varint            bytes, text = length (varint), bytes
  * flag   = 0 or 1 (u8)               maybe = 0 (u8), or 1 and the value
  * list   = count (varint), items     the tag of `oneOf` and `variants` = u8
  * ```
@@ -145,6 +172,14 @@ export function byteCodecs<Out extends ByteWriter>() {
   const number: Of<number> = {
     encode: (out, value) => out.varint(value),
     decode: (source) => source.varint(),
+  };
+  const uint64: Of<Uint64> = {
+    encode: (out, value) => out.varint64(value),
+    decode: (source) => source.varint64(),
+  };
+  const bytes: Of<Uint8Array> = {
+    encode: (out, value) => out.sized(value),
+    decode: (source) => source.sized(),
   };
   const text: Of<string> = {
     encode: (out, value) => out.sizedString(value),
@@ -168,5 +203,5 @@ export function byteCodecs<Out extends ByteWriter>() {
       return Array.from({ length: count }, () => item.decode(source));
     },
   });
-  return { ...all, flag, number, text, maybe, list };
+  return { ...all, flag, number, uint64, bytes, text, maybe, list };
 }
