@@ -2,7 +2,7 @@
  * Errors as HTTP responses: each code has a status, and some have their own headers. The codes of
  * the service are explained in `src/request/errors.ts`.
  */
-import { type ErrorCode, type FailureOutcome, ServiceError } from "../request/errors.ts";
+import { type ErrorCode, type FailureOutcome, MEANINGS, ServiceError } from "../request/errors.ts";
 
 /** The statuses of errors that only HTTP has. A request with one of them changed nothing. */
 const HTTP_STATUS = {
@@ -23,66 +23,13 @@ const HTTP_STATUS = {
   HEADERS_TOO_LARGE: 431,
 } as const;
 
-const SERVICE_STATUS: Readonly<Record<ErrorCode, number>> = {
-  INVALID_REQUEST: 400,
-  INVALID_VALUE: 400,
-  INVALID_KEY: 400,
-  INVALID_PARAM: 400,
-  REVISION_IN_FUTURE: 400,
-  AUTH_REQUIRED: 401,
-  AUTH_OUTDATED: 401,
-  INVALID_TOKEN: 401,
-  WRONG_PASSWORD: 401,
-  PERMISSION_DENIED: 403,
-  KEY_NOT_FOUND: 404,
-  USER_NOT_FOUND: 404,
-  ROLE_NOT_FOUND: 404,
-  ROLE_NOT_GRANTED: 404,
-  PERMISSION_NOT_GRANTED: 404,
-  TOKEN_NOT_FOUND: 404,
-  LEASE_NOT_FOUND: 404,
-  MEMBER_NOT_FOUND: 404,
-  VERSION_MISMATCH: 409,
-  LEASE_EXISTS: 409,
-  AUTH_NOT_ENABLED: 409,
-  USER_EXISTS: 409,
-  ROLE_EXISTS: 409,
-  ROOT_NOT_FOUND: 409,
-  ROOT_WITHOUT_ROLE: 409,
-  ROOT_PROTECTED: 409,
-  TOO_MANY_USERS: 409,
-  NOT_A_NUMBER: 409,
-  LOCK_HELD: 409,
-  IDEMPOTENCY_CONFLICT: 409,
-  MEMBER_EXISTS: 409,
-  UNSAFE_CHANGE: 409,
-  CONFIG_CHANGE_IN_PROGRESS: 409,
-  REVISION_COMPACTED: 410,
-  MEMBER_REMOVED: 410,
-  PRECONDITION_FAILED: 412,
-  VALUE_TOO_LARGE: 413,
-  KEY_TOO_LONG: 414,
-  TOO_MANY_WATCHERS: 429,
-  TOO_MANY_REQUESTS: 429,
-  INTERNAL: 500,
-  NO_LEADER: 503,
-  NOT_LEADER: 503,
-  NOT_READY: 503,
-  OVERLOADED: 503,
-  TOO_STALE: 503,
-  SHUTTING_DOWN: 503,
-  CORRUPT: 503,
-  READ_TIMEOUT: 504,
-  REVISION_NOT_REACHED: 504,
-  COMMIT_TIMEOUT: 504,
-  FORWARD_FAILED: 504,
-  NO_SPACE: 507,
-};
-
 /** The code of an error of this API. */
 export type Code = ErrorCode | keyof typeof HTTP_STATUS;
 
-export const STATUS_CODES: Readonly<Record<Code, number>> = { ...HTTP_STATUS, ...SERVICE_STATUS };
+export const STATUS_CODES = {
+  ...HTTP_STATUS,
+  ...Object.fromEntries(Object.entries(MEANINGS).map(([code, { status }]) => [code, status])),
+} as Readonly<Record<Code, number>>;
 
 export type Headers = Readonly<Record<string, string>>;
 

@@ -10,76 +10,78 @@
 export type FailureOutcome = "not_applied" | "unknown";
 
 interface Meaning {
+  /** In the HTTP API. */
+  readonly status: number;
   readonly outcome: FailureOutcome;
   /** Whether the same request may succeed a little later. */
   readonly retryable: boolean;
 }
 
-const REFUSED: Meaning = { outcome: "not_applied", retryable: false };
-const LATER: Meaning = { outcome: "not_applied", retryable: true };
+const refused = (status: number): Meaning => ({ status, outcome: "not_applied", retryable: false });
+const later = (status: number): Meaning => ({ status, outcome: "not_applied", retryable: true });
 /** The client must decide whether to repeat the write, as it may then be applied twice. */
-const UNKNOWN: Meaning = { outcome: "unknown", retryable: false };
+const unknown = (status: number): Meaning => ({ status, outcome: "unknown", retryable: false });
 
-const MEANINGS = {
+export const MEANINGS = {
   // The request is invalid.
-  INVALID_REQUEST: REFUSED,
-  INVALID_VALUE: REFUSED,
-  INVALID_KEY: REFUSED,
-  INVALID_PARAM: REFUSED,
-  KEY_TOO_LONG: REFUSED,
-  VALUE_TOO_LARGE: REFUSED,
+  INVALID_REQUEST: refused(400),
+  INVALID_VALUE: refused(400),
+  INVALID_KEY: refused(400),
+  INVALID_PARAM: refused(400),
+  KEY_TOO_LONG: refused(414),
+  VALUE_TOO_LARGE: refused(413),
   // The state of the store or the cluster does not allow the request.
-  KEY_NOT_FOUND: REFUSED,
-  VERSION_MISMATCH: REFUSED,
-  PRECONDITION_FAILED: REFUSED,
-  REVISION_COMPACTED: REFUSED,
-  REVISION_IN_FUTURE: REFUSED,
-  LEASE_NOT_FOUND: REFUSED,
-  MEMBER_NOT_FOUND: REFUSED,
-  MEMBER_EXISTS: REFUSED,
-  UNSAFE_CHANGE: REFUSED,
-  CONFIG_CHANGE_IN_PROGRESS: LATER,
-  MEMBER_REMOVED: LATER,
-  LEASE_EXISTS: REFUSED,
-  NOT_A_NUMBER: REFUSED,
+  KEY_NOT_FOUND: refused(404),
+  VERSION_MISMATCH: refused(409),
+  PRECONDITION_FAILED: refused(412),
+  REVISION_COMPACTED: refused(410),
+  REVISION_IN_FUTURE: refused(400),
+  LEASE_NOT_FOUND: refused(404),
+  MEMBER_NOT_FOUND: refused(404),
+  MEMBER_EXISTS: refused(409),
+  UNSAFE_CHANGE: refused(409),
+  CONFIG_CHANGE_IN_PROGRESS: later(409),
+  MEMBER_REMOVED: later(410),
+  LEASE_EXISTS: refused(409),
+  NOT_A_NUMBER: refused(409),
   // Who the client is, or what it may do, does not allow the request.
-  AUTH_REQUIRED: REFUSED,
-  AUTH_OUTDATED: REFUSED,
-  INVALID_TOKEN: REFUSED,
-  WRONG_PASSWORD: REFUSED,
-  PERMISSION_DENIED: REFUSED,
+  AUTH_REQUIRED: refused(401),
+  AUTH_OUTDATED: refused(401),
+  INVALID_TOKEN: refused(401),
+  WRONG_PASSWORD: refused(401),
+  PERMISSION_DENIED: refused(403),
   // The change of users is not possible.
-  AUTH_NOT_ENABLED: REFUSED,
-  USER_EXISTS: REFUSED,
-  USER_NOT_FOUND: REFUSED,
-  ROLE_EXISTS: REFUSED,
-  ROLE_NOT_FOUND: REFUSED,
-  ROLE_NOT_GRANTED: REFUSED,
-  PERMISSION_NOT_GRANTED: REFUSED,
-  TOKEN_NOT_FOUND: REFUSED,
-  ROOT_NOT_FOUND: REFUSED,
-  ROOT_WITHOUT_ROLE: REFUSED,
-  ROOT_PROTECTED: REFUSED,
-  TOO_MANY_USERS: REFUSED,
-  NO_SPACE: REFUSED,
-  LOCK_HELD: LATER,
-  IDEMPOTENCY_CONFLICT: REFUSED,
+  AUTH_NOT_ENABLED: refused(409),
+  USER_EXISTS: refused(409),
+  USER_NOT_FOUND: refused(404),
+  ROLE_EXISTS: refused(409),
+  ROLE_NOT_FOUND: refused(404),
+  ROLE_NOT_GRANTED: refused(404),
+  PERMISSION_NOT_GRANTED: refused(404),
+  TOKEN_NOT_FOUND: refused(404),
+  ROOT_NOT_FOUND: refused(409),
+  ROOT_WITHOUT_ROLE: refused(409),
+  ROOT_PROTECTED: refused(409),
+  TOO_MANY_USERS: refused(409),
+  NO_SPACE: refused(507),
+  LOCK_HELD: later(409),
+  IDEMPOTENCY_CONFLICT: refused(409),
   // The node or the cluster cannot serve the request now.
-  NO_LEADER: LATER,
-  NOT_LEADER: LATER,
-  NOT_READY: LATER,
-  OVERLOADED: LATER,
-  TOO_MANY_WATCHERS: LATER,
-  TOO_MANY_REQUESTS: LATER,
-  TOO_STALE: LATER,
-  SHUTTING_DOWN: LATER,
-  CORRUPT: LATER,
-  READ_TIMEOUT: LATER,
-  REVISION_NOT_REACHED: LATER,
+  NO_LEADER: later(503),
+  NOT_LEADER: later(503),
+  NOT_READY: later(503),
+  OVERLOADED: later(503),
+  TOO_MANY_WATCHERS: later(429),
+  TOO_MANY_REQUESTS: later(429),
+  TOO_STALE: later(503),
+  SHUTTING_DOWN: later(503),
+  CORRUPT: later(503),
+  READ_TIMEOUT: later(504),
+  REVISION_NOT_REACHED: later(504),
   // The write may have been applied.
-  COMMIT_TIMEOUT: UNKNOWN,
-  FORWARD_FAILED: UNKNOWN,
-  INTERNAL: UNKNOWN,
+  COMMIT_TIMEOUT: unknown(504),
+  FORWARD_FAILED: unknown(504),
+  INTERNAL: unknown(500),
 } as const satisfies Record<string, Meaning>;
 
 export type ErrorCode = keyof typeof MEANINGS;
