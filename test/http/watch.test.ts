@@ -233,7 +233,12 @@ describe("bounds", () => {
     const [response] = (await once(outgoing, "response")) as [IncomingMessage];
     const stream = await new Stream(response).greeted();
     // Idle for several times as long, by a second connection that is cut as it should be.
-    for (let i = 0; i < 3; i++) await (await quick.connect()).untilClosed();
+    for (let i = 0; i < 3; i++) {
+      const idle = await quick.connect();
+      // The timeout begins when the first bytes have shown the protocol.
+      idle.send("GET /livez HTTP/1.1\r\n");
+      await idle.untilClosed();
+    }
     expect(stream.isEnded).toBe(false);
     response.destroy();
     await quick.close();

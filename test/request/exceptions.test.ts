@@ -16,8 +16,11 @@ const QUIET_MS = 40;
 class Fault {
   left = 0;
   hasThrown = false;
+  /** Called at each point. */
+  onPass = () => {};
 
   pass(): void {
+    this.onPass();
     if (this.left === 0 || --this.left > 0) return;
     this.hasThrown = true;
     throw BUG;
@@ -86,7 +89,10 @@ test("an exception fails its request alone, is reported once, and keeps no memor
   for (const target of [...described, ...others]) {
     for (let point = 1; ; point++) {
       Object.assign(fault, { left: point, hasThrown: false });
+      const arrived = new Promise<void>((resolve) => (fault.onPass = resolve));
       const sent = send(target, { ...connection, body: bodyOf(target) });
+      // A request that is cancelled on its way would still arrive, and meet the next fault.
+      await Promise.race([arrived, sent.ended]);
       await (point === 1 ? sent.ended : Promise.race([sent.ended, sleep(QUIET_MS)]));
       fault.left = 0;
       const where = `${target.name} at point ${point}`;
