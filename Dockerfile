@@ -1,4 +1,4 @@
-# Packages stay behind in the first stage: the program is built of those that it needs.
+# The build bundles the dependencies, so the final image needs no node_modules.
 FROM node:26-bookworm-slim AS build
 WORKDIR /app
 COPY package.json package-lock.json .npmrc ./
@@ -17,7 +17,7 @@ ENV NODE_ENV=production \
     DEFAULT_CLIENT_HOST=127.0.0.1
 COPY --from=build /app/dist /opt/quorate
 COPY deploy/docker/healthy.sh /opt/quorate/
-# Platforms that choose the user id at random run it in the group root.
+# Platforms that choose the user id at random run it in the root group.
 RUN ln -s /opt/quorate/quorate.js /usr/local/bin/quorate \
     && ln -s /opt/quorate/quorate.js /usr/local/bin/etcd \
     && install -d -o node -g root -m 0770 /data

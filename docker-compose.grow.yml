@@ -1,5 +1,5 @@
-# Two nodes more, which join the three of docker-compose.yml by themselves, and vote when they have
-# caught up: make up, then make grow; make shrink takes them out again.
+# Two more nodes, which join the cluster of docker-compose.yml and become voters once they have
+# caught up. Run make up, then make grow; make shrink removes them.
 version: "3.4"
 
 x-node: &node

@@ -1,4 +1,4 @@
-# Three nodes; clients reach them on 127.0.0.1:4001 to 4003, and on no other address. Other ports:
+# Three nodes, published only on 127.0.0.1, ports 4001 to 4003. To use other ports, run
 # make up CLIENT_PORT=6001.
 version: "3.4"
 
@@ -9,7 +9,7 @@ x-node: &node
   stop_grace_period: 15s
 
 x-environment: &environment
-  # Only this machine reaches the ports. For more than a first try: docs/SECURITY.md.
+  # Only this machine can reach the ports. For production, see docs/SECURITY.md.
   QUORATE_INSECURE: "true"
   QUORATE_PEER_LISTEN: 0.0.0.0:5001
   QUORATE_INITIAL_CLUSTER: n1=http://n1:5001,n2=http://n2:5001,n3=http://n3:5001

@@ -10,13 +10,13 @@ const endpoints = (process.env["QUORATE_ENDPOINTS"] ?? "http://127.0.0.1:4001").
 const client = new QuorateClient({ endpoints });
 const defaults = { logLevel: "info", workers: 4 };
 
-// The present text first, and then each new one, even if nodes fail; null: the key is deleted.
+// Yields the current value, then each new one, even if nodes fail. Null: the key is deleted.
 for await (const text of await client.follow("examples/configuration")) {
   try {
     const given = JSON.parse(text ?? "{}") as Partial<typeof defaults>;
     console.log(`configuration: ${JSON.stringify({ ...defaults, ...given })}`);
   } catch (error) {
-    // A typing error must not end the process. It keeps the configuration that it has.
+    // A typo must not crash the process, so it keeps its current configuration.
     console.log(`the new configuration is ignored: ${String(error)}`);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A lock whose fencing token protects a write. No lock can stop a process that was paused, and that
- * still believes that it holds the lock. But its write names an old token, and is refused.
+ * A lock whose fencing token protects a write. A paused process can resume after its lock has
+ * expired. Its write then carries an old token, and is rejected.
  *
  *   npx node examples/fenced-lock.ts 5000
  */
@@ -13,7 +13,7 @@ const workMs = Number(process.argv[2] ?? 1_000);
 
 const lock = await client.lock("examples/report", { ttlMs: 3_000, waitMs: 60_000 });
 console.log(`locked with token ${lock.token}`);
-await sleep(workMs); // The work that takes long.
+await sleep(workMs); // The long-running work.
 
 // The guard compares the token: the put is applied only if this process still holds the lock.
 const { succeeded } = await client.txn({

@@ -1,6 +1,6 @@
 /**
  * Leader election: of several processes, one at a time does the work. If it fails, another one
- * takes over within seconds. Run it in two terminals, and end the one that leads:
+ * takes over within seconds. Run it in two terminals, and stop the leader:
  *
  *   npx node examples/leader-election.ts alice
  */

@@ -15,11 +15,11 @@ const prefix = "examples/services/mail/";
 const leaving = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => leaving.abort());
 
-/** Registers this instance until the process is told to end. */
+/** Registers this instance until the process receives SIGINT or SIGTERM. */
 async function register(): Promise<void> {
   while (!leaving.signal.aborted) {
     try {
-      // If this process fails, the lease ends after 5 seconds, and the key with it.
+      // If this process fails, the lease expires after 5 seconds, which deletes the key.
       const lease = await client.leases.grant(5_000);
       await client.put(prefix + address, address, { lease: lease.id });
       await lease.keepAlive(leaving.signal);

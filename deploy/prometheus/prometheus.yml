@@ -1,4 +1,4 @@
-# Scrapes three nodes on this machine: put the --client-url of yours below `targets`.
+# Scrapes three nodes on this machine. List your nodes' client addresses in `targets`.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -15,7 +15,7 @@ scrape_configs:
     # tls_config:
     #   ca_file: certs/ca.crt
 
-# Where alerts go:
+# To send alerts to Alertmanager:
 # alerting:
 #   alertmanagers:
 #     - static_configs:

@@ -1,4 +1,4 @@
-# Alerts for Quorate. Each says what to do; docs/MONITORING.md says more.
+# Alerting rules for Quorate. See docs/MONITORING.md for details.
 groups:
   - name: quorate
     rules:
@@ -7,24 +7,24 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: No node of Quorate knows a leader, so writes wait.
-          description: Start the nodes that are down, until most voters run and reach each other.
+          summary: The Quorate cluster has no leader, so writes are blocked.
+          description: Start the nodes that are down. A majority of voters must run and reach each other.
 
       - alert: QuorateMemberDown
         expr: up{job="quorate"} == 0
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer."
-          description: Start it again. If its disk is lost, start it with an empty one and --join.
+          summary: "{{ $labels.instance }} is down."
+          description: Restart it. If its disk is lost, start it with an empty data directory and --join.
 
       - alert: QuorateMemberSilent
         expr: quorate_member_silent_seconds{job="quorate"} > 10
         for: 30s
         labels: { severity: warning }
         annotations:
-          summary: The leader has not heard {{ $labels.member }} for {{ $value | humanizeDuration }}.
-          description: Is it running, and can the leader reach its --peer-url?
+          summary: The leader has had no contact with {{ $labels.member }} for {{ $value | humanizeDuration }}.
+          description: Check that it is running, and that the leader can reach its --peer-url.
 
       - alert: QuorateLagGrows
         expr: >-
@@ -33,8 +33,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} lacks {{ $value }} entries, and falls further behind."
-          description: Its disk, its processor or its network is too slow for the writes that come.
+          summary: "{{ $labels.member }} is {{ $value }} entries behind, and its lag is growing."
+          description: Its disk, CPU or network is too slow for the write rate.
 
       - alert: QuorateSlowDisk
         expr: >-
@@ -44,15 +44,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Writes to the disk of {{ $labels.instance }} take {{ $value | humanizeDuration }}."
-          description: Give the node a disk of its own. A leader with a slow disk slows all writes.
+          description: Give the node a dedicated disk. A leader with a slow disk slows all writes.
 
       - alert: QuorateManyElections
         expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job="quorate"}[15m])) >= 4
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: There were {{ $value | printf "%.0f" }} changes of the leader in 15 minutes.
-          description: Look for slow disks, busy machines and lost packets, or raise --election-ms.
+          summary: There were {{ $value | printf "%.0f" }} leader changes in 15 minutes.
+          description: Look for slow disks, overloaded machines and packet loss, or raise --election-ms.
 
       - alert: QuorateDiskNearlyFull
         expr: quorate_disk_free_bytes{job="quorate"} < 2 * quorate_disk_needed_bytes{job="quorate"}
@@ -60,7 +60,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanize1024 }}B are free on the disk of {{ $labels.instance }}."
-          description: Free some. When half of that is used too, the cluster refuses writes.
+          description: Free some space. The cluster refuses writes below quorate_disk_needed_bytes.
 
       - alert: QuorateDataNearlyFull
         expr: >-
@@ -78,7 +78,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The newest backup is {{ $value | humanizeDuration }} old.
-          description: The log of the nodes says why there is no newer one.
+          description: Check the nodes' logs for backup errors.
 
       - alert: QuorateBackupMissing
         expr: max by (job) (quorate_backup_last_success_timestamp_seconds{job="quorate"}) == 0
@@ -86,7 +86,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Backups are scheduled, but no node has made or found one.
-          description: The log of the nodes says why.
+          description: Check the nodes' logs for backup errors.
 
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_end_timestamp_seconds{job="quorate"} - time() < 14 * 86400
@@ -94,13 +94,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: >-
-            The certificate of {{ $labels.instance }} for {{ $labels.port }} ends in
+            The certificate of {{ $labels.instance }} for {{ $labels.port }} expires in
             {{ $value | humanizeDuration }}.
-          description: Replace its files. The node reads them by itself.
+          description: Replace its files. The node reloads them automatically.
 
       - alert: QuorateDamageFound
         expr: increase(quorate_disk_damages_total{job="quorate"}[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: A file of {{ $labels.instance }} was damaged on disk, and is written anew.
+          summary: A file on {{ $labels.instance }} was damaged on disk, and is being rewritten.
           description: Nothing is lost, but the disk may be failing.

@@ -30,9 +30,10 @@ const { ofService, ofNode } = routesOf(new Gate(), {
 export const OPERATIONS: readonly Operation[] = [...ofService, ...ofNode];
 
 const DESCRIPTION =
-  "A linearizable key-value store. Any node takes any request. Every error says what became " +
-  "of the write: `not_applied`, when that is certain, or `unknown`. A parameter or a " +
-  "field that is not described is refused. HEAD is answered as GET, without the body.";
+  "A linearizable key-value store. Every node accepts every request. Every error reports the " +
+  "outcome of the write: `not_applied` if it is certain that nothing changed, otherwise " +
+  "`unknown`. Unknown parameters and fields are rejected. HEAD returns the same headers as " +
+  "GET, without the body.";
 
 const SECURITY_SCHEMES = {
   password: {

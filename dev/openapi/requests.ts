@@ -19,10 +19,10 @@ const JSON_TYPE = "application/json";
 
 const PATH_TEXTS: Readonly<Record<string, string>> = {
   key: "any text of 1 to 1024 bytes in UTF-8; longer keys can be named in bodies",
-  file: "the name of a file",
+  file: "the file name",
   id: "the id of a lease",
-  member: "the name of a member",
-  name: "the name of a lock: any text",
+  member: "the member name",
+  name: "the lock name: any text",
 };
 
 /**

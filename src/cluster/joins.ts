@@ -62,7 +62,7 @@ export class Joins {
     const { self, members, store } = this.#deps;
     const { from, incarnation, peerUrl } = sender;
     if (!(await this.#deps.vouch(member.id, { id: member.id, incarnation }))) {
-      return later(`it does not reach this node at ${member.peerUrl}`);
+      return later(`it cannot reach this node at ${member.peerUrl}`);
     }
     const before = members.current().configuration;
     if (isAnnounced(before, member)) {
@@ -76,7 +76,7 @@ export class Joins {
     const joined = this.#memberAt(peerUrl);
     const isProven = joined?.epoch === member.epoch || joined?.incarnation === incarnation;
     if (joined === undefined || !isProven || !isCommitted || configuration.outgoing.length > 0) {
-      return later("another change of the members is in progress");
+      return later("another membership change is in progress");
     }
     return { type: "joined", cluster: self.cluster, id: joined.id, configuration };
   }

@@ -47,7 +47,7 @@ export function moveChange(name: string, peerUrl: string): MemberChange {
 
 export function memberName(text: string): NodeId {
   if (isNodeId(text)) return text;
-  throw wrong(`the name of a member has ${NODE_ID_RULE}`);
+  throw wrong(`a member name must have ${NODE_ID_RULE}`);
 }
 
 /** The URL in its normal form, so that equal URLs are equal as text. */
@@ -67,17 +67,17 @@ type FinalRefusal = Exclude<ChangeRefusal, { readonly refused: "not_leader" | "n
 export function asMemberError(refusal: FinalRefusal): ServiceError {
   switch (refusal.refused) {
     case "in_progress": {
-      const text = "another change of the members is under way: ask again when it is through";
+      const text = "another membership change is in progress: try again when it has finished";
       return new ServiceError("CONFIG_CHANGE_IN_PROGRESS", text);
     }
     case "behind": {
-      const text = `${listOf(refusal.ids)} must catch up before voting: wait until its lag is gone`;
+      const text = `${listOf(refusal.ids)} must catch up before voting: wait until its lag is zero`;
       return new ServiceError("UNSAFE_CHANGE", text);
     }
     case "unsafe": {
       const text =
-        "too few of the voters that there would be are here to decide anything: " +
-        `${listOf(refusal.ids)} would have to answer, and cannot`;
+        `the change would leave too few available voters for a quorum: ${listOf(refusal.ids)} ` +
+        "would have to respond";
       return new ServiceError("UNSAFE_CHANGE", text);
     }
     case "problem":
@@ -89,18 +89,18 @@ function problemError({ problem, id }: ChangeProblem): ServiceError {
   switch (problem) {
     case "exists": {
       const text =
-        `${id} is a member already, with another address or data directory: choose another ` +
-        "name, or remove it first if it is gone";
+        `${id} is already a member, with another address or data directory: choose another ` +
+        "name, or remove the member first if it is lost";
       return new ServiceError("MEMBER_EXISTS", text);
     }
     case "url_taken":
       return new ServiceError("MEMBER_EXISTS", `another member has the peer URL given for ${id}`);
     case "unknown":
-      return new ServiceError("MEMBER_NOT_FOUND", `${id} is no member`);
+      return new ServiceError("MEMBER_NOT_FOUND", `${id} is not a member`);
     case "not_learner":
-      return new ServiceError("INVALID_REQUEST", `${id} is a voter already`);
+      return new ServiceError("INVALID_REQUEST", `${id} is already a voter`);
     case "not_voter":
-      return new ServiceError("INVALID_REQUEST", `${id} is a learner already`);
+      return new ServiceError("INVALID_REQUEST", `${id} is already a learner`);
     case "named_twice":
       return new ServiceError("INVALID_REQUEST", `${id} is named twice in one change`);
     case "no_voters":

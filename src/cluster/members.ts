@@ -148,9 +148,9 @@ export class Members {
     if (outcome === "done") return wasDone;
     const text =
       outcome === "removed"
-        ? "this node was removed from the cluster before it was told what became of the change"
-        : "this node missed what became of the change, catching up by a snapshot";
-    throw new ServiceError("COMMIT_TIMEOUT", `${text}: ask who is a member`);
+        ? "this node was removed from the cluster before it learned the outcome of the change"
+        : "this node missed the outcome of the change while catching up from a snapshot";
+    throw new ServiceError("COMMIT_TIMEOUT", `${text}: check the member list`);
   }
 
   /** The leader takes what any member asks, so this node must know who may do what by now. */
@@ -189,7 +189,7 @@ export class Members {
     return this.#until(
       () => (leaders.leader === to ? to : null),
       deadline,
-      `leadership was not taken over by ${to} in time: ask who leads, and try again`,
+      `leadership was not transferred to ${to} in time: check which node leads, and try again`,
     );
   }
 
@@ -242,7 +242,7 @@ export class Members {
     } catch (error) {
       if (!(error instanceof PeerCallError)) throw error;
       if (!error.sent) return null;
-      const text = `the leader was asked, and did not answer: ${error.message}`;
+      const text = `the leader did not respond to the request: ${error.message}`;
       throw new ServiceError("FORWARD_FAILED", text, { cause: error });
     }
   }
@@ -266,7 +266,8 @@ export class Members {
       return status === "committed" && this.#isSettled() ? "done" : null;
     };
     const text =
-      "the change was begun, and was not through in time: it may be yet; ask who is a member";
+      "the change has started but did not finish in time, and may still complete: check the " +
+      "member list";
     const stop = node.whenReached(begun.index, () => this.update());
     try {
       return await this.#until(find, deadline, text);
@@ -290,7 +291,7 @@ export class Members {
 
   #mustKnow(id: NodeId): void {
     if (memberOf(this.current().configuration, id) !== undefined) return;
-    throw new ServiceError("MEMBER_NOT_FOUND", `${id} is no member`);
+    throw new ServiceError("MEMBER_NOT_FOUND", `${id} is not a member`);
   }
 
   /** Resolves when `find` returns a result. It is called again after each change of the cluster. */
@@ -320,11 +321,15 @@ export class Members {
 }
 
 function notTaken(): ServiceError {
-  return new ServiceError("NO_LEADER", "no leader took it in time: nothing was changed");
+  return new ServiceError(
+    "NO_LEADER",
+    "no leader accepted the request in time: nothing was changed",
+  );
 }
 
 function notPassedOn(): ServiceError {
-  const text = "this node was removed from the cluster, and nobody took it: ask another node";
+  const text =
+    "this node was removed from the cluster, and no leader accepted the request: use another node";
   return new ServiceError("MEMBER_REMOVED", text);
 }
 
@@ -341,12 +346,14 @@ function answeredTransfer(
   if (typeof result !== "string") return { done: result.target };
   if (result === "not_leader") return "retry";
   if (result === "in_progress") {
-    const text = "leadership is being handed over to another node: ask again when that is done";
+    const text =
+      "a leadership transfer to another node is in progress: try again when it has finished";
     throw new ServiceError("CONFIG_CHANGE_IN_PROGRESS", text);
   }
   const text =
     target === null
-      ? "no other voter is here and up to date: start them, or wait until they have caught up"
-      : `${target} cannot lead now: it is no voter, does not answer, or is not up to date`;
+      ? "no other voter is reachable and up to date: start them, or wait until they have caught up"
+      : `${target} cannot become the leader: it is not a voter, is unreachable, or is not up ` +
+        "to date";
   throw new ServiceError("UNSAFE_CHANGE", text);
 }

@@ -10,7 +10,7 @@ export function otherClusterLine(
   { id, leader, configuration }: Pick<RaftStatus, "id" | "leader" | "configuration">,
 ): string {
   const what =
-    `nodes of another cluster (${cluster}) take this node for their member ${id}: one side was ` +
+    `nodes of another cluster (${cluster}) treat this node as their member ${id}: one side was ` +
     "restored, recovered or created again without the other, or from a different backup";
   // A cluster of one has a leader even if it was founded by mistake.
   if (leader !== null && configuration.voters.length > 1) {

@@ -154,7 +154,7 @@ export class Freshness {
     const { lastContactMs } = this.#deps.node.status();
     if (lastContactMs !== null && lastContactMs <= maxStaleMs) return;
     const when = lastContactMs === null ? "never" : `${Math.ceil(lastContactMs)} ms ago`;
-    throw new ServiceError("TOO_STALE", `this node last heard of a leader ${when}`);
+    throw new ServiceError("TOO_STALE", `this node's last contact with a leader: ${when}`);
   }
 
   /** A client knows only revisions that are committed, and a linearizable read waits for those. */
@@ -199,7 +199,7 @@ function notReached({ revision: current }: KvStore, revision: number, why: strin
 
 function notConfirmed(leader: NodeId | null): ServiceError {
   if (leader === null) {
-    return new ServiceError("NO_LEADER", "no leader is known: an election is under way");
+    return new ServiceError("NO_LEADER", "no leader is known: an election is in progress");
   }
   return new ServiceError("READ_TIMEOUT", `the leader ${leader} did not confirm the read in time`);
 }

@@ -115,7 +115,7 @@ export class SelfReport {
 
 /** All nodes tell it, with the same id. */
 function backupEvent({ at, bytes }: LastBackup): NodeEvent {
-  const text = `a backup was made, of ${(bytes / 1e6).toFixed(1)} MB`;
+  const text = `a backup of ${(bytes / 1e6).toFixed(1)} MB was created`;
   return { id: `backup-${at}`, time: new Date(at).toISOString(), text };
 }
 

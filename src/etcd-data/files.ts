@@ -46,7 +46,7 @@ function fileOf(fd: number): OpenFile {
       const bytes = Buffer.allocUnsafe(length);
       for (let at = 0; at < length; ) {
         const count = readSync(fd, bytes, at, length - at, offset + at);
-        if (count === 0) throw new MalformedError("it has become shorter while it was read");
+        if (count === 0) throw new MalformedError("it was truncated while being read");
         at += count;
       }
       return bytes;

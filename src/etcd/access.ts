@@ -95,7 +95,7 @@ export class CallAccess {
   authorOf(method: DescMethod, request: AuthRequest): Author | null {
     const author = this.#known(method, request);
     if (author !== undefined) return author;
-    throw new ServiceError("INVALID_TOKEN", "this token has ended or was revoked");
+    throw new ServiceError("INVALID_TOKEN", "this token has expired or was revoked");
   }
 
   /** Null: the caller is anonymous, or may be. Undefined: the credentials have ended. */

@@ -148,8 +148,9 @@ function warnOfPasswords(backend: Backend, { fields }: FrozenStore): void {
   });
   if (names.length === 0) return;
   backend.warn(
-    `etcd could not check the passwords of ${names.length} users in this snapshot, such as ` +
-      `${names.slice(0, NAMED_USERS_MAX).join(", ")}, as an earlier release has stored them. ` +
-      "That changes when they sign in, or get a new password. quorate restore keeps them",
+    `etcd cannot verify the passwords of ${names.length} users in this snapshot, such as ` +
+      `${names.slice(0, NAMED_USERS_MAX).join(", ")}, because an earlier release stored them. ` +
+      "They are converted when the users sign in or get a new password. quorate restore keeps " +
+      "them",
   );
 }

@@ -146,7 +146,7 @@ function isPrivate(name: string): boolean {
 
 function hostRefused(host: string): HttpError {
   const name = withoutPort(host).slice(0, DNS_NAME_CHARS_MAX);
-  const text = `this node does not go by the name "${name}": if it should, start it with`;
+  const text = `the host name "${name}" is not allowed: to allow it, start this node with`;
   return new HttpError("HOST_NOT_ALLOWED", `${text} --allow-host ${name}`);
 }
 
@@ -154,8 +154,8 @@ function originRefused(origin: string | undefined): HttpError {
   const flag = "--allow-origin";
   const text =
     origin === undefined || origin === "null"
-      ? `a web page of another origin may not do this: see ${flag}`
-      : `web pages of ${origin.slice(0, DNS_NAME_CHARS_MAX)} may not do this: if they should, ` +
-        `start this node with ${flag} and that origin`;
+      ? `this cross-origin request is not allowed: see ${flag}`
+      : `requests from the origin ${origin.slice(0, DNS_NAME_CHARS_MAX)} are not allowed: to ` +
+        `allow them, start this node with ${flag} and that origin`;
   return new HttpError("ORIGIN_NOT_ALLOWED", text);
 }

@@ -107,7 +107,7 @@ function append(chunks: Buffer[], chunk: Buffer): void {
 }
 
 function tooMuch(): ServiceError {
-  return new ServiceError("OVERLOADED", "this node is receiving too much at once");
+  return new ServiceError("OVERLOADED", "this node is receiving too much data at once");
 }
 
 function cutOff(): HttpError {
@@ -116,14 +116,16 @@ function cutOff(): HttpError {
 
 /** Closes the connection, as the rest of the body is not read. */
 function inPieces(): HttpError {
-  const text = "the body comes in thousands of tiny chunks: send larger ones";
+  const text = "the body arrives in thousands of tiny chunks: send larger ones";
   return withHeaders(new ServiceError("INVALID_REQUEST", text), { connection: "close" });
 }
 
 /** The rest of the body is missing, so the connection cannot take another request. */
 function silent(): HttpError {
   const headers = { connection: "close" };
-  return new HttpError("REQUEST_TIMEOUT", "the body has stopped coming", { headers });
+  return new HttpError("REQUEST_TIMEOUT", "timed out waiting for the rest of the body", {
+    headers,
+  });
 }
 
 function tooLarge(limit: number): ServiceError {

@@ -68,11 +68,13 @@ export function checked<Schema extends z.ZodType>(
   const issue = worst(result.error.issues);
   if (issue?.code === "unrecognized_keys") {
     const names = issue.keys.map((name) => `"${[...issue.path, name].join(".")}"`).join(", ");
-    throw invalid(`${names} in the body is not known here`);
+    throw invalid(`the body has unknown fields: ${names}`);
   }
   const { path = [], message = "" } = issue ?? {};
-  const why = message.replace(/^Invalid \w+: /, "").replace("received undefined", "there is none");
-  const { message: text } = invalid(`"${path.join(".")}" in the body cannot be used: ${why}`);
+  const why = message
+    .replace(/^Invalid \w+: /, "")
+    .replace("received undefined", "but it is missing");
+  const { message: text } = invalid(`"${path.join(".")}" in the body is invalid: ${why}`);
   throw new ServiceError(codeOf(path), text);
 }
 
@@ -96,7 +98,10 @@ function codeOf([name, ...inside]: readonly PropertyKey[]): ErrorCode {
 /** Encodes a text in UTF-8. Throws ServiceError if it has half of a surrogate pair. */
 export function textValue(value: string): Uint8Array {
   if (value.isWellFormed()) return Buffer.from(value, "utf8");
-  throw new ServiceError("INVALID_VALUE", '"value" has half of a surrogate pair: it is not text');
+  throw new ServiceError(
+    "INVALID_VALUE",
+    '"value" has an unpaired surrogate, so it is not valid text',
+  );
 }
 
 /** Decodes the text of a value. Throws ServiceError. */
@@ -122,11 +127,14 @@ export function keyFrom(text: string, encoding: Encoding = "utf8"): Key {
 export function prefixFrom(text: string, encoding: Encoding = "utf8"): Key {
   // The encoder would silently replace it, and so change the key.
   if (!text.isWellFormed()) {
-    throw new ServiceError("INVALID_KEY", "a key has half of a surrogate pair: it is not text");
+    throw new ServiceError(
+      "INVALID_KEY",
+      "a key has an unpaired surrogate, so it is not valid text",
+    );
   }
   const bytes = Buffer.from(text, encoding);
   if (bytes.toString(encoding) !== text) {
-    throw new ServiceError("INVALID_KEY", "a key is not the base64 that it is said to be");
+    throw new ServiceError("INVALID_KEY", "a key is not valid base64");
   }
   if (bytes.length <= KEY_BYTES_MAX) return keyOf(bytes);
   const most = `a key has at most ${KEY_BYTES_MAX} bytes`;
@@ -162,7 +170,7 @@ function bytesIn(body: unknown): Buffer {
 }
 
 function parseObject(body: Buffer): Fields {
-  if (body.length === 0) throw new HttpError("INVALID_JSON", "there is no body");
+  if (body.length === 0) throw new HttpError("INVALID_JSON", "the request body is missing");
   const value = parseJson(utf8Of(body));
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value as Fields;
   throw new HttpError("INVALID_JSON", "the body is not a JSON object");

@@ -21,7 +21,10 @@ export type AnswerTo = (error: Failure) => {
 /** Answers `Expect: anything-but-100-continue`, which Node would do without a body. */
 export function refuseExpectations(server: Server, answerTo: AnswerTo): void {
   server.on("checkExpectation", (_request: IncomingMessage, response: ServerResponse) => {
-    const error = new HttpError("EXPECTATION_FAILED", "only 100-continue can be expected");
+    const error = new HttpError(
+      "EXPECTATION_FAILED",
+      "the Expect header supports only 100-continue",
+    );
     refuseRequest(response, error, answerTo);
   });
 }

@@ -83,7 +83,7 @@ function once<Made>(make: () => Promise<Made>): () => Promise<Made> {
       made = null;
       if (asFailure(error) !== null) throw error;
       const why = error instanceof Error ? error.message : String(error);
-      throw new ServiceError("NOT_READY", `this cannot be shown now: ${why}`);
+      throw new ServiceError("NOT_READY", `this document is unavailable: ${why}`);
     });
     return made;
   };

@@ -76,9 +76,9 @@ export function withHeaders(error: ServiceError, headers: Headers): HttpError {
 
 /** The errors of Fastify and Node that occur before a route is called. */
 const KNOWN: Readonly<Record<string, readonly [Code, string]>> = {
-  FST_ERR_BAD_URL: ["INVALID_KEY", "the path has an escape that cannot be read"],
+  FST_ERR_BAD_URL: ["INVALID_KEY", "the path has an invalid percent-encoding"],
   FST_ERR_MAX_PARAM_LENGTH: ["URL_TOO_LONG", "the URL is too long"],
-  HPE_INVALID_URL: ["INVALID_KEY", "the URL has characters that must be written as escapes"],
+  HPE_INVALID_URL: ["INVALID_KEY", "the URL has characters that must be percent-encoded"],
   HPE_HEADER_OVERFLOW: ["HEADERS_TOO_LARGE", "the headers are larger than 16 KiB"],
   HPE_CHUNK_EXTENSIONS_OVERFLOW: ["VALUE_TOO_LARGE", "the chunk extensions are too large"],
   HPE_INVALID_EOF_STATE: ["INCOMPLETE_BODY", "the request ended before it was complete"],
@@ -116,7 +116,7 @@ export function asParserFailure(error: ParserError): Failure {
   const isFromProxy =
     Buffer.isBuffer(bytes) && PROXY_PROTOCOL.test(bytes.toString("latin1", 0, 12));
   const what = isFromProxy
-    ? "this is the PROXY protocol, not HTTP: turn it off in the balancer"
-    : "this is no HTTP request";
+    ? "this is the PROXY protocol, not HTTP: turn it off in the load balancer"
+    : "this is not a valid HTTP request";
   return new ServiceError("INVALID_REQUEST", what);
 }

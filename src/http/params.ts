@@ -38,18 +38,18 @@ export function keyText({ bytesMin = 0 } = {}) {
     .string()
     .transform((given) => keyOf(Buffer.from(given, "utf8")))
     .refine((key) => key.length >= bytesMin, "it must not be empty")
-    .describe(bytesMin > 0 ? "a text that is not empty" : "a text");
+    .describe(bytesMin > 0 ? "a non-empty string" : "a text");
 }
 
 /** A time such as `500ms`, `2.5s` or `1m`, in milliseconds. */
 export function duration(bounds: { readonly minMs: number; readonly maxMs: number }) {
   const { minMs, maxMs } = bounds;
-  const must = `use a time such as 500ms or 5s, of ${minMs} to ${maxMs} ms`;
+  const must = `use a duration such as 500ms or 5s, from ${minMs} to ${maxMs} ms`;
   return z
     .string()
     .transform((text) => parseDuration(text) ?? Number.NaN)
     .refine((ms) => ms >= minMs && ms <= maxMs, must)
-    .describe(`a time such as 500ms, 2.5s or 1m, of ${minMs} to ${maxMs} ms`);
+    .describe(`a duration such as 500ms, 2.5s or 1m, from ${minMs} to ${maxMs} ms`);
 }
 
 /** The leader checks for expired leases several times within this. */
@@ -63,12 +63,12 @@ export const ttl = z
   .union([z.number(), z.string().regex(/^\d{1,10}(\.\d{1,9})?$/, TTL_MUST)], TTL_MUST)
   .transform((seconds) => Math.ceil(Number(seconds) * 1_000))
   .refine((ms) => ms >= TTL_MIN_MS && ms <= TTL_MAX_MS, TTL_MUST)
-  .describe("a time in seconds, with decimals if need be, of 0.1 s to a hundred years");
+  .describe("a number of seconds, which may be fractional, from 0.1 s to a hundred years");
 
 /** A `ttl`, or `keep` for the present lease of the key. */
 export const ttlOrKeep = z.union([z.literal("keep"), ttl], TTL_MUST);
 
-const LEASE_MUST = "use the id of a lease, a whole number from 1 on";
+const LEASE_MUST = "use a lease id, which is a positive whole number";
 
 /** The id of a lease in a path or a parameter. */
 export const leaseIdText = z
@@ -81,7 +81,7 @@ export const leaseIdText = z
 /** The id of a lease in a body: a text from 2^53 on, as most programs round such numbers. */
 export const leaseId = z
   .union([z.int().min(1), leaseIdText.refine((id) => typeof id === "bigint")], LEASE_MUST)
-  .describe("the id of a lease; from 2^53 on, its digits as a text");
+  .describe("the id of a lease; a string of digits from 2^53 on");
 
 /** Parameters of every request that takes time. */
 export const anyParams = {

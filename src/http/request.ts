@@ -81,7 +81,7 @@ function unescaped(text: string): Uint8Array {
 }
 
 function notText(why: string): ServiceError {
-  return new ServiceError("INVALID_KEY", `the key in the path cannot be read: ${why}`);
+  return new ServiceError("INVALID_KEY", `the key in the path is invalid: ${why}`);
 }
 
 /** Makes the error for an invalid parameter or field. A long text is cut. */
@@ -100,9 +100,9 @@ export function queryOf<Schema extends z.ZodObject>(url: string, schema: Schema)
   if (result.success) return result.data;
   const [issue] = result.error.issues;
   if (issue?.code === "unrecognized_keys") {
-    throw invalid(`there is no parameter ${issue.keys.map((name) => `"${name}"`).join(", ")} here`);
+    throw invalid(`unknown parameter ${issue.keys.map((name) => `"${name}"`).join(", ")}`);
   }
-  throw invalid(`the parameter "${issue?.path.join(".")}" cannot be used: ${issue?.message}`);
+  throw invalid(`the parameter "${issue?.path.join(".")}" is invalid: ${issue?.message}`);
 }
 
 function split(query: string): Readonly<Record<string, string>> {
@@ -121,7 +121,7 @@ function decode(text: string): string {
   try {
     return decodeURIComponent(text.replaceAll("+", " "));
   } catch {
-    throw invalid("an escape in the query cannot be read");
+    throw invalid("the query has an invalid percent-encoding");
   }
 }
 
@@ -191,7 +191,7 @@ function idempotencyKeyOf(headers: IncomingHttpHeaders, isChecked: boolean): str
   if (typeof key === "string" && isIdempotencyKey(key)) return key;
   if (!isChecked) return null;
   throw invalid(
-    `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_MAX} visible characters of ASCII, given once`,
+    `Idempotency-Key must be 1 to ${IDEMPOTENCY_KEY_MAX} visible ASCII characters, given once`,
   );
 }
 
@@ -230,7 +230,7 @@ export function tagsOf(headers: IncomingHttpHeaders): {
 
 function readTag(name: string, text: string | undefined): Tag {
   if (text === undefined || text === "*") return text;
-  if (text.startsWith("W/")) throw invalid(`${name}: a weak ETag says nothing about the value`);
+  if (text.startsWith("W/")) throw invalid(`${name}: weak ETags are not supported`);
   const [, digits] = /^"([1-9]\d{0,15})"$/.exec(text) ?? [];
   const revision = digits === undefined ? Number.NaN : Number(digits);
   if (Number.isSafeInteger(revision)) return revision;

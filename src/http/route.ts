@@ -258,14 +258,16 @@ function bodyOf(
 }
 
 function noEvents(): HttpError {
-  const text = "events come by GET /v1/watch, for a prefix too, and by GET of a single key";
+  const text =
+    "event streams are available only from GET /v1/watch (for a key or a prefix) and GET of a " +
+    "single key";
   return new HttpError("NOT_ACCEPTABLE", text);
 }
 
 /** What has no ETag cannot be compared with one: the condition would be ignored. */
 function refuseConditions({ headers }: FastifyRequest): void {
   if (headers["if-match"] === undefined && headers["if-none-match"] === undefined) return;
-  throw invalid("If-Match and If-None-Match are for single keys, and not for this request");
+  throw invalid("If-Match and If-None-Match apply only to requests for a single key");
 }
 
 /** A route that every node answers for itself, also before it serves clients. */

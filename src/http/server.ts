@@ -276,7 +276,12 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
     if (request.method === "OPTIONS") {
       return responder.write(request, reply, { status: 204, headers: {}, body: null });
     }
-    done(new HttpError("METHOD_NOT_ALLOWED", `${request.method} is not for this route`));
+    done(
+      new HttpError(
+        "METHOD_NOT_ALLOWED",
+        `the method ${request.method} is not allowed for this route`,
+      ),
+    );
   });
 }
 

@@ -72,7 +72,8 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
     case "once":
       return ofOnce(command) ?? validateCommand(command.command, valueBytesMax);
     case "as":
-      if (!mayHaveAuthor(command.command.type)) return invalid("this command has no author");
+      if (!mayHaveAuthor(command.command.type))
+        return invalid("this command cannot have an author");
       return ofAuthor(command.author) ?? validateCommand(command.command, valueBytesMax);
     default:
       return unreachable(command);
@@ -139,7 +140,7 @@ function ofOperation(operation: Operation, valueBytesMax: number): Problem {
     }
     case "increment": {
       const isWhole = Number.isSafeInteger(operation.by) && Number.isSafeInteger(operation.initial);
-      return ofKey(operation) ?? (isWhole ? null : invalid("a counter takes whole numbers"));
+      return ofKey(operation) ?? (isWhole ? null : invalid("a counter needs whole numbers"));
     }
     case "txn":
       return null;

@@ -23,7 +23,7 @@ export class NewerError extends MalformedError {
 
   /** `what` names the unknown part. */
   constructor(what: string) {
-    super(`${what} is of a newer version of Quorate: upgrade this node`);
+    super(`${what} is from a newer version of Quorate: upgrade this node`);
   }
 }
 

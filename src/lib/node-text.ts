@@ -60,7 +60,7 @@ export function readFileBytes(path: string, source = path): Buffer {
     return readFileSync(path);
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
-    const advice = code === "EACCES" ? "; give it to the user who runs this" : "";
+    const advice = code === "EACCES" ? "; make it readable by the user who runs Quorate" : "";
     throw new InputError(`cannot read ${source}: ${message}${advice}`, { cause });
   }
 }

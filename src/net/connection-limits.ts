@@ -33,7 +33,7 @@ export function clientLimit(max: number, refusal: (why: string) => string): Conn
     });
     const who = shares.taken >= max ? "this node" : "this address";
     // With unread input, closing would reset the connection, and the response could be lost.
-    socket.end(refusal(`${who} has as many connections as it may`)).resume();
+    socket.end(refusal(`${who} has reached its connection limit`)).resume();
   };
   return {
     admit(socket, expects) {

@@ -64,12 +64,12 @@ export function handshaker(
 
 /** Records that a client of a TLS address has not started a handshake. */
 export function notePlain(tcp: Socket, { allowPlain }: TlsOptions): void {
-  const refusal = { code: "TLS_REQUIRED", text: "this port speaks TLS: use https://" } as const;
+  const refusal = { code: "TLS_REQUIRED", text: "this port requires TLS: use https://" } as const;
   noteTlsConnection(tcp, { tcp, refusal: allowPlain ? null : refusal, certificate: null });
 }
 
 function refusalOfNone({ clientCertificates }: TlsOptions): TlsRefusal | null {
-  const text = "this port wants a client certificate";
+  const text = "this port requires a client certificate";
   return clientCertificates === "required" ? { code: "CERTIFICATE_REFUSED", text } : null;
 }
 

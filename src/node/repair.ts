@@ -110,8 +110,8 @@ function hasLog(disk: Disk): boolean {
 
 function cannotRecover({ message }: DamageError, voters: number): StorageError {
   return new StorageError(
-    `${message}; what was promised to clients may be affected, and with ${voters} members no ` +
-      "others can make it good, so nothing was changed: keep this directory, and restore a " +
-      "backup into another one, or use quorate recover on a node whose data is whole",
+    `${message}; acknowledged writes may be affected, and with ${voters} members the others ` +
+      "cannot restore them, so nothing was changed: keep this directory, and restore a backup " +
+      "into another one, or run quorate recover on a node whose data is intact",
   );
 }

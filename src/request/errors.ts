@@ -129,7 +129,7 @@ export class NotLeaderError extends ServiceError {
   readonly leaderUrl: string | null;
 
   constructor(leader: string, leaderUrl: string | null) {
-    const where = leaderUrl === null ? ", at an address not known here" : "";
+    const where = leaderUrl === null ? ", at an unknown address" : "";
     super("NOT_LEADER", `the leader is ${leader}${where}`);
     this.leaderUrl = leaderUrl;
   }

@@ -26,8 +26,8 @@ export function mustKnow(store: KvStore, revision: number): void {
   if (revision > store.revision) throw inFuture(store, revision);
   if (revision <= FIRST_REVISION || revision >= store.bumpRevision) return;
   const text =
-    `revision ${revision} is from before the cluster was restored: ` +
-    "begin with what is there now";
+    `revision ${revision} is from before the cluster was restored: start again from the ` +
+    "current state";
   throw new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });
 }
 
@@ -36,8 +36,8 @@ const FIRST_REVISION = 1;
 
 function inFuture(store: KvStore, revision: number): ServiceError {
   const text =
-    `the cluster is at revision ${store.revision}, and was never at ${revision}: ` +
-    "if it was made anew, begin with what is there now";
+    `the cluster is at revision ${store.revision}, and was never at ${revision}: if it was ` +
+    "recreated, start again from the current state";
   return new ServiceError("REVISION_IN_FUTURE", text, { details: detailsOf(store) });
 }
 

@@ -68,9 +68,9 @@ export interface Parts {
 /** What the operator can do about a refusal. */
 const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
   // Both nodes log this, as neither can know which of them is the new one.
-  CLUSTER_MISMATCH: "one side was set up again without the other, or restored from another backup",
-  NAME_IN_USE: "end the other one; if it has ended, this one is let in soon",
-  WRONG_INCARNATION: "end the other one; if it is gone, remove this member and let it join again",
+  CLUSTER_MISMATCH: "one side was recreated without the other, or restored from another backup",
+  NAME_IN_USE: "stop the other process; if it has exited, this node will be admitted soon",
+  WRONG_INCARNATION: "stop the other process; if it is gone, remove this member and join it again",
 };
 
 /** The timeout of a request to another node for who it is, or for a confirmation. */
@@ -229,7 +229,7 @@ async function openDisk({
     path: config.dataDir,
     fail: (_error, what) => failStop(log, new StorageError(what)),
     onSync: (ms) => {
-      turns.begin("the work after a write to the disk");
+      turns.begin("the work after a disk write");
       slowDisk.onSync(ms);
       monitoring.fsyncs.observe(performance.now(), ms);
     },

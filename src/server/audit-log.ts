@@ -43,7 +43,7 @@ const LIMIT = { perSecond: 1, burst: 100 } as const;
 export function openAuditLog({ node, path, isStrict, log }: AuditOptions): AuditLog {
   const fd = openFile(path);
   const sink = new LogSink(fd, (lines) => {
-    log.error(`the audit log has lost ${lines} lines, as ${path} could not be written`);
+    log.error(`the audit log lost ${lines} lines because ${path} could not be written`);
   });
   if (path !== "-") follow(path, { fd, sink, log });
   const limit = new RateLimit(LIMIT);
@@ -78,8 +78,8 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
     },
     mustWork() {
       if (!isStrict || (!sink.hasFailed && sink.hasRoom(reservedChars))) return;
-      const text = "this node cannot write its audit log, and may do nothing without it";
-      throw new ServiceError("NOT_READY", `${text}: look at ${path} there`);
+      const text = "this node rejects requests because it cannot write its audit log";
+      throw new ServiceError("NOT_READY", `${text}: check ${path} on that node`);
     },
   };
 }
@@ -115,7 +115,7 @@ function follow(path: string, { fd, sink, log }: Followed): void {
         sink.moveTo(next);
       } catch (error) {
         if (!(error instanceof StartError)) throw error;
-        tell(`${error.message}; until then, the old file gets the lines`);
+        tell(`${error.message}; logging continues to the old file`);
       }
     }
     lookLater();

@@ -105,7 +105,7 @@ function httpServer(
 ): ClientServer {
   const { name, clientUrl } = config;
   const tellRefused = throttled((address: string, why: string) => {
-    log.warn(`refused: a client of gRPC at ${address}: ${why}`);
+    log.warn(`refused: a gRPC client at ${address}: ${why}`);
   });
   const { version } = packageJson;
   const server = createClientServer({
@@ -126,9 +126,7 @@ function httpServer(
     limits: { ...clientServerLimits, connectionsMax },
     access: accessRules(config),
   });
-  server.app.server.prependListener("request", () =>
-    requests.scheduler.onWork("a request of a client"),
-  );
+  server.app.server.prependListener("request", () => requests.scheduler.onWork("a client request"));
   return server;
 }
 

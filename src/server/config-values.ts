@@ -68,7 +68,7 @@ export function timeIn(unit: "ms" | "s", min: number, max: number) {
   };
   return parsedBy(
     parse,
-    `use a whole number from ${min} to ${max} (${unit}), or a time such as 2s`,
+    `use a whole number from ${min} to ${max} (${unit}), or a duration such as 2s`,
   );
 }
 
@@ -86,7 +86,7 @@ export function filePath() {
 /** Reads a time of at least a second, and leaves it as text: see `durationMs`. */
 export function duration() {
   const parse = (text: string) => (durationMs(text) >= UNIT_MS.s ? text : null);
-  return parsedBy(parse, "use a time such as 30m, 6h or 1d");
+  return parsedBy(parse, "use a duration such as 30m, 6h or 1d");
 }
 
 export function durationMs(text: string): number {
@@ -95,7 +95,7 @@ export function durationMs(text: string): number {
 
 /** Reads a folder, or the URL of a place in S3. */
 export function backupPlace() {
-  const must = "name a folder, or s3://bucket/prefix";
+  const must = "name a directory, or s3://bucket/prefix";
   return z
     .string()
     .regex(/^(s3:\/\/[a-z0-9][a-z0-9.-]+(\/[^?]*)?(\?endpoint=.+)?|(?!\w+:\/\/).+)$/, must)
@@ -190,7 +190,7 @@ export function allowedOrigins() {
 
 export function allowedHosts() {
   const read = (text: string) => (text === "*" ? text : hostOf(text));
-  return list(read, "use names such as quorate.example.com, without a port, and with commas");
+  return list(read, "use names such as quorate.example.com, without a port, separated by commas");
 }
 
 export function texts() {

@@ -207,7 +207,8 @@ function urlOf(
   if (byDefault && first) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
   const place = first?.host ?? "a socket";
   throw new ConfigError(
-    `${flag} is needed where a node listens on ${place}: say how others reach it`,
+    `${flag} is required when a node listens on ${place}: set it to the URL at which others ` +
+      "reach this node",
   );
 }
 
@@ -253,7 +254,8 @@ function checkRelations(config: Config): void {
   if (initialCluster !== null) checkFounders(config, initialCluster);
   if (initialCluster !== null && config.join.length > 0) {
     throw new ConfigError(
-      "--join and --initial-cluster cannot go together: a node joins a cluster, or founds one",
+      "--join and --initial-cluster cannot be used together: a node either joins a cluster or " +
+        "creates one",
     );
   }
   checkPorts(config);
@@ -270,7 +272,7 @@ function checkPorts(config: Config): void {
     });
     if (other === undefined) continue;
     const who = other.flag === flag ? `two addresses of ${flag}` : `${flag} and ${other.flag}`;
-    throw new ConfigError(`${who} both use port ${port}: choose two`);
+    throw new ConfigError(`${who} both use port ${port}: choose different ports`);
   }
 }
 
@@ -294,7 +296,7 @@ function checkFounders(
 function readFile({ path, text }: ConfigFile): ReadonlyMap<string, string> {
   const content = parseJson(text, path);
   if (typeof content !== "object" || content === null || Array.isArray(content)) {
-    throw new ConfigError(`${path} must hold an object such as {"name": "n1"}`);
+    throw new ConfigError(`${path} must contain an object such as {"name": "n1"}`);
   }
   const texts = new Map<string, string>();
   for (const [key, value] of Object.entries(content) as [string, unknown][]) {

@@ -21,14 +21,15 @@ export interface Found {
 export function logFound({ damage, self, opened }: Found, log: Log): void {
   const problem = beyondHelp({ self, opened });
   if (problem !== null) throw problem;
-  if (damage !== null) log.error(`${damage}; set aside as *.damaged: the other nodes have it all`);
+  if (damage !== null)
+    log.error(`${damage}; set aside as *.damaged: the data will be recovered from the other nodes`);
   if (self.since === null) log.warn(RECOVERING_LINE);
   for (const note of opened.notes) log.warn(note);
 }
 
 export const RECOVERING_LINE =
-  "this node does not know what it has promised: until it has that from the others, it neither " +
-  "votes nor counts";
+  "this node is recovering: until it has caught up from the other nodes, it does not vote or " +
+  "count toward a quorum";
 
 interface Healing {
   readonly disk: Disk;
@@ -54,8 +55,8 @@ export function beginRecovery({ disk, self, opened }: Healing, log: Log): void {
     const problem = beyondHelp({ self, opened });
     if (problem !== null) return failStop(log, problem);
     log.error(
-      "the data directory was put back to an older copy: what this node promised since is lost, " +
-        "and it gets that from the other nodes",
+      "the data directory was replaced by an older copy: this node has lost its later votes " +
+        "and log entries, and will recover from the other nodes",
     );
     log.warn(RECOVERING_LINE);
     opened.node.enqueue({ type: "recover", incarnation });
@@ -69,10 +70,10 @@ export function beyondHelp({ self, opened }: Omit<Healing, "disk">): StorageErro
   const isOneOfTwo = voters.length === 2 && voters.includes(self.id) && self.voters === 2;
   if (!self.joined || self.since !== null || !isOneOfTwo) return null;
   return new StorageError(
-    "the data directory was put back to an older copy, and what the node promised since is lost: " +
-      "with 2 voters no others can make it good. Put the newest copy back, or make the " +
-      "other node a cluster of one with quorate recover, and let this one join it with an empty " +
-      "--data-dir",
+    "the data directory was replaced by an older copy, so this node has lost its later votes " +
+      "and log entries, and with 2 voters it cannot recover them. Restore the newest copy, or " +
+      "make the other node a cluster of one with quorate recover, and join this node to it with " +
+      "an empty --data-dir",
   );
 }
 
@@ -84,7 +85,10 @@ export function endRecovery({ disk, self, opened }: Healing, now: RaftStatus, lo
     const { isRecovering, isRolledBack } = opened.node.status();
     if (isRecovering || isRolledBack) return;
     self.change(disk, { since }, () => {
-      log.info(`all is there again, up to entry ${since}: this node votes and counts`);
+      log.info(
+        `recovery is complete, up to entry ${since}: this node votes and counts toward a ` +
+          "quorum again",
+      );
     });
   });
 }
@@ -95,7 +99,7 @@ export async function openPeerBook(disk: Disk, log: Log): Promise<PeerBook> {
     return new PeerBook(disk);
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
-    log.error(`${error.message}; set aside: it is learnt again`);
+    log.error(`${error.message}; set aside: it will be rebuilt`);
     await new Promise<void>((resolve) => PeerBook.setAside(disk, resolve));
     return new PeerBook(disk);
   }

@@ -39,7 +39,8 @@ export function fewFilesLine(wanted: ConnectionLimits, files: number): string | 
   const { clients } = affordable(wanted, files);
   if (clients >= wanted.clients) return null;
   return (
-    `this process may have only ${files} files open: it takes ${clients} connections of clients ` +
-    `instead of ${wanted.clients}. Raise the limit (ulimit -n, LimitNOFILE) if there are more`
+    `this process is limited to ${files} open files, so it accepts ${clients} client ` +
+    `connections instead of ${wanted.clients}. Raise the limit (ulimit -n, LimitNOFILE) if you ` +
+    "need more"
   );
 }

@@ -34,13 +34,13 @@ export async function runUntilSignal(
   process.on("exit", leaveThreads);
   process.on("uncaughtException", (error) => failStop(log, error));
   // Without a listener, Node opens a port for debuggers.
-  process.on("SIGUSR1", () => log.info("SIGUSR1 means nothing to this node"));
+  process.on("SIGUSR1", () => log.info("SIGUSR1 is ignored"));
   const abort = new AbortController();
   const stopping = new Promise<void>((resolve) => {
     for (const name of signals) {
       process.on(name, () => {
         if (abort.signal.aborted) process.exit(exitCodeOf(name));
-        log.info(`${name}: finishing what is under way`);
+        log.info(`${name}: shutting down gracefully`);
         setTimeout(() => failStop(log, new StartError(OVERDUE)), STOP_MS).unref();
         abort.abort();
         resolve();
@@ -58,7 +58,7 @@ export async function runUntilSignal(
   process.exit(0);
 }
 
-const OVERDUE = `not all was finished within ${STOP_MS / 1_000} s: does the disk still answer?`;
+const OVERDUE = `shutdown did not finish within ${STOP_MS / 1_000} s: check that the disk responds`;
 
 /**
  * Node waits for its threads before it exits, but a thread may hang in a write to a dead disk, or
@@ -82,7 +82,8 @@ export function failStop(log: Log, error: unknown): never {
   else if (error instanceof Error && error.cause instanceof NewerError) log.fatal(error.message);
   else if (error instanceof ApplyError)
     log.fatal({ err: error.cause, ...error.entry }, adviceOn(error));
-  else log.fatal({ err: error }, "a bug has stopped this node: it is safe to start it again");
+  else
+    log.fatal({ err: error }, "this node stopped because of a bug: it is safe to start it again");
   process.exit(1);
 }
 

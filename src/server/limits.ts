@@ -92,7 +92,7 @@ export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | nul
   const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE_MAX) / MIB);
   const isHeapShort = needed * MIB <= machineBytes();
   const remedy = isHeapShort
-    ? `raise the limit of the heap: NODE_OPTIONS=--max-old-space-size=${needed}`
+    ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${needed}`
     : "give the machine or container more memory";
   return (
     `--quota-bytes ${bytes} may be too much for this node's memory: it needs ${needed} MiB, and ` +

@@ -45,7 +45,7 @@ export async function listen(
 /** Removes the socket that a killed node has left behind. */
 async function prepareSocket({ path }: SocketFile): Promise<void> {
   // Node would report a missing folder as a lack of permission.
-  if (!existsSync(dirname(path))) throw new Error("its folder does not exist");
+  if (!existsSync(dirname(path))) throw new Error("its directory does not exist");
   const isSocket = lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true;
   if (isSocket && !(await isListening(path))) rmSync(path, { force: true });
 }
@@ -85,7 +85,7 @@ function refused(
   const place = "path" in address ? address.path : `port ${address.port} of ${address.host}`;
   const what =
     code === "EADDRINUSE"
-      ? `${place} is taken: end what listens there, or choose another ${flag}`
+      ? `${place} is in use: stop the process that listens there, or choose another ${flag}`
       : `cannot listen on ${addressText(address)} (${message}): choose another ${flag}`;
   return new StartError(what, { cause });
 }

@@ -89,7 +89,7 @@ export class LongTurns {
    */
   #heldBy({ ms, longest }: Round): Piece | null {
     if (longest.ms >= PIECE_MS) return longest;
-    return ms >= this.#roundMs ? { what: `much at once, as ${longest.what}`, ms } : null;
+    return ms >= this.#roundMs ? { what: `many tasks at once, such as ${longest.what}`, ms } : null;
   }
 
   #settle(now: number): void {
@@ -111,7 +111,7 @@ export class LongTurns {
     const { ms, by, from, at } = turn;
     // The line comes later than the turn, and operators compare its time with that of other events.
     const during = [from, at].map((time) => new Date(Date.now() - performance.now() + time));
-    const line = `the event loop was held for ${ms} ms by ${by}: heartbeats and clients waited`;
+    const line = `the event loop was blocked for ${ms} ms by ${by}: heartbeats and clients waited`;
     this.#log.warn({ during }, line);
   }
 }

@@ -24,7 +24,7 @@ const PATIENCE = 4;
 /** Opens the gate when the node has caught up, or hears no leader and lacks nothing it knows of. */
 export function openGate(gate: Gate, { opened, service }: Started, electionMs: number): void {
   const waiting: (() => void)[] = [];
-  const defer = (run: () => void) => service.scheduler.defer("requests from the start", run);
+  const defer = (run: () => void) => service.scheduler.defer("requests queued during startup", run);
   const endWait = () => {
     gate.catchingUp = null;
     for (const release of waiting.splice(0)) defer(release);
@@ -41,7 +41,7 @@ export function openGate(gate: Gate, { opened, service }: Started, electionMs: n
   }, PATIENCE * electionMs).unref();
   gate.catchingUp = () => new Promise((resolve) => waiting.push(resolve));
   gate.whenStarted(endWait);
-  gate.waitsFor = "a leader, to know what users may do now";
+  gate.waitsFor = "a leader, to confirm current permissions";
   service.whenCaughtUp(open);
 }
 

@@ -48,8 +48,8 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
     vouch: (peer, claim) => vouch(transport, peer, claim),
     onUnknown: throttled(({ from, peerUrl }: Sender) => {
       log.warn(
-        `refused: a node that says it is ${from}, which no member can confirm. If it is one of ` +
-          `yours, it must be reachable from here at its --peer-url (it says ${peerUrl})`,
+        `refused: a node that claims to be ${from}, which no member can confirm. If it is one ` +
+          `of yours, it must be reachable from here at its --peer-url (${peerUrl})`,
       );
     }),
   });

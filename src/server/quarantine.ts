@@ -44,7 +44,9 @@ export function watchOverState(target: Quarantined, log: Log): (why: string) => 
     if (target.gate.quarantined !== null) return;
     enter(where);
     const file = { name: QUARANTINE_FILE, bytes: bytesOf(`${where}\n`) };
-    replaceFile(disk, file, () => log.error("that is written down: a restart will not forget it"));
+    replaceFile(disk, file, () =>
+      log.error("the quarantine is saved on disk, and persists across restarts"),
+    );
   };
   service.consistencyCheck.whenWrong(begin);
   return begin;
@@ -70,8 +72,8 @@ export function startDivergenceCheck(parts: Parts, log: Log): () => void {
 function stalemateLine(answers: readonly Answered[]): string {
   const said = answers.map(({ id, chain, page }) => `${id}: ${chain ?? "-"}/${page ?? "-"}`);
   return (
-    "the members' states differ, and none has a majority, so nobody knows which is right: " +
-    `bring the other members back, so that they decide (${said.join(", ")})`
+    "the members' states differ, and none has a majority, so the correct one is unknown: start " +
+    `the other members, so that a majority can decide (${said.join(", ")})`
   );
 }
 

@@ -21,7 +21,7 @@ export function membersLine({ configuration, index, isCommitted }: CurrentConfig
   const { voters, outgoing, learners } = configuration;
   const before = outgoing.length > 0 ? `|${outgoing.join()}` : "";
   const after = learners.length > 0 ? `+${learners.join()}` : "";
-  const state = isCommitted ? "committed" : "in force";
+  const state = isCommitted ? "committed" : "not yet committed";
   return `members {${voters.join()}${before}${after}} by entry ${index}: ${state}`;
 }
 
@@ -42,21 +42,21 @@ export function snapshotLine(event: SnapshotEvent): string {
     case "saved":
       return `snapshot ${event.index} saved: ${event.bytes} bytes in ${Math.round(event.ms)} ms`;
     case "no space":
-      return `snapshot ${event.index} does not fit on the disk: it is tried again, so make room`;
+      return `snapshot ${event.index} does not fit on the disk, and will be retried: free space`;
     case "sending":
       return `snapshot ${event.index} is being sent to ${event.to}`;
     case "sent":
-      return `snapshot sent to ${event.to}${event.ok ? "" : ": failed, to be tried again"}`;
+      return `snapshot sent to ${event.to}${event.ok ? "" : ": failed, will retry"}`;
     case "received":
       return `snapshot ${event.index} received from ${event.from}`;
     case "loading":
       return `snapshot ${event.index} is being loaded: this node pauses until that is done`;
     case "installed":
-      return `snapshot ${event.index} installed: it is the state now`;
+      return `snapshot ${event.index} installed`;
     case "damaged":
-      return `${event.file} is damaged on disk (${event.what}): it is written anew from memory`;
+      return `${event.file} is damaged on disk (${event.what}): it is being rewritten from memory`;
     case "healed":
-      return `${event.file} is replaced: nothing was lost`;
+      return `${event.file} was replaced: nothing was lost`;
     default:
       return unreachable(event);
   }

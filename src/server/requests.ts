@@ -23,7 +23,7 @@ export function createRequestLayer(log: Log, turns: Turns, metrics: Metrics): Re
   });
   metrics.counter(
     "quorate_internal_errors_total",
-    "Requests that failed by a bug.",
+    "The number of requests that failed with an internal error.",
     () => requests.errorCount,
   );
   metrics.gauge(

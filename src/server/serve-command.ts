@@ -11,7 +11,7 @@ import { variableOf } from "./settings.ts";
 import { portsWithTls } from "./tls/tls-settings.ts";
 
 const NOTES = `
-A flag comes before its environment variable, and that before the file.
+Flags override environment variables, which override the file.
 
 Examples:
   quorate serve
@@ -22,7 +22,7 @@ Examples:
 export function addServeCommand(program: Command): void {
   const command = program
     .command("serve")
-    .description("Run a node. Without any option it is a working cluster of one.");
+    .description("Run a node. Without options, it starts a single-node cluster.");
   const file = new Option(
     "--config <path>",
     'read settings from a JSON file such as {"name": "n1"}',
@@ -85,7 +85,7 @@ export async function start(
   // Systemd sends SIGHUP to reload, and there is no terminal that could hang up.
   const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
   if (isService && !hasTls) {
-    process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to read anew"));
+    process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to reload"));
   }
   return hasTls || isService
     ? runUntilSignal(log, begin, ["SIGINT", "SIGTERM"])

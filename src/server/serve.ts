@@ -98,7 +98,7 @@ export async function serve(given: ServeOptions): Promise<Running> {
   // It answers clients at once, also while it waits for a cluster to join.
   await clients.listen(config, security.clientPort);
   const releasePeerPort = await reserveAll(config.peerListen, "--peer-listen");
-  const onJoining = () => void (gate.waitsFor = "a member to let this node join");
+  const onJoining = () => void (gate.waitsFor = "a member to accept this node");
   const { onRemoved, finished } = onRemoval(() => ({ parts, gate }), options);
   const hooks = { onRemoved, onJoining, releasePeerPort };
   parts = await assemble({ ...options, ...shared, ...hooks });
@@ -189,8 +189,8 @@ async function firstStart(parts: Parts, { config, log, signal }: ServeOptions): 
     const others = self.bootstrap.members.filter(({ id }) => id !== self.id);
     const list = others.map(({ id, peerUrl }) => `${id} (${peerUrl})`).join(", ");
     log.info(
-      `waiting for the other members, to start for the first time: ${list}. If the cluster has ` +
-        "others by now, start this node with --join",
+      `waiting for the other members before the first start: ${list}. If the membership has ` +
+        "changed since the cluster was created, start this node with --join",
     );
   };
   const questions = {
@@ -206,7 +206,7 @@ async function firstStart(parts: Parts, { config, log, signal }: ServeOptions): 
   const { incarnation } = self;
   let { identity } = self;
   if (answer === "lost" && self.since !== null) {
-    log.error("the data directory is new, but this node is not: what was in it is lost");
+    log.error("the data directory is empty, but this node has run before: its data is lost");
     log.warn(RECOVERING_LINE);
     identity = recoveringIdentity(identity, incarnation);
     opened.raft.startRecovering(incarnation);

@@ -109,8 +109,8 @@ async function checkKeys({ alg, publicKey, privateKey }: Keys): Promise<void> {
   } catch (cause) {
     const isForged = cause instanceof errors.JWSSignatureVerificationFailed;
     if (isForged && privateKey === null) return;
-    const why = isForged ? "they do not belong together" : (cause as Error).message;
-    throw new StartError(`--auth-token has keys that are of no use for ${alg}: ${why}`, { cause });
+    const why = isForged ? "they are not a matching pair" : (cause as Error).message;
+    throw new StartError(`--auth-token has keys that cannot be used for ${alg}: ${why}`, { cause });
   }
 }
 

@@ -38,7 +38,9 @@ export function watchSpace(
     headroom.look();
     const { isLow } = headroom;
     if (isLow !== wasLow) {
-      eventLog.add(isLow ? "the disk is nearly full: writes are refused" : "the disk has room");
+      eventLog.add(
+        isLow ? "the disk is nearly full: writes are refused" : "the disk has enough free space",
+      );
     }
     wasLow = isLow;
     if (isLow) return warnOfNode(lowDiskLine(headroom));

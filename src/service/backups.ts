@@ -69,7 +69,7 @@ export class Backups {
     const { store, scheduler, freshness, permissions } = this.#deps;
     if (!this.#shares.hasRoom(client)) {
       const count = this.#shares.taken;
-      const text = `this node makes ${count} backups already: wait, or ask another node`;
+      const text = `this node already has ${count} backups in progress: wait, or use another node`;
       throw new ServiceError("OVERLOADED", text);
     }
     this.#shares.take(client);
@@ -101,7 +101,7 @@ export class Backups {
     const { node, clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const stopTimer = clock.after(deadline - clock.now(), () => {
-        const text = "the snapshot takes longer, and is being written still: ask again for it";
+        const text = "the snapshot is still being written: repeat the request to wait for it";
         reject(new ServiceError("READ_TIMEOUT", text));
       });
       node.saveSnapshot((saved) => {

@@ -8,27 +8,29 @@ import { ServiceError } from "../request/errors.ts";
 import { detailsOf } from "../request/revisions.ts";
 
 const TXN_TOO_LARGE =
-  "the transaction would read too much: ask for fewer keys in one transaction, use a list";
+  "the transaction would read too much: read fewer keys in one transaction, or use a list";
 const NO_SPACE =
   "the cluster has no space for this write: delete keys, or ask its operator for more space " +
-  "(GET /readyz?verbose says what is short, and what helps)";
+  "(GET /readyz?verbose shows the cause and the remedy)";
 
 /** What to say where users, roles and rights are in the way. */
 const AUTH_TEXTS = {
-  AUTH_REQUIRED: "this cluster has users: say who you are, by a token, a password or a certificate",
-  AUTH_OUTDATED: "this user has changed since: sign in again",
-  PERMISSION_DENIED: "this user may not do that: root can grant the right to one of its roles",
-  USER_EXISTS: "there is a user of this name already",
+  AUTH_REQUIRED: "authentication is required: use a token, a password or a certificate",
+  AUTH_OUTDATED: "this user has changed since signing in: sign in again",
+  PERMISSION_DENIED:
+    "this user does not have permission for this request: root can grant it to one of the " +
+    "user's roles",
+  USER_EXISTS: "a user with this name already exists",
   USER_NOT_FOUND: "there is no such user",
-  ROLE_EXISTS: "there is a role of this name already",
+  ROLE_EXISTS: "a role with this name already exists",
   ROLE_NOT_FOUND: "there is no such role",
   ROLE_NOT_GRANTED: "the user does not have this role",
-  PERMISSION_NOT_GRANTED: "the role has no permission for just these keys",
+  PERMISSION_NOT_GRANTED: "the role has no permission for exactly these keys",
   TOKEN_NOT_FOUND: "no token has this id: take an id from the list of tokens, not the token itself",
-  ROOT_NOT_FOUND: "first make the user root, or give a password for it",
+  ROOT_NOT_FOUND: "first create the user root, or give a password for it",
   ROOT_WITHOUT_ROLE: "first grant the role root to the user root",
-  ROOT_PROTECTED: "root stays as it is while users are needed",
-  TOO_MANY_USERS: "there are as many users, roles or tokens as there can be: delete some",
+  ROOT_PROTECTED: "root cannot be removed or restricted while authentication is enabled",
+  TOO_MANY_USERS: "the limit of users, roles or tokens is reached: delete some",
 } as const satisfies Partial<Record<KvRefusal, string>>;
 
 type AuthRefused = keyof typeof AUTH_TEXTS;
@@ -56,7 +58,7 @@ export function refusalError(refused: Refused): ServiceError {
     case "LEASE_NOT_FOUND":
       return noSuchLease(isReplay);
     case "LEASE_EXISTS":
-      return new ServiceError(code, "there is a lease of this id already", { isReplay });
+      return new ServiceError(code, "a lease with this id already exists", { isReplay });
     case "NOT_A_NUMBER": {
       const text = "a counter must hold a whole number, and stay below 2^53";
       return new ServiceError(code, text, { isReplay });
@@ -65,8 +67,7 @@ export function refusalError(refused: Refused): ServiceError {
       return new ServiceError("VALUE_TOO_LARGE", TXN_TOO_LARGE, about);
     case "TOO_MANY_REPLIES": {
       const text =
-        "the cluster remembers as many idempotency keys as it can: " +
-        "try again in a minute, or without one";
+        "the limit of stored idempotency keys is reached: try again in a minute, or without one";
       return new ServiceError("OVERLOADED", text);
     }
     case "NO_SPACE":
@@ -86,7 +87,7 @@ export function refusalError(refused: Refused): ServiceError {
 /** The lease cannot be renewed, read or revoked, and no key can be attached to it. */
 export function noSuchLease(isReplay = false): ServiceError {
   const text =
-    "there is no such lease: it was revoked, its time is over, or it is for one key with a ttl";
+    "there is no such lease: it was revoked, has expired, or belongs to one key with a ttl";
   return new ServiceError("LEASE_NOT_FOUND", text, { isReplay });
 }
 
@@ -118,7 +119,7 @@ export function watchRefused(refusal: WatchRefusal, store: KvStore): ServiceErro
     case "CLOSED":
       return new ServiceError("SHUTTING_DOWN", "this node is shutting down");
     case "TOO_MANY":
-      return new ServiceError("TOO_MANY_WATCHERS", "this node has as many watchers as it can");
+      return new ServiceError("TOO_MANY_WATCHERS", "this node has reached its limit of watchers");
     case "COMPACTED": {
       const text = `the changes before revision ${store.compactRevision} are compacted`;
       return new ServiceError("REVISION_COMPACTED", text, { details: detailsOf(store) });

@@ -28,6 +28,6 @@ export class RequestLimit {
     if (waitMs === 0) return this.#limit.take(who, now, 1 + Math.floor(bytes / BYTES));
     const text = `a user or address may make ${this.#perSecond} requests a second on this node`;
     const details = { retry_after_ms: Math.ceil(waitMs) };
-    throw new ServiceError("TOO_MANY_REQUESTS", `${text}: wait a little`, { details });
+    throw new ServiceError("TOO_MANY_REQUESTS", `${text}: try again shortly`, { details });
   }
 }

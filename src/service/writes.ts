@@ -106,7 +106,7 @@ export class Writer {
     const { load, clock, limits } = this.#deps;
     const { writesMax, bytesMax } = limits;
     if (load.writesUnderWay >= writesMax || this.#bytes + command.length > bytesMax) {
-      const text = "this node has more writes under way than it can hold";
+      const text = "this node has too many writes in progress";
       return Promise.reject(new ServiceError("OVERLOADED", text));
     }
     load.writesUnderWay += 1;
@@ -214,7 +214,7 @@ class PendingWrite implements LeaderRequestSteps {
     if (reply === "busy") return this.#waitForRoom();
     if (reply instanceof PeerCallError) {
       if (!reply.sent) return this.#request.retry();
-      const text = `the write was sent to the leader, which did not answer: ${reply.message}`;
+      const text = `the write was sent to the leader, which did not respond: ${reply.message}`;
       return this.#finish(new ServiceError("FORWARD_FAILED", text, { cause: reply }));
     }
     this.#isTaken = true;
@@ -245,7 +245,7 @@ class PendingWrite implements LeaderRequestSteps {
         this.#isTaken = false;
         return this.#request.attempt();
       case "unknown": {
-        const text = "this node missed what became of the write, catching up by a snapshot";
+        const text = "this node missed the outcome of the write while catching up from a snapshot";
         return this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
       }
     }
@@ -258,10 +258,11 @@ class PendingWrite implements LeaderRequestSteps {
 
   onRemoved(): void {
     if (this.#tryWithdraw()) {
-      const text = "this node was removed from the cluster, and did not pass the write on";
+      const text = "this node was removed from the cluster, and did not forward the write";
       this.#finish(new ServiceError("MEMBER_REMOVED", text));
     } else if (this.#isTaken) {
-      const text = "this node was removed from the cluster before it was told what became of it";
+      const text =
+        "this node was removed from the cluster before it learned the outcome of the write";
       this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
     }
     // Otherwise wait for the leader's reply, which says more.
@@ -310,11 +311,11 @@ function tooNew(): ServiceError {
 }
 
 function tooLarge({ length }: Uint8Array): ServiceError {
-  const text = `a write has at most ${COMMAND_BYTES_MAX} bytes, and this one ${length}`;
+  const text = `a write has at most ${COMMAND_BYTES_MAX} bytes, and this one has ${length}`;
   return new ServiceError("VALUE_TOO_LARGE", text);
 }
 
 function overloaded(): ServiceError {
-  const text = "the leader has more writes under way than it can take";
+  const text = "the leader has too many writes in progress";
   return new ServiceError("OVERLOADED", text);
 }

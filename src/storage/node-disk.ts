@@ -125,7 +125,7 @@ export class NodeDisk extends NodeFolder implements Disk {
     this.#lock = lock;
     this.#directory = openSync(options.path, "r");
     this.#files = new OpenFiles(options.path, fstatSync(this.#directory));
-    const check = () => this.#hasFailed(lock.lost(), `go on in ${options.path}`);
+    const check = () => this.#hasFailed(lock.lost(), `continue in ${options.path}`);
     this.#checking = setInterval(check, LOOK_MS).unref();
   }
 
@@ -184,7 +184,7 @@ export class NodeDisk extends NodeFolder implements Disk {
   }
 
   replaceEnd(name: string, end: FileEnd, done: Done): void {
-    const what = `write ${name} anew`;
+    const what = `rewrite ${name}`;
     const path = this.#pathOf(name);
     this.#queues.add(name, (next) => {
       open(path, "r+", (error, fd) => {
@@ -274,7 +274,9 @@ export class NodeDisk extends NodeFolder implements Disk {
     unlink(this.#pathOf(RESERVE), (missing) => {
       // Some file systems free the space only when the removal is durable.
       if (missing === null) return this.#syncDirectory(what, again);
-      onFull(`cannot ${what} before there is space on the disk: free some, and this node goes on`);
+      onFull(
+        `cannot ${what} until there is space on the disk: free some, and this node will continue`,
+      );
       setTimeout(again, FULL_PAUSE_MS);
     });
     return true;

@@ -103,12 +103,12 @@ function without(chunks: readonly Uint8Array[], count: number): readonly Uint8Ar
 }
 
 const ADVICE: ReadonlyMap<string, string> = new Map([
-  ["ENOSPC", "the disk is full; make room, then start again"],
-  ["EDQUOT", "the disk quota is used up; raise it or make room, then start again"],
+  ["ENOSPC", "the disk is full; free some space, then start again"],
+  ["EDQUOT", "the disk quota is used up; raise it or free some space, then start again"],
   ["EIO", "the disk has failed; check it before this node starts again"],
   ["EROFS", "the file system is read-only; see the kernel's log for why, and mount it again"],
-  ["EACCES", "access is denied; the directory must belong to the user who runs this"],
-  ["EPERM", "not permitted; the directory must belong to the user who runs this"],
+  ["EACCES", "access is denied; the directory must belong to the user who runs Quorate"],
+  ["EPERM", "not permitted; the directory must belong to the user who runs Quorate"],
   ["EMFILE", "too many open files; raise the limit (ulimit -n)"],
   ["ENFILE", "too many open files on this machine"],
   ["EFBIG", "the file would exceed the size limit (ulimit -f)"],
@@ -132,7 +132,7 @@ export function replaced(path: string, { dev, ino }: Inode): Error | null {
     if (found?.ino === ino && found.dev === dev) return null;
     const what = found === undefined ? "removed or moved" : "replaced";
     return new Error(
-      `${path} was ${what} while in use: see that the data directory is whole, then start again`,
+      `${path} was ${what} while in use: check that the data directory is intact, then start again`,
     );
   } catch (error) {
     return error as Error;

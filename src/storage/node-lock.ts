@@ -43,7 +43,7 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
     await listen(server, join(near, own));
   } catch (error) {
     closeSync(directory);
-    throw new StorageError(`cannot lock ${path}: no socket can be made in it`, { cause: error });
+    throw new StorageError(`cannot lock ${path}: no socket can be created in it`, { cause: error });
   }
   server.unref();
   for (const name of readdirSync(path)) {

@@ -110,7 +110,7 @@ function checkReach(
   const name = newest?.name ?? first?.name;
   if (name !== undefined && segments.length === 0 && !isRecovering) {
     throw new DamageError(
-      `${name} is there, but the log is missing, and with it the term and the vote`,
+      `${name} exists, but the log is missing, and with it the term and the vote`,
     );
   }
   const reached = newest?.meta.index ?? NOWHERE.index;
@@ -168,8 +168,8 @@ function notesOn(log: RecoveredLog, found: FoundSnapshots, isReplaced: boolean):
   if (log.tear !== null) {
     const { sequence, length } = log.tear;
     notes.push(
-      `${segmentName(sequence)} ended in an append that never finished, so never acknowledged: ` +
-        `its ${length} bytes are cut off`,
+      `${segmentName(sequence)} ended in an incomplete append, which was never acknowledged: ` +
+        `its ${length} bytes were truncated`,
     );
   }
   for (const { name, what } of found.damaged) {

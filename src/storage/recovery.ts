@@ -250,7 +250,7 @@ class Replay {
     if (entry.index <= base.index) {
       // The segment began after entries that this one replaces. The entries before it are only in a
       // snapshot now.
-      if (this.baseIsFinal) throw new MalformedError(`${show(entry)} is in a snapshot already`);
+      if (this.baseIsFinal) throw new MalformedError(`${show(entry)} is already in a snapshot`);
       this.base = { index: entry.index, term: entry.term };
       this.entries = [];
       return;

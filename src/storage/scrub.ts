@@ -165,7 +165,8 @@ export class Scrub {
     const { task, bytes, offset } = reading;
     // To read a file that was removed would end the process.
     if (!this.isOfUse(task)) return this.close(reading);
-    if (!this.deps.disk.list().includes(task.name)) return this.found(reading, "the file is gone");
+    if (!this.deps.disk.list().includes(task.name))
+      return this.found(reading, "the file is missing");
     const length = Math.min(SLICE_BYTES, bytes === null ? SLICE_BYTES : bytes - offset);
     this.isBusy = true;
     this.deps.disk.readAt(task.name, { offset, length }, (slice) => {

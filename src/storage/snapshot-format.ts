@@ -170,7 +170,7 @@ export class SnapshotScanner {
     // No checksum covers the version, so a newer one looks the same as damage.
     if (version !== VERSION) {
       const what = `version ${version} of snapshots, not ${VERSION}`;
-      throw new MalformedError(`${what}: damaged, or of another version of Quorate`);
+      throw new MalformedError(`${what}: damaged, or from another version of Quorate`);
     }
     this.expect("meta", reader.u32(), META_BYTES_MAX);
     this.crc = reader.u32();

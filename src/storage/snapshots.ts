@@ -1,7 +1,12 @@
 /** Writes snapshots durably, and keeps the newest two, or one if the disk fills. */
 import { asIndex, type Index, type SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
-import { SLICE_BYTES, snapshotName, snapshotPosition, type SnapshotFile } from "./snapshot-files.ts";
+import {
+  SLICE_BYTES,
+  snapshotName,
+  snapshotPosition,
+  type SnapshotFile,
+} from "./snapshot-files.ts";
 import { SnapshotEncoder } from "./snapshot-format.ts";
 
 /** A state to write. An empty chunk is a pause. */

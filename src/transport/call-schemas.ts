@@ -207,7 +207,7 @@ export const joinReply = tuple(
     joined: checked(
       fields({ cluster: plainName, id: nodeId, configuration }),
       (reply) => memberOf(reply.configuration, reply.id) !== undefined,
-      "the sender is no member",
+      "the sender is not a member",
     ),
     /** Another member, or a later attempt, may succeed. */
     later: fields({ why: text }),

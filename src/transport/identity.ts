@@ -132,7 +132,7 @@ function withKnownStart(sender: Sender, { incarnation }: Identity, headers: Head
 export function checkAddress(self: Identity, headers: Headers): Sender | Refusal {
   const sender = checkProtocol(headers) ?? checkReceiver(self, headers) ?? readSender(headers);
   if ("code" in sender) return sender;
-  if (sender.from === self.id) return { code: "DUPLICATE_NAME", text: `is named ${self.id} too` };
+  if (sender.from === self.id) return { code: "DUPLICATE_NAME", text: `is also named ${self.id}` };
   return withKnownStart(sender, self, headers);
 }
 
@@ -144,7 +144,7 @@ export function checkSender(headers: Headers): Sender | Refusal {
 function checkProtocol(headers: Headers): Refusal | null {
   // Browsers send Origin with every POST, also after DNS rebinding. Nodes never send it.
   if (headers["origin"] !== undefined) {
-    return { code: "WEB_PAGE", text: "talks to nodes on this port, and to no web page" };
+    return { code: "WEB_PAGE", text: "accepts only nodes on this port, not web pages" };
   }
   const protocol = header(headers, "quorate-protocol");
   if (protocol === PROTOCOL_VERSION) return null;
@@ -162,7 +162,10 @@ function checkReceiver(self: Identity, headers: Headers): Refusal | null {
   if (to !== self.id) return { code: "NOT_ME", text: `is ${self.id}, not ${to}` };
   const toEpoch = headers["quorate-to-life"];
   if (toEpoch !== undefined && toEpoch !== String(self.epoch)) {
-    return { code: "NOT_ME", text: `is another ${self.id} than the one that was spoken to` };
+    return {
+      code: "NOT_ME",
+      text: `is a different instance of ${self.id} than the one that was addressed`,
+    };
   }
   return null;
 }
@@ -178,7 +181,7 @@ function readSender(headers: Headers): Sender | Refusal {
   const isNamed = isNodeId(from) && isPlainName(incarnation);
   const hasNumbers = since !== undefined && start !== undefined && epoch !== undefined;
   if (!isNamed || !hasNumbers || !isPeerUrl(peerUrl)) {
-    return { code: "BAD_HEADERS", text: "was not told who is speaking" };
+    return { code: "BAD_HEADERS", text: "received no valid sender identity" };
   }
   return { from, incarnation, since, start, epoch, peerUrl };
 }
@@ -203,9 +206,12 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
     case "no":
       return { code: "WRONG_INCARNATION", text: `knows ${from} with another data directory` };
     case "older":
-      return { code: "OLDER_COPY", text: `has heard a later start of ${from} than this one` };
+      return { code: "OLDER_COPY", text: `has seen a later start of ${from} than this one` };
     case "in use":
-      return { code: "NAME_IN_USE", text: `has just heard another ${from}, with newer data` };
+      return {
+        code: "NAME_IN_USE",
+        text: `is in contact with another ${from}, which has newer data`,
+      };
     case "later":
       return notYet(sender);
   }
@@ -213,7 +219,7 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
 
 /** Refuses a node that should ask again later. */
 export function notYet({ from }: Sender): Refusal {
-  const text = `has yet to find out and record which data directory ${from} has`;
+  const text = `has not yet recorded which data directory ${from} has`;
   return { code: "INCARNATION_PENDING", text };
 }
 

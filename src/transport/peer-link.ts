@@ -230,7 +230,7 @@ export class PeerLink {
     if (refusal === null) {
       const sent = reply.status < 400 || reply.status >= 500;
       const isUnknownPath = reply.status === 404;
-      throw new PeerCallError(this.peer, `answered ${reply.status}`, { sent, isUnknownPath });
+      throw new PeerCallError(this.peer, `responded with ${reply.status}`, { sent, isUnknownPath });
     }
     // The identity may have changed since the request was sent.
     const isCurrent = self.incarnation === incarnation && self.since === since;

@@ -96,7 +96,7 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
     }
   });
   app.setNotFoundHandler((_request, reply) => {
-    const error = "this port is for the other nodes: clients use that of --client-listen";
+    const error = "this port is for other nodes: clients must use the port of --client-listen";
     return reply.code(404).send({ code: "ROUTE_NOT_FOUND", error });
   });
   addCalls(app, options);
@@ -149,7 +149,7 @@ function checkConnection(socket: Socket): Refusal | null {
   const { certificate = null, refusal = null } = tlsConnectionOf(socket) ?? {};
   if (refusal !== null) return { code: refusal.code, text: `says: ${refusal.text}` };
   if (certificate === null || certificate.subjectAltName !== undefined) return null;
-  return { code: "CERTIFICATE_REFUSED", text: "was shown a certificate that is for no node" };
+  return { code: "CERTIFICATE_REFUSED", text: "received a certificate that is not for a node" };
 }
 
 /**
@@ -166,7 +166,7 @@ function checkCertificate(
   const known = urlsOf(from);
   const hosts = (known.length > 0 ? known : [peerUrl]).map(hostIn);
   if (isFor(certificate, [from, ...hosts])) return null;
-  const text = `was shown a certificate that is for neither ${[from, ...hosts].join(" nor ")}`;
+  const text = `received a certificate that is for neither ${[from, ...hosts].join(" nor ")}`;
   return { code: "CERTIFICATE_REFUSED", text };
 }
 

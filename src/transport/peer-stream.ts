@@ -121,7 +121,7 @@ export class PeerStream {
     const call = Promise.withResolvers<Uint8Array>();
     const timer = setTimeout(() => {
       this.#waiting.delete(id);
-      call.reject(new PostError(new Error(`no answer within ${timeoutMs} ms`), true));
+      call.reject(new PostError(new Error(`no response within ${timeoutMs} ms`), true));
     }, timeoutMs);
     this.#waiting.set(id, { ...call, timer });
     this.#write({ kind, id, body });
@@ -148,7 +148,7 @@ export class PeerStream {
       this.#waiting.delete(id);
       clearTimeout(waiting.timer);
       if (kind === ANSWERED) return waiting.resolve(body);
-      waiting.reject(new PostError(new Error("no longer takes requests of this node"), false));
+      waiting.reject(new PostError(new Error("no longer accepts requests from this node"), false));
     }
     if (kind === REFUSED) this.#onRefused();
   }

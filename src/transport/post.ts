@@ -84,7 +84,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   constructor(timeoutMs: number, outcome: Outcome) {
     this.#outcome = outcome;
     this.#deadline = setTimeout(() => {
-      const late = new Error(`no answer within ${timeoutMs} ms`);
+      const late = new Error(`no response within ${timeoutMs} ms`);
       this.#fail(late);
       this.#controller?.abort(late);
     }, timeoutMs);

@@ -78,6 +78,6 @@ function parsed(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
-    throw new MalformedError("a report is no JSON");
+    throw new MalformedError("a report is not JSON");
   }
 }

@@ -14,8 +14,8 @@ const ALONE = { ...SETTINGS, "heartbeat-ms": 10, "election-ms": 50 };
 const TOGETHER = { ...SETTINGS, "heartbeat-ms": 25, "election-ms": 200 };
 const READY_MS = 60_000;
 /** Errors, and talk or traces of damage and of what was lost. None of that is for a power cut. */
-const BAD = /^error|damage|set aside|does not know what it has promised/;
-const TORN = /never finished, so never acknowledged/g;
+const BAD = /^error|damage|set aside|this node is recovering/;
+const TORN = /incomplete append, which was never acknowledged/g;
 const SNAPSHOT = /"snapshot \d+ saved/g;
 
 export class PowerArena {

@@ -147,7 +147,7 @@ describe("txn", () => {
     ['{"sucess":[]}', '"sucess"'],
     [
       '{"success":[{"put":{"key":"a","value":"1","tll":5}}]}',
-      '"success.0.put.tll" in the body is not known here',
+      'the body has unknown fields: "success.0.put.tll"',
     ],
     ['{"success":[{"put":{"key":"a","value":"YQ","encoding":"base64"}}]}', "is not base64"],
     ['{"compare":[{"key":"a"}]}', "exactly one of version"],

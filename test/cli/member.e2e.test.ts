@@ -23,7 +23,7 @@ test("list shows who is a member, and how far; add, promote, demote, move and re
   expect(added).toMatchObject({ code: 0, stdout: "n4 is announced: start it with --join\n" });
   const again = await site.run(["member", "add", "n4", "http://10.0.0.5:5001"]);
   expect(again.code).toBe(1);
-  expect(again.stderr).toMatch(/^quorate: MEMBER_EXISTS: n4 is a member already/);
+  expect(again.stderr).toMatch(/^quorate: MEMBER_EXISTS: n4 is already a member/);
 
   const [n1, n4] = documents(await site.run(["member", "list"]));
   expect(n1).toMatchObject({ name: "n1", role: "voter", leads: true, lag: 0, keeps_up: true });
@@ -48,7 +48,7 @@ test("list shows who is a member, and how far; add, promote, demote, move and re
   expect(printed(removed)).toEqual({ voters: ["n1"], learners: [] });
   const gone = await site.run(["member", "remove", "n4"]);
   expect(gone.code).toBe(1);
-  expect(gone.stderr).toMatch(/MEMBER_NOT_FOUND: n4 is no member; quorate member list shows/);
+  expect(gone.stderr).toMatch(/MEMBER_NOT_FOUND: n4 is not a member; quorate member list shows/);
 });
 
 test("replace waits until the new member keeps up, and says what it waits for", async () => {
@@ -84,7 +84,7 @@ test("leader shows who leads, and hands over", async () => {
   expect(any["leader"]).not.toBe(to);
   const nobody = await site.run(["leader", "transfer", "n9"]);
   expect(nobody).toMatchObject({ code: 1 });
-  expect(nobody.stderr).toContain("MEMBER_NOT_FOUND: n9 is no member");
+  expect(nobody.stderr).toContain("MEMBER_NOT_FOUND: n9 is not a member");
 });
 
 test("a node that was removed answers nobody: the client goes on to the others", async () => {

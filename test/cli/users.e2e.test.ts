@@ -41,7 +41,7 @@ test("users, roles and tokens say who may do what", async () => {
   const copied = await site.run(["import", "etcd", "--from", from, "--prefix", "app/"], ann);
   expect(copied).toMatchObject({ code: 0, stderr: "" });
   const denied = await site.run(["put", "other", "1"], ann);
-  expect(denied.stderr).toMatch(/^quorate: PERMISSION_DENIED: ann may not do that/);
+  expect(denied.stderr).toMatch(/^quorate: PERMISSION_DENIED: ann does not have permission/);
   expect((await site.run(["user", "list"], ann)).stderr).toContain("PERMISSION_DENIED");
   expect(documents(await site.run(["user", "list"], root)).map(({ name }) => name)).toEqual([
     "ann",

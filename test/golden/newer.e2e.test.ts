@@ -43,7 +43,7 @@ import { freePorts } from "../integration/ports.ts";
 import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
 import { configWith } from "../server/configuration.ts";
 
-const UPGRADE = /^[\x20-\x7e]+ is of a newer version of Quorate: upgrade this node$/;
+const UPGRADE = /^[\x20-\x7e]+ is from a newer version of Quorate: upgrade this node$/;
 const COMMAND_OF_THE_FUTURE = Uint8Array.of(1, 99);
 const configuration = foundingConfiguration(
   new Map(["n1", "n2", "n3"].map((id) => [id as NodeId, `http://${id}.test`])),
@@ -125,7 +125,7 @@ describe("U4: bytes of the future", () => {
   test("another version of snapshots and backups, which no checksum covers", async () => {
     const header = new ByteWriter();
     for (const word of [0x51534e50, 2, 0, 0]) header.u32(word);
-    const line = /version 2 of snapshots, not 1: damaged, or of another version of Quorate/;
+    const line = /version 2 of snapshots, not 1: damaged, or from another version of Quorate/;
     expect(() => new SnapshotScanner().push(header.finish())).toThrow(line);
     const file = join(temporaryFolder(), "backup");
     writeFileSync(file, header.finish());
@@ -265,7 +265,9 @@ describe("U4: a committed command of the future", () => {
     const store = new KvStore();
     const apply = () => store.apply(COMMAND_OF_THE_FUTURE, 1);
     expect(apply).toThrow(AssertionError);
-    expect(apply).toThrow("a command of op 99 is of a newer version of Quorate: upgrade this node");
+    expect(apply).toThrow(
+      "a command of op 99 is from a newer version of Quorate: upgrade this node",
+    );
     expect(store.commands).toBe(0);
   });
 
@@ -285,7 +287,7 @@ describe("U4: a committed command of the future", () => {
     expect(await node.exited).toEqual({ code: 1, signal: null });
     expect(node.messages("fatal")).toEqual([
       "a committed command cannot be read: " +
-        "a command of op 99 is of a newer version of Quorate: upgrade this node",
+        "a command of op 99 is from a newer version of Quorate: upgrade this node",
     ]);
     expect(node.stderr).toBe("");
   });

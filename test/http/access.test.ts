@@ -94,12 +94,14 @@ test("refusals name the flag that allows it, and the request", async () => {
   const origin = errorIn(await site.ask("/livez", { headers: { ...named, origin: EVIL } }));
   expect(origin).toMatchObject({ outcome: "not_applied", retryable: false, request_id: "mine" });
   expect(origin.error).toBe(
-    "web pages of http://evil.example may not do this: if they should, start this node with " +
+    "requests from the origin http://evil.example are not allowed: to allow them, " +
+      "start this node with " +
       "--allow-origin and that origin",
   );
   const host = errorIn(await site.ask("/version", { headers: { host: "Evil.example:80" } }));
   expect(host.error).toBe(
-    'this node does not go by the name "Evil.example": if it should, start it with --allow-host ' +
+    'the host name "Evil.example" is not allowed: to allow it, start this node with ' +
+      "--allow-host " +
       "Evil.example",
   );
 });

@@ -191,7 +191,7 @@ describe("a backup", () => {
     const reply = await site.ask(BACKUP);
     expect(failureIn(reply)).toEqual({ status: 503, code: "OVERLOADED", outcome: "not_applied" });
     expect(reply.headers["retry-after"]).toBe("1");
-    expect(errorIn(reply).error).toMatch(/ask another node/);
+    expect(errorIn(reply).error).toMatch(/use another node/);
     for (const connection of connections) connection.destroy();
     await eventually(() => expect(views.open).toBe(0));
     const small = await site.ask(BACKUP);

@@ -241,7 +241,7 @@ describe("what comes too often", () => {
     expect(errorIn(text)).toEqual({ status: 503, code: "OVERLOADED", outcome: "not_applied" });
     expect(text).toMatch(/retry-after: 1\r\n/i);
     expect(text).toMatch(/connection: close\r\n/i);
-    expect(text).toContain("this address has as many connections");
+    expect(text).toContain("this address has reached its connection limit");
     // What comes over it is not even looked at.
     expect(node.store.revision).toBe(revision);
     connections.pop();
@@ -259,7 +259,7 @@ describe("what comes too often", () => {
       for (let round = 0; round < 3; round++) {
         const text = await (await small.site.connect()).untilClosed();
         expect(errorIn(text)).toMatchObject({ status: 503, code: "OVERLOADED" });
-        expect(text).toContain("this node has as many connections");
+        expect(text).toContain("this node has reached its connection limit");
       }
       kept[0]?.destroy();
       await eventually(async () => {

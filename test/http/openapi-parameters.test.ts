@@ -57,7 +57,7 @@ const VALUES: Readonly<Record<string, string>> = {
   wait: "1ms",
 };
 
-const NOT_KNOWN = /there is no parameter/;
+const NOT_KNOWN = /unknown parameter/;
 const ended = described.filter(({ operation: { isStream } }) => isStream === undefined);
 
 function upper(method: string): NonNullable<Question["method"]> {
@@ -110,7 +110,7 @@ describe.each(["getValue", "getKey", "watch"])("%s with events", (id) => {
     for (const name of parameters) {
       // The second one is wrong, so that no stream begins.
       const reply = await site.ask(`${url}?${name}=${VALUES[name]}&other=1`, { headers });
-      expect(errorIn(reply).error).toBe('there is no parameter "other" here');
+      expect(errorIn(reply).error).toBe('unknown parameter "other"');
     }
   });
 });

@@ -174,7 +174,7 @@ test("one survivor of three becomes a cluster of one, that the others cannot dis
   // With the old list it does not start; without one it knows by itself who decides.
   const mistaken = survivor.start();
   expect((await mistaken.exited).code).toBe(1);
-  expect(mistaken.messages("fatal").join()).toMatch(/leave out --initial-cluster/);
+  expect(mistaken.messages("fatal").join()).toMatch(/omit --initial-cluster/);
   const [, peer = ""] = /http:\/\/([^,]*)/.exec(cluster.initialCluster) ?? [];
   const alone = serve({
     name: survivor.name,

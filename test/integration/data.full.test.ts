@@ -39,7 +39,7 @@ describe("three nodes", () => {
 
   /** Waits until it votes and counts: then it can make a majority with one of the others. */
   async function isWhole(member: Member): Promise<void> {
-    await member.process.said(/^all is there again, up to entry \d+: this node votes and counts/);
+    await member.process.said(/^recovery is complete, up to entry \d+: this node votes and counts/);
     await until("it is ready", () => member.isReady());
     const [gone] = cluster.members.filter((other) => other !== member);
     await gone?.kill();
@@ -57,7 +57,7 @@ describe("three nodes", () => {
     await wiped.kill();
     wiped.wipe();
     const process = wiped.start();
-    await process.said(/^the data directory is new, but this node is not/);
+    await process.said(/^the data directory is empty, but this node has run before/);
     await isWhole(wiped);
     await writers.stop();
     for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
@@ -83,7 +83,7 @@ describe("three nodes", () => {
     // To this one, the node with the newer data may have spoken just before it could hear anybody.
     const [witness] = cluster.members.filter((member) => member !== follower);
     witness?.start({ "election-ms": 20_000 });
-    await follower.start().said(/^the data directory was put back to an older copy/);
+    await follower.start().said(/^the data directory was replaced by an older copy/);
     await Promise.all([follower.kill(), witness?.kill()]);
     for (const member of cluster.members) member.start();
     await isWhole(follower);
@@ -99,7 +99,7 @@ describe("three nodes", () => {
     wiped.wipe();
     const process = wiped.start();
     leader.start();
-    await process.said(/^the data directory is new, but this node is not/);
+    await process.said(/^the data directory is empty, but this node has run before/);
     const end = performance.now() + 4 * ELECTION_MAX_MS;
     await until("there could have been an election", () => performance.now() > end);
     expect((await leader.status())?.role).not.toBe("leader");
@@ -155,8 +155,10 @@ describe("three nodes", () => {
     flip(older as string, 0.5);
     // A snapshot taken at the start would remove it before anybody looks.
     const process = node.start({ "snapshot-entries": 100_000 });
-    await process.said(/^snapshot-\S+ is damaged on disk \(.*\): it is written anew from memory/);
-    await process.said(/^snapshot-\S+ is replaced: nothing was lost/);
+    await process.said(
+      /^snapshot-\S+ is damaged on disk \(.*\): it is being rewritten from memory/,
+    );
+    await process.said(/^snapshot-\S+ was replaced: nothing was lost/);
     await until("the damaged one is gone", () => !snapshots().includes(older as string));
     await until("it is ready", () => node.isReady());
     expect(process.messages("warn")).toEqual([]);
@@ -188,7 +190,7 @@ describe("three nodes", () => {
     expect(await process.exited).toEqual({ code: 1, signal: null });
     expect(process.messages("fatal")).toEqual([
       `${second.dataDir} belongs to node ${second.name}, not to ${first.name}: ` +
-        "give each node a --data-dir of its own",
+        "give each node its own --data-dir",
     ]);
   });
 

@@ -111,7 +111,7 @@ test("a restart does not forget it; an empty data directory is the cure (D4, M13
   await get(victim, VALUE);
   victim.process.signal("SIGUSR2");
   await foundOut(victim);
-  await victim.process.said(/that is written down/);
+  await victim.process.said(/the quarantine is saved on disk/);
 
   await victim.kill();
   victim.start();

@@ -93,7 +93,7 @@ test("a cluster grows from one member to three, heals, moves a member and shrink
   await third.kill();
   rmSync(c.dataDir, { recursive: true });
   third = c.start("a", forC);
-  await third.said(/does not know what it has promised/);
+  await third.said(/this node is recovering/);
   await c.ready();
 
   await second.kill();

@@ -34,7 +34,8 @@ test("a taken --peer-listen is found before the node is a member", async () => {
   const process = n2.start();
   expect(await process.exited).toEqual({ code: 1, signal: null });
   expect(process.messages("fatal")).toEqual([
-    `port ${port} of 127.0.0.1 is taken: end what listens there, or choose another --peer-listen`,
+    `port ${port} of 127.0.0.1 is in use: stop the process that listens there, ` +
+      `or choose another --peer-listen`,
   ]);
   expect(await namesAt(n1)).toEqual(["n1"]);
 });
@@ -49,14 +50,15 @@ test("who is let in nowhere says so again and again, and to its clients", async 
   await until("it has asked all of them", isAsked);
   const reply = await call(keyUrl(n2, "k"));
   expect(reply.status).toBe(503);
-  const waiting = "waiting for a member to let this node join";
+  const waiting = "waiting for a member to accept this node";
   expect(reply.body).toMatchObject({ code: "NOT_READY", error: waiting });
   const ready = await fetch(`${n2.url}/readyz?verbose`);
   expect(await ready.text()).toContain(`[-] started: ${waiting}\n`);
-  const warning = await process.said(/^no member lets this node join: /, TOLD_MS);
-  expect(warning).toContain(`${nobody}: it does not answer`);
+  const warning = await process.said(/^no member has accepted this node: /, TOLD_MS);
+  expect(warning).toContain(`${nobody}: it does not respond`);
   expect(warning).toContain(
-    `${n1.peerUrl}: it answers 404; that is no client URL of a Quorate node (is it a peer URL?)`,
+    `${n1.peerUrl}: it responds with 404; ` +
+      `that is not the client URL of a Quorate node (is it a peer URL?)`,
   );
   expect(warning).toContain(`${n2.url}: that is this node itself`);
   expect(process.messages("warn")).toEqual([warning]);
@@ -93,7 +95,7 @@ test("a cluster with users lets a node join that has the token of an operator", 
 
   const stranger = await cluster.newcomer("n2");
   expect((await stranger.start().exited).code).toBe(1);
-  expect(stranger.process.messages("fatal").at(-1)).toContain("by --join-token");
+  expect(stranger.process.messages("fatal").at(-1)).toContain("with --join-token");
   const node = stranger.start({ "join-token": token });
   await until("it is a voter", async () => {
     return (await client.cluster.members()).some(

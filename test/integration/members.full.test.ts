@@ -227,7 +227,7 @@ test("SIGTERM of the leader: it hands over, and no request fails elsewhere", asy
   await writers.stop();
   const said = leader.process.messages("info").join("\n");
   expect([...writers.failures], said).toEqual([]);
-  expect(said).toMatch(/n\d leads now/);
+  expect(said).toMatch(/n\d is the new leader/);
 });
 
 test("a member that is told by etcd's API to remove itself says that it is done", async () => {
@@ -255,8 +255,8 @@ test("M13: a member that has lost its directory comes back by --join, and counts
   await n4.kill();
   n4.wipe();
   n4.start();
-  await n4.process.said(/does not know what it has promised/);
-  await n4.process.said(/all is there again/);
+  await n4.process.said(/this node is recovering/);
+  await n4.process.said(/recovery is complete/);
   expect(await get(n4, "k")).toBe("v");
   await seated(n4, "n1 n2 n3 n4");
   // Three of four are a majority, and it is one of them.
@@ -289,12 +289,12 @@ test("M12: who founded alone and lost all founds another cluster, and can come b
   const said = n2.process.messages("error").join("\n");
   expect(said).toMatch(/refused: n1 at http:\S+ belongs to another cluster/);
 
-  await founder.process.said(/nodes of another cluster \(\w+\) take this node for their member n1/);
+  await founder.process.said(/nodes of another cluster \(\w+\) treat this node as their member n1/);
 
   await founder.kill();
   founder.wipe();
   founder.start({ join: n2.url }, ["initial-cluster"]);
-  await founder.process.said(/all is there again/);
+  await founder.process.said(/recovery is complete/);
   expect(await get(founder, "k")).toBe("v");
   expect(await seats(founder)).toBe("n1 n2 n3");
 });
@@ -327,7 +327,9 @@ test("--join on a data directory of another cluster is told to be of no use", as
   const used = first(other.members);
   await used.kill();
   used.start({ join: first(cluster.members).url }, ["initial-cluster"]);
-  await used.process.said(/--join names nodes of another cluster \(\w+\), but this --data-dir is/);
+  await used.process.said(
+    /--join names nodes of another cluster \(\w+\), but this --data-dir belongs/,
+  );
   await until("it is what it was", () => used.isReady());
 });
 

@@ -86,7 +86,7 @@ test("all members move at once, and --initial-cluster says where to", async () =
   const refused = n1?.start({ "initial-cluster": `n1=${n1.peerUrl},n8=http://h:1,n9=http://h:2` });
   expect((await refused?.exited)?.code).toBe(1);
   expect(refused?.messages("fatal")).toEqual([
-    expect.stringMatching(/n1 belongs to another cluster \(\w+\): leave out --initial-cluster, or/),
+    expect.stringMatching(/n1 belongs to another cluster \(\w+\): omit --initial-cluster, use/),
   ]);
   firstList = listOf(places);
   for (const place of places) place.start({ "initial-cluster": firstList });
@@ -164,7 +164,7 @@ test("members move one by one, from numbers to names, while clients write", asyn
     const place = await elsewhere(name, "localhost");
     place.start();
     await until(`${name} is ready`, () => place.isReady());
-    await place.process.said(/the others know now that this node is at http:\/\/localhost/);
+    await place.process.said(/the cluster has recorded that this node is at http:\/\/localhost/);
   }
   await writers.stop();
   for (const place of three()) expect(await writers.missing(place)).toEqual([]);

@@ -12,7 +12,7 @@ const SOURCE = join(ROOT, "src", "main.ts");
 export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 
 /** A performance warning. A busy machine can cause one at any time. */
-const LONG_TURN = /^the event loop was held for/;
+const LONG_TURN = /^the event loop was blocked for/;
 
 /** Throws if a node has logged a contained exception. In a listener, that fails the whole run. */
 export function refuseInternalError(line: string): void {

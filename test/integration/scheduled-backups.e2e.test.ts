@@ -60,7 +60,7 @@ test("a place that takes nothing is a line in the log, and the next try comes", 
   writeFileSync(place, "this is a file");
   const cluster = await start({ "backup-to": place, "backup-every": "1s" }, { size: 1 });
   const { process } = cluster.member("n1");
-  const line = /^no backup to \S+later: EEXIST.*; the next try is in 1 s$/;
+  const line = /^backup to \S+later failed: EEXIST.*; retrying in 1 s$/;
   await until("it says so", () => process.messages("warn").some((each) => line.test(each)));
   const metrics = await fetch(`${cluster.member("n1").url}/metrics`).then((reply) => reply.text());
   expect(metrics).toMatch(/^quorate_backup_last_success_timestamp_seconds 0$/m);

@@ -45,7 +45,8 @@ test.each(["client-listen", "peer-listen"])("a port that is taken for --%s", asy
   const process = node.start({ [flag]: `127.0.0.1:${port}` });
   expect(await process.exited).toEqual({ code: 1, signal: null });
   expect(process.messages("fatal")).toEqual([
-    `port ${port} of 127.0.0.1 is taken: end what listens there, or choose another --${flag}`,
+    `port ${port} of 127.0.0.1 is in use: stop the process that listens there, ` +
+      `or choose another --${flag}`,
   ]);
   expect(process.stderr).toBe("");
   taken.close();
@@ -86,7 +87,7 @@ test("SIGTERM of a leader that nobody can follow: it says so, and that is no err
   for (const follower of await three.followers()) follower.process.signal("SIGKILL");
   expect(await leader.stop()).toEqual({ code: 0, signal: null });
   const said = leader.process.messages("info").join("\n");
-  expect(said).toMatch(/nobody took over in time \([A-Z_]+\)/);
+  expect(said).toMatch(/no node took over leadership in time \([A-Z_]+\)/);
   expect(leader.process.messages("warn")).toEqual([]);
 });
 
@@ -138,7 +139,7 @@ test("a node of another cluster is refused, and disturbs nobody (E15)", async ()
     "peer-listen": `127.0.0.1:${peerPort}`,
     "initial-cluster": urls,
   });
-  await process.said(/^refused: n2 .* belongs to another cluster.* set up again without the other/);
+  await process.said(/^refused: n2 .* belongs to another cluster.* recreated without the other/);
   await process.kill();
   expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
   expect(stranger?.isRunning).toBe(true);

@@ -70,7 +70,7 @@ test("systemd reloads it: it goes on, also without certificates", async () => {
   const { child, exited } = await lonelyNode("the journal of systemd", "service");
   child.kill("SIGHUP");
   const journal = () => readFileSync(join(folder, "journal"), "utf8");
-  await until("it has heard that", () => journal().includes("no certificates to read anew"));
+  await until("it has heard that", () => journal().includes("no certificates to reload"));
   child.kill("SIGTERM");
   expect(await exited).toEqual([0, null]);
 });

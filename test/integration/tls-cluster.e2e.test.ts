@@ -58,7 +58,9 @@ function shown(name: string): string[] {
 test("a node joins over https, once its certificate is its own", async () => {
   const settings = { join: `https://localhost:${ports[0]}` };
   const wrong = start(1, settings, "n9");
-  await wrong.said(/^refused: n1 at https:.* shown a certificate that is for neither n2 nor 127/);
+  await wrong.said(
+    /^refused: n1 at https:.* received a certificate that is for neither n2 nor 127/,
+  );
   await nodes[0]?.said(/^cannot reach n2 at https:.*certificate is not for 127\.0\.0\.1/);
   await wrong.kill();
   start(1, settings);
@@ -121,14 +123,14 @@ test("each mistake of a client is told in one line", async () => {
   const alice = shown("alice");
   const mistakes: readonly [string, readonly string[], RegExp][] = [
     [https.replace("localhost", "127.0.0.1"), alice, /certificate is not for 127\.0\.0\.1: use/],
-    [https.replace("https", "http"), [], /TLS_REQUIRED: this port speaks TLS: use https:/],
+    [https.replace("https", "http"), [], /TLS_REQUIRED: this port requires TLS: use https:/],
     [`https://localhost:${plainPort}`, alice, /the server there speaks no TLS: use http:/],
     [
       https,
       [],
       /was signed by another authority than those that are trusted here; name .* --cacert$/,
     ],
-    [https, alice.slice(0, 2), /CERTIFICATE_REFUSED: this port wants a client certificate/],
+    [https, alice.slice(0, 2), /CERTIFICATE_REFUSED: this port requires a client certificate/],
     [https, alice.slice(0, 4), /--cert needs its private key: add --key/],
     [
       https,

@@ -115,7 +115,7 @@ describe.each(REASONS)("a certificate that is %s", (state, reason) => {
 });
 
 test("one of another authority, or none, is refused at both ports", async () => {
-  const reasons = [/another authority/, /wants a client certificate/];
+  const reasons = [/another authority/, /requires a client certificate/];
   for (const [at, name] of ["alice", null].entries()) {
     const peer = name === null ? null : "n2";
     const replies = [await ask(foreign.agent(name, own)), await hello(foreign.agent(peer, own))];
@@ -128,7 +128,7 @@ test("one of another authority, or none, is refused at both ports", async () => 
 test("the peer port takes only the certificate of the node that speaks", async () => {
   const answers = [
     [await hello(own.agent("n2")), 412, /belongs to another cluster/],
-    [await hello(own.agent("alice")), 403, /for no node/],
+    [await hello(own.agent("alice")), 403, /not for a node/],
   ] as const;
   for (const [{ status, body }, expected, reason] of answers) {
     expect([status, body["error"]]).toEqual([expected, expect.stringMatching(reason)]);

@@ -38,7 +38,8 @@ test("it takes its socket back after a kill, and no other node takes it meanwhil
   onTestFinished(() => other.kill());
   expect(await other.exited).toEqual({ code: 1, signal: null });
   expect(other.messages("fatal")).toEqual([
-    `${path} is taken: end what listens there, or choose another --client-listen`,
+    `${path} is in use: stop the process that listens there, ` +
+      `or choose another --client-listen`,
   ]);
   expect(await statusOf("http://localhost/keys/k/")).toBe(200);
   await node.kill();
@@ -50,7 +51,7 @@ test("a missing folder is named as the problem", async () => {
   path = join(path, "client.sock");
   const process = node.start(onSocket());
   await process.exited;
-  expect(process.messages("fatal").join()).toContain("its folder does not exist");
+  expect(process.messages("fatal").join()).toContain("its directory does not exist");
 });
 
 test("a file that is no socket stays", async () => {

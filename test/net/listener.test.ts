@@ -85,7 +85,7 @@ test("all addresses share the connection limit, which counts unfinished handshak
   const plain = await listener.listen({ host, port: 0 });
   const silent = connect(await listener.listen({ host, port: 0 }, tls), host).resume();
   await eventually(() => expect(listener.connectionCount).toBe(1));
-  expect(await exchange(connect(plain, host), GET)).toMatch(/^this node has as many/);
+  expect(await exchange(connect(plain, host), GET)).toMatch(/^this node has reached its/);
   await Promise.all([listener.close(), once(silent, "close")]);
   await expect(once(connect(plain, host), "connect")).rejects.toThrow("ECONNREFUSED");
 });

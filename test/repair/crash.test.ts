@@ -207,6 +207,6 @@ test.each([1, 2])("of %i nodes nobody could help: it is refused, and nothing cha
   start.pump.settle();
   const { result } = start;
   const message = result instanceof StorageError ? result.message : "it starts";
-  expect(message).toMatch(/with \d members no others can make it good/);
+  expect(message).toMatch(/with \d members the others cannot restore them/);
   expect(start.disk.list().map((name) => [name, start.disk.read(name)])).toEqual(before);
 });

@@ -25,7 +25,7 @@ test("after a failure the next try comes, also if the clock is put back meanwhil
   onTestFinished(startBackups(parts, target, { config, log, turns }));
   await vi.advanceTimersByTimeAsync(61_000);
   expect(list).toHaveBeenCalledTimes(1);
-  expect(log.warn).toHaveBeenCalledWith("no backup to there: it is full; the next try is in 300 s");
+  expect(log.warn).toHaveBeenCalledWith("backup to there failed: it is full; retrying in 300 s");
   vi.setSystemTime(Date.now() - 24 * 3_600_000);
   await vi.advanceTimersByTimeAsync(360_000);
   expect(list).toHaveBeenCalledTimes(2);

@@ -58,7 +58,7 @@ test("one of two voters ends, and so does each start after that", () => {
   expect(beyondHelp({ self, opened })).toBe(null);
   beginRecovery({ disk, self, opened }, log);
   expect(() => pump.settle()).toThrow("ended");
-  expect(said).toEqual([expect.stringMatching(/^the data directory was put back .* 2 voters/)]);
+  expect(said).toEqual([expect.stringMatching(/^the data directory was replaced .* 2 voters/)]);
   expect(readIdentity(disk)?.since).toBe(null);
   expect(beyondHelp({ self, opened })).not.toBe(null);
   expect(doubts).toEqual([]);

@@ -39,7 +39,7 @@ test.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s: a stop in good order", 
   signal(name);
   await expect(ended).rejects.toThrow(new Ended("0"));
   expect(stop).toHaveBeenCalledOnce();
-  expect(lines).toEqual([`${name}: finishing what is under way`, "stopped"]);
+  expect(lines).toEqual([`${name}: shutting down gracefully`, "stopped"]);
 });
 
 test.each<[string, () => Promise<Running>]>([
@@ -51,5 +51,5 @@ test.each<[string, () => Promise<Running>]>([
   await vi.advanceTimersByTimeAsync(8_000);
   expect(exit).not.toHaveBeenCalledWith(1);
   await expect(vi.advanceTimersByTimeAsync(2_000)).rejects.toThrow(new Ended("1"));
-  expect(lines.at(-1)).toBe("not all was finished within 9 s: does the disk still answer?");
+  expect(lines.at(-1)).toBe("shutdown did not finish within 9 s: check that the disk responds");
 });

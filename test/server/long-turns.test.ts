@@ -52,7 +52,7 @@ test("the one who held it most is named, in the status and once in the log", asy
   await eventually(() => expect(long.longest).toMatchObject({ by: "a snapshot" }));
   expect(long.longest?.ms).toBeGreaterThanOrEqual(100);
   const [{ during }, line] = must(warn.mock.calls[0], "a warning");
-  expect(line).toMatch(/held for \d+ ms by a snapshot/);
+  expect(line).toMatch(/blocked for \d+ ms by a snapshot/);
   expect(during.map((time) => Math.sign(time.getTime() - midway))).toEqual([-1, 1]);
   turns.begin("a list");
   work(60);
@@ -83,7 +83,9 @@ test("many small pieces at once count when they take half an election timeout", 
   await looks();
   expect(long.longest).toBeNull();
   workOften(ELECTION_MS / 2 / 2 + 3);
-  await eventually(() => expect(long.longest).toMatchObject({ by: "much at once, as a put" }));
+  await eventually(() =>
+    expect(long.longest).toMatchObject({ by: "many tasks at once, such as a put" }),
+  );
 });
 
 test("pieces without names do not add up if the event loop goes on between them", async () => {

@@ -43,7 +43,7 @@ test("requests wait until the node has caught up, and after a while are told why
   expect(gate.catchingUp).not.toBe(null);
   vi.advanceTimersByTime(LONG_MS);
   expect(gate.catchingUp).toBe(null);
-  expect(() => gate.open()).toThrow("waiting for a leader, to know what users may do now");
+  expect(() => gate.open()).toThrow("waiting for a leader, to confirm current permissions");
   catchUp();
   expect(gate.open()).toBe(gate.service);
 });

@@ -41,9 +41,9 @@ test("what becomes of snapshots", () => {
   expect(lines).toEqual([
     "snapshot 30 saved: 512 bytes in 3 ms",
     "snapshot 30 is being sent to n2",
-    "snapshot sent to n2: failed, to be tried again",
+    "snapshot sent to n2: failed, will retry",
     "snapshot 30 received from n2",
-    "snapshot 30 installed: it is the state now",
+    "snapshot 30 installed",
   ]);
 });
 

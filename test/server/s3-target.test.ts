@@ -66,8 +66,8 @@ function multipart(completion: string): Respond {
 test("a server that never responds is an error, so that the next try can come", async () => {
   vi.stubEnv("AWS_MAX_ATTEMPTS", "1");
   const { target } = await serve(() => {}, 200);
-  await expect(target.list()).rejects.toThrow(/timed out|silent/);
-  await expect(target.remove("old")).rejects.toThrow(/timed out|silent/);
+  await expect(target.list()).rejects.toThrow(/timed out|did not respond/);
+  await expect(target.remove("old")).rejects.toThrow(/timed out|did not respond/);
 });
 
 test("so is one that stops in the middle of its response", async () => {

@@ -40,7 +40,7 @@ test("keys that do not fit end the start, and not the node when a token comes", 
     setting("ES256", "own.pub", "other-curve.key"),
   ];
   for (const each of wrong) {
-    await expect(openSignedTokens(each), each).rejects.toThrow(/--auth-token has keys that are of/);
+    await expect(openSignedTokens(each), each).rejects.toThrow(/--auth-token has keys that cannot/);
   }
   expect(await openSignedTokens(setting("ES256", "own.pub"))).not.toBeNull();
 });

@@ -14,15 +14,15 @@ test.each<[Flags, string]>([
   [{ "peer-cert-file": "c" }, "--peer-cert-file needs its key: add --peer-key-file"],
   [{ "peer-key-file": "k" }, "--peer-key-file needs --peer-cert-file"],
   [{ "peer-cert-file": "c", "peer-key-file": "k" }, "add --peer-trusted-ca-file"],
-  [{ ...CLIENTS, "auto-tls": "true" }, "leave out --cert-file"],
-  [{ ...PEERS, "peer-auto-tls": "true" }, "leave out --peer-cert-file"],
+  [{ ...CLIENTS, "auto-tls": "true" }, "omit --cert-file"],
+  [{ ...PEERS, "peer-auto-tls": "true" }, "omit --peer-cert-file"],
   [{ "trusted-ca-file": "a" }, "--trusted-ca-file needs TLS: add --cert-file"],
   [{ ...CLIENTS, "client-cert-auth": "true" }, "--client-cert-auth needs --trusted-ca-file"],
   [{ ...CLIENTS, "client-crl-file": "l" }, "--client-crl-file needs --trusted-ca-file"],
   [{ "peer-crl-file": "l" }, "--peer-crl-file needs --peer-cert-file"],
   [{ "auto-tls": "maybe" }, '--auto-tls cannot be "maybe": use true or false'],
-  [{ "peer-url": "https://a:5001" }, "add --peer-cert-file, or write http://"],
-  [{ ...PEERS, "peer-url": "http://a:5001" }, "write https://, or add --allow-plain"],
+  [{ "peer-url": "https://a:5001" }, "add --peer-cert-file, or use http://"],
+  [{ ...PEERS, "peer-url": "http://a:5001" }, "use https://, or add --allow-plain"],
 ])("%j is refused", (flags, expected) => {
   const made = () => configWith(flags);
   expect(made).toThrow(ConfigError);

@@ -138,7 +138,7 @@ test("a revoked intermediate is refused, whether it is sent or in the bundle", a
 
 test.each([
   [{ "client-cert-allowed-cn": "x,ann" }, "has no allowed common name"],
-  [{ "client-cert-allowed-hostname": "ann.example" }, "is for no allowed host"],
+  [{ "client-cert-allowed-hostname": "ann.example" }, "is not valid for any allowed host"],
 ])("%j admits only those names", async (flags, refusal) => {
   const { ask } = await clientPortWith(flags);
   expect(await ask(ann)).toBe("ann");

@@ -240,7 +240,7 @@ export class SimNode {
   private noteStart({ raft, notes }: Repaired<KvResult>["opened"]): void {
     const { sometimes } = this.deps;
     if (raft.core.snapshot !== null) sometimes?.saw("a node began with a snapshot");
-    if (notes.some((note) => note.includes("ended in an append that never finished"))) {
+    if (notes.some((note) => note.includes("ended in an incomplete append"))) {
       sometimes?.saw("a start cut off a torn append");
     }
   }

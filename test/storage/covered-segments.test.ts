@@ -66,5 +66,5 @@ test("the log does not begin with an append that may be unfinished", () => {
   rig.pump.settle();
   const { saved, notes } = openRig(rig.disk).storage;
   expect(places(saved.entries)).toBe("4@1");
-  expect(notes).toEqual([expect.stringContaining("an append that never finished")]);
+  expect(notes).toEqual([expect.stringContaining("an incomplete append")]);
 });

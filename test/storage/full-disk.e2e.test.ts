@@ -47,9 +47,7 @@ describe.skipIf(!canMount())("a disk of 1 MiB, which only root can mount", () =>
     });
     await eventually(() => expect(waiting.length).toBeGreaterThan(0));
     expect(isDone).toBe(false);
-    expect(waiting[0]).toMatch(
-      /^cannot append to log before there is space on the disk: free some/,
-    );
+    expect(waiting[0]).toMatch(/^cannot append to log until there is space on the disk: free some/);
     small.clear();
     await eventually(() => expect(isDone).toBe(true));
     expect(disk.read("log")).toEqual(bytes(240 * KIB));

@@ -206,7 +206,7 @@ describe("what others do to the directory of an open disk", () => {
     let calls = 0;
     disk.append("log", [text("lost")], () => calls++);
     await expect.poll(() => told.length + calls).toBe(1);
-    expect(told).toEqual([expect.stringMatching(/^cannot append to log: .* while in use: see /)]);
+    expect(told).toEqual([expect.stringMatching(/^cannot append to log: .* while in use: check /)]);
   });
 
   test("a new file in a directory that has taken its place is not durable", async () => {
@@ -223,7 +223,7 @@ describe("what others do to the directory of an open disk", () => {
   ])("without any write, it is noticed that %s is gone", async (_what, remove) => {
     remove();
     await expect.poll(() => told).toHaveLength(1);
-    expect(told[0]).toMatch(/^cannot go on in .*\.sock was removed or moved while in use/);
+    expect(told[0]).toMatch(/^cannot continue in .*\.sock was removed or moved while in use/);
   });
 
   test("moved away and back again, it is as good as before", async () => {
@@ -364,7 +364,7 @@ test.skipIf(!canMount())("a full disk stops the writer with one clear line", asy
     const run = spawnSync(process.execPath, [writer, join(small, "n1")], { encoding: "utf8" });
     expect(run.status).toBe(1);
     expect(run.stderr).toMatch(
-      /^cannot append to \S+: the disk is full; make room, then start again \(ENOSPC\)\n$/,
+      /^cannot append to \S+: the disk is full; free some space, then start again \(ENOSPC\)\n$/,
     );
     const acknowledged = Number(run.stdout.trim().split("\n").at(-1));
     // With more room, all that was acknowledged is there.

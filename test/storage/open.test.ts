@@ -111,7 +111,7 @@ test("a snapshot without a log is refused: term and vote are lost", () => {
       else if (isDamaged) damage(rig, name);
     }
     expect(() => openRig(rig.disk)).toThrow(
-      "snapshot-0000000000000006-1.snap is there, but the log is missing, and with it the term " +
+      "snapshot-0000000000000006-1.snap exists, but the log is missing, and with it the term " +
         "and the vote",
     );
   }
@@ -203,7 +203,7 @@ test("segments whose removal a crash has undone are removed again", () => {
   expect(next.disk.list()).toEqual(rig.disk.list().filter((name) => name !== segmentName(1)));
 });
 
-describe("an append that never finished", () => {
+describe("an incomplete append", () => {
   test("is cut off, and the log goes on in a new segment", () => {
     const rig = usual();
     const whole = rig.disk.read(segmentName(2));
@@ -212,8 +212,8 @@ describe("an append that never finished", () => {
     rig.disk.corrupt(segmentName(2), torn);
     const next = openRig(rig.disk);
     expect(next.storage.notes).toEqual([
-      `${segmentName(2)} ended in an append that never finished, so never acknowledged: ` +
-        "its 1024 bytes are cut off",
+      `${segmentName(2)} ended in an incomplete append, which was never acknowledged: ` +
+        "its 1024 bytes were truncated",
     ]);
     writeNow(next, { entries: entries(9, 9, 1) });
     expect(next.disk.read(segmentName(2))).toEqual(whole);

@@ -64,7 +64,7 @@ test.each<[string, readonly (readonly Partial<Batch>[])[], string]>([
   [
     "an entry is from before a snapshot",
     [[FIRST, { reset: position(9, 2) }, { entries: entries(9, 9, 3) }]],
-    "byte 1024: entry 9 of term 3 is in a snapshot already",
+    "byte 1024: entry 9 of term 3 is already in a snapshot",
   ],
   [
     "a segment has no position",

@@ -103,7 +103,7 @@ describe("damage is found", () => {
     const name = nameOf();
     rig.disk.corrupt(name, null);
     round();
-    expect(found).toEqual([{ of, name, what: "the file is gone" }]);
+    expect(found).toEqual([{ of, name, what: "the file is missing" }]);
   });
 
   test("where a segment is shorter than it was, by a whole batch", () => {

@@ -266,7 +266,7 @@ describe("nobody knows (sent: true)", () => {
   test("there was no answer in time", async () => {
     const server = await lab.hung();
     const error = await failure(connected(server.url).calls.forward(n2, put, 50));
-    expect(error).toMatchObject({ sent: true, message: "n2: no answer within 50 ms" });
+    expect(error).toMatchObject({ sent: true, message: "n2: no response within 50 ms" });
   });
 
   test.each([

@@ -130,7 +130,7 @@ describe("bodies", () => {
     const wire = await new Wire(server).head("/raft/v1/other", headers).answered();
     expect(wire.status).toBe(404);
     expect(wire.answer).toContain('{"code":"ROUTE_NOT_FOUND"');
-    expect(wire.answer).toContain("clients use that of --client-listen");
+    expect(wire.answer).toContain("clients must use the port of --client-listen");
     const get = new Wire(server);
     get.socket.write(`GET ${path} HTTP/1.1\r\nhost: n2\r\n${identity.join("\r\n")}\r\n\r\n`);
     expect((await get.answered()).status).toBe(404);

@@ -184,7 +184,7 @@ describe("the transport", () => {
     transport.setPeers(new Map([[n2, server.url]]));
     transport.send(n2, [appendOf(1, [])]);
     await until(() => onRefused.mock.calls.length === 1, "refused");
-    expect(onRefused.mock.calls[0]?.[2]).toBe(`n2 at ${server.url} is named n2 too`);
+    expect(onRefused.mock.calls[0]?.[2]).toBe(`n2 at ${server.url} is also named n2`);
   });
 
   test("lets no peer write into its log what it likes", async () => {

@@ -3,29 +3,29 @@ import { z } from "zod";
 import { component } from "./parts.ts";
 
 const count = z.int().nonnegative();
-const atLeader = "known to the leader alone, and null elsewhere";
+const atLeader = "reported only by the leader, and null on other nodes";
 
-export const member = component("Member", "A member, as the node that answers knows it.", {
+export const member = component("Member", "A member, as seen by the responding node.", {
   name: z.string(),
   role: z
     .enum(["voter", "learner", "leaving"])
-    .describe("leaving: a voter that is no member when the change is through"),
-  outgoing: z.boolean().describe("it votes with those before, until the change is through"),
+    .describe("leaving: a voter that is removed when the current change completes"),
+  outgoing: z.boolean().describe("it votes in the old configuration until the change completes"),
   joining: z.boolean().describe("it becomes a voter when it has caught up"),
-  peer_url: z.string().describe("where the other nodes reach it"),
+  peer_url: z.string().describe("the URL at which other nodes reach it"),
   client_url: z
     .string()
     .nullable()
-    .describe("as it says itself; null where it has not been heard yet"),
+    .describe("as advertised by the member; null before the first contact"),
   incarnation: z
     .string()
     .describe(
-      "of its data directory; empty: of whichever was heard first, or only operators see it",
+      "identifies its data directory; empty: set at first contact, or visible only to operators",
     ),
-  since: count.describe("which entry has made it a member; 0: a founder"),
-  matched: count.nullable().describe(`how far it has the log; ${atLeader}`),
-  lag: count.nullable().describe(`how many entries it lacks; ${atLeader}`),
-  last_contact_ms: count.nullable().describe(`when it was heard; ${atLeader}`),
+  since: count.describe("the index of the log entry that added it; 0: a founding member"),
+  matched: count.nullable().describe(`the last log index replicated to it; ${atLeader}`),
+  lag: count.nullable().describe(`how many entries it is behind; ${atLeader}`),
+  last_contact_ms: count.nullable().describe(`the time since the last contact; ${atLeader}`),
   keeps_up: z
     .boolean()
     .nullable()
@@ -33,25 +33,25 @@ export const member = component("Member", "A member, as the node that answers kn
   in_doubt: z
     .boolean()
     .nullable()
-    .describe(`it has lost something, and does not count; ${atLeader}`),
+    .describe(`it is recovering lost data and does not count toward a quorum; ${atLeader}`),
 });
 
-export const members = component("Members", "The members, in the order of their names.", {
+export const members = component("Members", "The members, sorted by name.", {
   members: z.array(member),
 });
 
-export const cluster = component("Cluster", "The cluster, as the node that answers knows it.", {
+export const cluster = component("Cluster", "The cluster, as seen by the responding node.", {
   cluster_id: z.string(),
-  founding_id: z.string().optional().describe("the id that nodes use, if it differs"),
+  founding_id: z.string().optional().describe("the id that nodes use internally, if it differs"),
   leader: z.string().nullable(),
   term: count,
-  configuration_index: count.describe("which entry brought these members"),
-  committed: count.describe("up to which entry the log is committed"),
-  changing: z.boolean().describe("a change of the members is under way"),
+  configuration_index: count.describe("the index of the log entry with this membership"),
+  committed: count.describe("the index of the last committed log entry"),
+  changing: z.boolean().describe("a membership change is in progress"),
   members: z.array(member),
 });
 
-export const leader = component("Leader", "Who leads, and where clients find it, where known.", {
+export const leader = component("Leader", "The leader and its client URL, if known.", {
   leader: z.string(),
   client_url: z.string().nullable(),
   term: count,

@@ -138,7 +138,7 @@ export function component<const Shape extends z.core.$ZodLooseShape>(
 export function json(
   schema: z.ZodType,
   headers: readonly ResponseHeader[] = [],
-  description = "it is done",
+  description = "success",
 ): Success {
   return { description, headers, content: { "application/json": schema } };
 }
@@ -146,7 +146,7 @@ export function json(
 /** A stream of events. */
 export function events(text: z.ZodType): Success {
   return {
-    description: "events, for as long as the client stays",
+    description: "a stream of events, until the client disconnects",
     headers: STREAM,
     content: { "text/event-stream": text },
   };
@@ -154,7 +154,7 @@ export function events(text: z.ZodType): Success {
 
 /** The response 304, which has no body. */
 export function notModified(headers: readonly ResponseHeader[]): Success {
-  const description = "the client has it already, or nothing has changed in the time to wait";
+  const description = "the client's copy is current, or nothing changed during the wait";
   return { description, headers, content: {} };
 }
 

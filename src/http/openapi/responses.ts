@@ -8,8 +8,8 @@ import { component } from "./parts.ts";
 const revision = z
   .int()
   .nonnegative()
-  .describe("of the store: one more with each write that changes something");
-const encoding = z.enum(["utf8", "base64"]).describe("base64 where the bytes are no text");
+  .describe("the store's revision, which increases by one with each write that changes data");
+const encoding = z.enum(["utf8", "base64"]).describe("base64 if the bytes are not valid text");
 const metadata = {
   version: z.int().min(1).describe("1 when the key is created, then 2, 3, …"),
   create_revision: revision,
@@ -17,10 +17,10 @@ const metadata = {
 };
 const leaseId = z
   .union([z.int().min(1), z.string()])
-  .describe("the id of a lease; a text from 2^53 on, as programs round such numbers");
+  .describe("the id of a lease; a string from 2^53 on, because JSON parsers round such numbers");
 const expiry = {
   lease: leaseId.optional(),
-  ttl_ms: z.int().nonnegative().optional().describe("for how long it still lives"),
+  ttl_ms: z.int().nonnegative().optional().describe("the remaining TTL"),
 };
 const named = {
   key: z.string(),
@@ -29,17 +29,19 @@ const named = {
 
 export const simpleValue = component(
   "SimpleValue",
-  "A value and nothing else; the headers say the rest.",
+  "A value only; its metadata is in the headers.",
   { value: z.string() },
 );
 
-export const keyValue = component(
-  "KeyValue",
-  "A key with its value, and all that is known of it.",
-  { ...named, value: z.string(), encoding, ...metadata, ...expiry },
-);
+export const keyValue = component("KeyValue", "A key with its value and metadata.", {
+  ...named,
+  value: z.string(),
+  encoding,
+  ...metadata,
+  ...expiry,
+});
 
-const keyItem = component("KeyItem", "A key of a list; keys_only leaves its value out.", {
+const keyItem = component("KeyItem", "A key in a list; keys_only omits its value.", {
   ...named,
   value: z.string().optional(),
   encoding: encoding.optional(),
@@ -49,38 +51,34 @@ const keyItem = component("KeyItem", "A key of a list; keys_only leaves its valu
 
 export const putResult = component(
   "PutResult",
-  "What the key is now, and with prev what it was: null where it is new.",
+  "The key after the write. With prev, also its previous state: null if it is new.",
   { key: z.string(), ...metadata, ...expiry, prev: keyValue.nullable().optional() },
 );
 
-const deleted = z.int().nonnegative().describe("how many keys are gone");
+const deleted = z.int().nonnegative().describe("the number of deleted keys");
 
-export const deleteResult = component("DeleteResult", "What is gone, and at which revision.", {
+export const deleteResult = component("DeleteResult", "The result of a delete, and its revision.", {
   deleted,
   revision,
   prev: keyValue.nullable().optional(),
 });
 
-export const counter = component("Counter", "A counter after it has counted.", {
+export const counter = component("Counter", "A counter after the increment.", {
   value: z.int(),
   ...metadata,
 });
 
-export const list = component("List", "Keys in bytewise order, as they were at one revision.", {
+export const list = component("List", "Keys in bytewise order, at one revision.", {
   items: z.array(keyItem),
   prefixes: z.array(
     z.union([z.string(), z.strictObject({ key: z.string(), encoding: z.literal("base64") })]),
   ),
-  cursor: z.string().nullable().describe("for the next page; null: this is the last one"),
+  cursor: z.string().nullable().describe("the cursor for the next page; null on the last page"),
   revision,
-  count: z
-    .int()
-    .nonnegative()
-    .nullable()
-    .describe("null where there are more pages: ask with count_only"),
+  count: z.int().nonnegative().nullable().describe("null if there are more pages: use count_only"),
 });
 
-export const batch = component("Batch", "Keys in the order of the request; null: not there.", {
+export const batch = component("Batch", "Keys in request order; null if a key does not exist.", {
   items: z.array(keyValue.nullable()),
   revision,
 });
@@ -96,7 +94,7 @@ const operationResult = z
         .strictObject({
           items: z.array(keyItem),
           count: z.int().nonnegative(),
-          more: z.boolean().describe("there are more than these items"),
+          more: z.boolean().describe("there are more items than were returned"),
         })
         .meta({ id: "GetOutcome" }),
     }),
@@ -107,97 +105,89 @@ const operationResult = z
     }),
     z.strictObject({ increment: counter }),
   ])
-  .meta({ id: "OperationResult", description: "What became of one operation." });
+  .meta({ id: "OperationResult", description: "The result of one operation." });
 
 export const txnResult = component(
   "TxnResult",
-  "Which list was done, and what became of each in it.",
+  "Which branch ran, and the result of each operation.",
   { succeeded: z.boolean(), revision, results: z.array(operationResult) },
 );
 
 const leaseFields = {
   id: leaseId,
-  ttl_ms: z.int().describe("for how long it was granted"),
-  deadline_ms: z.int().nonnegative().describe("in how many ms it ends"),
+  ttl_ms: z.int().describe("the granted TTL"),
+  deadline_ms: z.int().nonnegative().describe("the milliseconds until it expires"),
 };
 
 export const lease = component(
   "Lease",
-  "A lease: its keys live as long as it is renewed.",
+  "A lease: its keys exist as long as it is renewed.",
   leaseFields,
 );
 
-const cursor = z.string().nullable().describe("for the next page; null: this is the last one");
+const cursor = z
+  .string()
+  .nullable()
+  .describe("the cursor for the next page; null on the last page");
 
-export const leaseList = component("LeaseList", "Leases in the order of their ids.", {
+export const leaseList = component("LeaseList", "Leases, sorted by id.", {
   items: z.array(lease),
   cursor,
 });
 
-export const leaseWithKeys = component(
-  "LeaseWithKeys",
-  "A lease, and its keys where they are asked for.",
-  {
-    ...leaseFields,
-    keys: z
-      .array(
-        z.union([
-          z.string(),
-          z.strictObject({ key: z.string(), key_encoding: z.literal("base64") }),
-        ]),
-      )
-      .optional(),
-    cursor: z
-      .string()
-      .nullable()
-      .optional()
-      .describe("beside the keys: for those that come next; null: these were the last"),
-  },
-);
+export const leaseWithKeys = component("LeaseWithKeys", "A lease, and its keys if requested.", {
+  ...leaseFields,
+  keys: z
+    .array(
+      z.union([z.string(), z.strictObject({ key: z.string(), key_encoding: z.literal("base64") })]),
+    )
+    .optional(),
+  cursor: z
+    .string()
+    .nullable()
+    .optional()
+    .describe("with keys: the cursor for the next page; null on the last page"),
+});
 
-export const lock = component("Lock", "A lock that is held, with its fencing token.", {
+export const lock = component("Lock", "A held lock, with its fencing token.", {
   token: z.int().min(1).describe("greater than that of any earlier holder"),
   owner: z.string(),
-  key: z.string().describe("to compare in the transactions that it guards"),
+  key: z.string().describe("a compare for the transactions that the lock guards"),
 });
 
-export const lockState = component("LockState", "Who holds a lock, and how many wait for it.", {
+export const lockState = component("LockState", "A lock's holder and number of waiters.", {
   name: z.string(),
   holder: lock.nullable(),
-  waiting: z.int().nonnegative().describe("how many wait for it"),
+  waiting: z.int().nonnegative().describe("the number of waiters"),
 });
 
-export const lockList = component("LockList", "Locks that somebody holds or waits for.", {
+export const lockList = component("LockList", "Locks that have a holder or waiters.", {
   items: z.array(lockState),
   cursor,
 });
 
-export const released = component("Released", "Whether the lock was held under this token.", {
-  released: z.boolean().describe("false: it was not held so"),
+export const released = component("Released", "Whether the lock was held with this token.", {
+  released: z.boolean().describe("false: it was not held with this token"),
 });
 
-export const compacted = component("Compacted", "What is left of the history.", {
+export const compacted = component("Compacted", "The result of a compaction.", {
   compact_revision: z.int().describe("the oldest revision that can be read"),
   revision,
 });
 
-export const savedSnapshot = component("SavedSnapshot", "A snapshot on the disk of the node.", {
-  index: z.int().min(1).describe("up to which entry of the log it reaches"),
-  bytes: z.int().min(1).describe("how long its file is"),
+export const savedSnapshot = component("SavedSnapshot", "A snapshot on the node's disk.", {
+  index: z.int().min(1).describe("the index of the last log entry that it includes"),
+  bytes: z.int().min(1).describe("the size of its file"),
 });
 
-export const contentHash = component(
-  "ContentHash",
-  "A number for all that is there at a revision.",
-  {
-    revision,
-    hash: z
-      .string()
-      .regex(/^[0-9a-f]{64}$/)
-      .describe("the same on every node that has the same keys at this revision"),
-    compact_revision: z.int().nonnegative().describe("the oldest that can be read"),
-  },
-);
+export const contentHash = component("ContentHash", "A hash of the keyspace at a revision.", {
+  revision,
+  hash: z
+    .string()
+    .regex(/^[0-9a-f]{64}$/)
+    .describe("the same on every node that has the same keys at this revision"),
+  compact_revision: z.int().nonnegative().describe("the oldest revision that can be read"),
+});
 
 /** The data of events of a watch, but for errors. */
 export const watchEvent = z
@@ -207,12 +197,12 @@ export const watchEvent = z
       value: z.string(),
       encoding,
       ...metadata,
-      prev: z.unknown().optional().describe("with prev=true: what the key was"),
+      prev: z.unknown().optional().describe("with prev=true: the previous state of the key"),
     }),
     z.strictObject({ ...named, mod_revision: revision, prev: z.unknown().optional() }),
     z.strictObject({ revision }),
   ])
   .meta({
     id: "WatchEvent",
-    description: "The data of a put; of a delete or expire; of progress.",
+    description: "The data of a put, delete, expire or progress event.",
   });

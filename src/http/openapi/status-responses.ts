@@ -6,14 +6,14 @@ import { component } from "./parts.ts";
 /** All codes, in the order of their statuses. */
 const CODES = Object.keys(STATUS_CODES) as [Code, ...Code[]];
 
-export const errorBody = component("Error", "What went wrong, and what that means for a write.", {
+export const errorBody = component("Error", "An error, and its outcome for a write.", {
   code: z.enum(CODES),
-  error: z.string().describe("one clear sentence, for people"),
+  error: z.string().describe("a human-readable description"),
   retryable: z.boolean().describe("whether the same request may succeed later"),
   outcome: z
     .enum(["not_applied", "unknown"])
-    .describe("not_applied: certainly nothing was changed; unknown: nobody knows"),
-  leader: z.string().nullable().describe("the name of the leader, where known"),
+    .describe("not_applied: nothing was changed; unknown: the write may or may not be applied"),
+  leader: z.string().nullable().describe("the name of the leader, if known"),
   term: z.int().nonnegative(),
   request_id: z.string(),
   details: z.record(z.string(), z.union([z.string(), z.number(), z.boolean(), z.null()])),
@@ -26,11 +26,11 @@ export function errorOf(codes: readonly Code[]) {
 
 const count = z.int().nonnegative();
 
-export const status = component("Status", "How the node is doing.", {
+export const status = component("Status", "The status of the node.", {
   name: z.string(),
   client_url: z.string(),
   version: z.string(),
-  role: z.string().describe("leader, follower, candidate and the like"),
+  role: z.string().describe("the Raft role, such as leader, follower or candidate"),
   term: count,
   leader: z.string().nullable(),
   leader_url: z.string().nullable(),
@@ -43,14 +43,14 @@ export const status = component("Status", "How the node is doing.", {
   key_bytes: count,
   history_bytes: count,
   space: z.strictObject({
-    used: count.describe("by keys, history, leases and idempotency keys"),
-    quota: count.nullable().describe("there may be; null: not told yet"),
+    used: count.describe("used by keys, history, leases and idempotency keys"),
+    quota: count.nullable().describe("the quota; null if not yet known"),
     disk_low: z.boolean().describe("the disk of a member is nearly full"),
   }),
   digest: z.strictObject({
-    commands: count.describe("how many of them have made the state"),
-    chain: z.string().describe("a hash of all of them and their results"),
-    agreed: count.nullable().describe("how many a majority has confirmed"),
+    commands: count.describe("the number of commands applied to the state"),
+    chain: z.string().describe("a hash of all commands and their results"),
+    agreed: count.nullable().describe("the number of commands that a majority has confirmed"),
   }),
   log: z.strictObject({
     first: count,
@@ -67,14 +67,14 @@ export const status = component("Status", "How the node is doing.", {
   quarantined: z.boolean().describe("its state differed from the majority's"),
   loop_delay_ms: z.strictObject({ p50: count, p99: count, max: count }),
   long_turn: z
-    .strictObject({ ms: count, by: z.string().describe("what took most of it") })
+    .strictObject({ ms: count, by: z.string().describe("the work that took most of that time") })
     .nullable()
-    .describe("the longest work in one piece for 5 minutes, if over 50 ms"),
+    .describe("the longest event-loop block in the last 5 minutes, if over 50 ms"),
   ready: z.boolean(),
 });
 
 export const version = component("Version", "The versions of Quorate and of its etcd API.", {
-  version: z.string().describe("of Quorate"),
+  version: z.string().describe("the Quorate version"),
   api: z.literal("v1"),
   etcdserver: z.string(),
   etcdcluster: z.string(),

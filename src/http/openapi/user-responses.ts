@@ -6,21 +6,25 @@ import { component } from "./parts.ts";
 const name = z.string().min(1).max(256);
 const encoding = z.literal("base64").optional();
 
-export const permission = component("Permission", "A right to one key, a prefix, or a range.", {
-  right: z.enum(RIGHTS),
-  key: z.string().optional().describe("this key alone"),
-  prefix: z.string().optional().describe("all keys that begin so; empty: all keys"),
-  start: z.string().optional().describe("all keys from this one on"),
-  end: z.string().optional().describe("with start: the first key that is not meant"),
-  key_encoding: encoding.describe("where a key is no text"),
-});
+export const permission = component(
+  "Permission",
+  "A permission for one key, a prefix, or a range.",
+  {
+    right: z.enum(RIGHTS),
+    key: z.string().optional().describe("a single key"),
+    prefix: z.string().optional().describe("all keys with this prefix; empty: all keys"),
+    start: z.string().optional().describe("the start of a range (inclusive)"),
+    end: z.string().optional().describe("with start: the end of the range (exclusive)"),
+    key_encoding: encoding.describe("for keys that are not valid text"),
+  },
+);
 
-export const rolePut = component("RolePut", "What the users of a role may do; all of it.", {
+export const rolePut = component("RolePut", "The complete set of a role's permissions.", {
   permissions: z.array(permission).max(1_000).default([]),
   operator: z
     .boolean()
     .default(false)
-    .describe("they may change members and leadership, compact, and save snapshots"),
+    .describe("allows changing members and leadership, compacting, and saving snapshots"),
 });
 
 export const rolePatch = component("RolePatch", "Exactly one of grant and revoke.", {
@@ -32,15 +36,19 @@ export const rolePatch = component("RolePatch", "Exactly one of grant and revoke
     .describe("the key, prefix or range of the permission to remove"),
 });
 
-export const role = component("Role", "What the users of a role may do.", {
+export const role = component("Role", "A role and its permissions.", {
   name,
   permissions: z.array(permission),
   operator: z.boolean(),
 });
-export const roles = component("Roles", "In the order of their names.", { roles: z.array(role) });
+export const roles = component("Roles", "Roles, sorted by name.", { roles: z.array(role) });
 
-export const userPut = component("UserPut", "What is left out stays as it is.", {
-  password: z.string().min(1).optional().describe("none: the user has a certificate or a token"),
+export const userPut = component("UserPut", "Omitted fields are unchanged.", {
+  password: z
+    .string()
+    .min(1)
+    .optional()
+    .describe("without one, the user authenticates with a certificate or a token"),
   roles: z.array(name).max(1_000).optional(),
 });
 
@@ -49,28 +57,28 @@ export const userPatch = component("UserPatch", "Exactly one of grant and revoke
   revoke: name.optional().describe("the role to remove"),
 });
 
-export const user = component("User", "A user. The role root may do everything.", {
+export const user = component("User", "A user. The role root has all permissions.", {
   name,
   roles: z.array(name),
-  password: z.boolean().describe("whether the user has one"),
+  password: z.boolean().describe("whether the user has a password"),
 });
-export const users = component("Users", "In the order of their names.", { users: z.array(user) });
+export const users = component("Users", "Users, sorted by name.", { users: z.array(user) });
 
 const tokenView = {
-  id: z.string().describe("to revoke it by"),
+  id: z.string().describe("the id by which to revoke it"),
   user: name,
   purpose: z.string(),
   expires_in_ms: z.int().nonnegative(),
 };
-export const newToken = component("NewToken", "A token. Nobody can read it again.", {
+export const newToken = component("NewToken", "A new token. Its secret is returned only once.", {
   ...tokenView,
   token: z.string(),
 });
-export const tokens = component("Tokens", "Tokens that programs have; not those of passwords.", {
-  tokens: z.array(component("Token", "A token, without what proves it.", tokenView)),
+export const tokens = component("Tokens", "API tokens, excluding those from password sign-ins.", {
+  tokens: z.array(component("Token", "A token, without its secret.", tokenView)),
 });
 
-export const auth = component("Auth", "Whether clients must be users, and who this one is.", {
+export const auth = component("Auth", "Whether authentication is enabled, and the current user.", {
   enabled: z.boolean(),
   user: name.nullable(),
 });

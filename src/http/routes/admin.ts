@@ -22,10 +22,10 @@ export const adminRoutes = [
     methods: ["post"],
     path: "/v1/admin/compact",
     tag: "administration",
-    summary: "Forget what was before a revision",
+    summary: "Compact history",
     query: anyParams,
-    body: component("CompactRequest", "How much of the history to forget.", {
-      revision: z.int().min(1).describe("the oldest that is to be readable after it"),
+    body: component("CompactRequest", "The revision to compact to.", {
+      revision: z.int().min(1).describe("the oldest revision that stays readable"),
     }),
     successes: { 200: json(compacted) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "REVISION_IN_FUTURE", "REVISION_COMPACTED"],
@@ -42,14 +42,15 @@ export const adminRoutes = [
     methods: ["get"],
     path: "/v1/admin/backup",
     tag: "administration",
-    summary: "Copy the whole state, as it is at one revision",
+    summary: "Download a backup",
     description:
-      "Bytes with checksums, which end with one over all of them: what ends without it is not " +
-      "whole. `quorate backup` checks them, and `quorate restore` makes a new cluster of them.",
+      "The whole state at one revision, with checksums. A download without the final checksum " +
+      "is incomplete. `quorate backup` verifies a backup, and `quorate restore` creates a new " +
+      "cluster from it.",
     query: readParams,
     successes: {
       200: {
-        description: "a snapshot, until its end",
+        description: "a snapshot, as a stream",
         headers: [...READ_ANSWER, "Quorate-Revision", "Content-Disposition"],
         content: {
           "application/octet-stream": z.string().describe("the bytes of a snapshot"),
@@ -85,10 +86,10 @@ export const adminRoutes = [
     methods: ["get"],
     path: "/v1/admin/hash",
     tag: "administration",
-    summary: "One number for all that is there at a revision",
+    summary: "Hash the keyspace",
     description:
-      "To compare nodes by: ask one, then the others with the revision that it has answered. " +
-      "About a second for 200 MB; give it more time where there is more.",
+      "To compare nodes, request the hash from one, then from the others at the revision that " +
+      "it returned. Hashing takes about a second per 200 MB; raise the timeout for more data.",
     query: { ...readParams, revision: wholeNumber().optional() },
     successes: { 200: json(contentHash, READ_ANSWER) },
     errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
@@ -107,10 +108,11 @@ export const adminRoutes = [
     methods: ["post"],
     path: "/v1/admin/snapshot",
     tag: "administration",
-    summary: "Write a snapshot to the disk of this very node",
+    summary: "Save a snapshot on this node",
     description:
-      "It has all that is applied on this node when it is asked for. Nodes do that by " +
-      "themselves; by hand it shortens the next start. The default timeout is 60 seconds.",
+      "The snapshot includes everything that this node had applied at the time of the request. " +
+      "Nodes save snapshots automatically; a manual one shortens the next start. The default " +
+      "timeout is 60 seconds.",
     timeoutMs: TIMEOUT_MAX_MS,
     query: anyParams,
     headers: ["Request-Id", "Quorate-Timeout-Ms"],

@@ -35,27 +35,27 @@ const CHANGES_MAX = 64;
 const name = z
   .string()
   .regex(PATTERNS.member, `use ${MEMBER_RULE}`)
-  .describe(`of a member: ${MEMBER_RULE}`);
-const peerUrl = z.string().describe("where the other nodes reach it: a URL without a path");
+  .describe(`the member name: ${MEMBER_RULE}`);
+const peerUrl = z.string().describe("the URL at which other nodes reach it, without a path");
 
-const memberBody = component("NewMember", "A member to be.", {
+const memberBody = component("NewMember", "A member to add.", {
   name,
   peer_url: peerUrl,
   role: z
     .enum(["voter", "learner"])
     .optional()
-    .describe("voter, the default: it is a learner until it has caught up"),
+    .describe("voter (default): it is a learner until it has caught up"),
   incarnation: z
     .string()
     .regex(PATTERNS.incarnation, `use ${MEMBER_RULE}`)
     .optional()
-    .describe("of its data directory; otherwise whichever joins first"),
+    .describe("identifies its data directory; by default, that of the first node to join"),
 });
 
 const names = z.array(name).default([]);
 const changesBody = component(
   "MemberChanges",
-  "All of it in one step, or nothing; 1 to 64 changes, each of another member.",
+  "An atomic set of 1 to 64 changes, each for a different member.",
   {
     add: z.array(memberBody).default([]),
     promote: names.describe("learners that become voters"),
@@ -64,7 +64,7 @@ const changesBody = component(
     move: z
       .array(z.strictObject({ name, peer_url: peerUrl }))
       .default([])
-      .describe("members with other peer URLs"),
+      .describe("members with new peer URLs"),
   },
 );
 
@@ -77,7 +77,8 @@ const CHANGE_ERRORS: readonly Code[] = [
   "CONFIG_CHANGE_IN_PROGRESS",
   "UNSAFE_CHANGE",
 ];
-const AT_LEADER = "How far each member is, only the leader knows: ask it, or these are null.";
+const AT_LEADER =
+  "Only the leader reports replication progress; on other nodes these fields are null.";
 const shown = { methods: ["get"], tag: "the cluster", query: {}, headers: NODE_REQUEST } as const;
 const changed = { tag: "the cluster", query: anyParams, headers: CHANGE_REQUEST } as const;
 const NAMED_ERRORS: readonly Code[] = [...CHANGE_ERRORS, "MEMBER_NOT_FOUND", "ROUTE_NOT_FOUND"];
@@ -87,7 +88,7 @@ export const clusterRoutes = [
     ...shown,
     id: "getCluster",
     path: "/v1/cluster",
-    summary: "Show the cluster",
+    summary: "Get the cluster",
     description: AT_LEADER,
     successes: { 200: json(cluster) },
     errors: SHOW_ERRORS,
@@ -98,7 +99,7 @@ export const clusterRoutes = [
     ...shown,
     id: "getMembers",
     path: MEMBERS,
-    summary: "Show all members",
+    summary: "List members",
     description: AT_LEADER,
     successes: { 200: json(members) },
     errors: SHOW_ERRORS,
@@ -112,12 +113,13 @@ export const clusterRoutes = [
     path: MEMBERS,
     summary: "Add a member",
     description:
-      "It is a learner, which gets the log and decides nothing; a voter becomes one by itself, " +
-      "when it has caught up. Nodes that are started with --join ask for this themselves.",
+      "The member starts as a learner, which receives the log but does not vote. One added as " +
+      "a voter is promoted when it has caught up. Nodes started with --join send this request " +
+      "themselves.",
     body: memberBody,
     successes: {
-      200: json(cluster, [], "it was so already"),
-      201: json(cluster, ["Location"], "it is a member"),
+      200: json(cluster, [], "the member already exists"),
+      201: json(cluster, ["Location"], "the member was added"),
     },
     errors: [...CHANGE_ERRORS, "MEMBER_EXISTS"],
     example: {
@@ -136,10 +138,10 @@ export const clusterRoutes = [
     id: "changeMembers",
     methods: ["patch"],
     path: MEMBERS,
-    summary: "Make several changes in one step",
+    summary: "Change several members atomically",
     description:
-      'All of them or none. To replace a member: {"promote":["n4"],"remove":["n1"]}, when n4 ' +
-      "is a learner that keeps up.",
+      "Either all changes are applied or none. To replace a member, send " +
+      '{"promote":["n4"],"remove":["n1"]} once the learner n4 has caught up.',
     body: changesBody,
     successes: { 200: json(cluster) },
     errors: [...CHANGE_ERRORS, "MEMBER_EXISTS", "MEMBER_NOT_FOUND"],
@@ -153,7 +155,7 @@ export const clusterRoutes = [
     ...shown,
     id: "getMember",
     path: `${MEMBERS}/{member}`,
-    summary: "Show a member",
+    summary: "Get a member",
     description: AT_LEADER,
     successes: { 200: json(member) },
     errors: [...SHOW_ERRORS, "MEMBER_NOT_FOUND", "ROUTE_NOT_FOUND"],
@@ -162,7 +164,7 @@ export const clusterRoutes = [
       const wanted = nameIn(context.path);
       const found = membersOf(context).find((one) => one.name === wanted);
       if (found !== undefined) return jsonAnswer(found);
-      throw new ServiceError("MEMBER_NOT_FOUND", `${wanted} is no member`);
+      throw new ServiceError("MEMBER_NOT_FOUND", `${wanted} is not a member`);
     },
   }),
   route({
@@ -171,7 +173,8 @@ export const clusterRoutes = [
     methods: ["delete"],
     path: `${MEMBERS}/{member}`,
     summary: "Remove a member",
-    description: "It answers no client any more. Its name can be used again, its data cannot.",
+    description:
+      "The member stops serving clients. Its name can be reused, but its data directory cannot.",
     successes: { 200: json(cluster) },
     errors: NAMED_ERRORS,
     example: { url: `${MEMBERS}/n4` },
@@ -183,8 +186,10 @@ export const clusterRoutes = [
       id: `${type}Member`,
       methods: ["post"],
       path: `${MEMBERS}/{member}/${type}`,
-      summary: type === "promote" ? "Make a learner a voter" : "Make a voter a learner",
-      ...(type === "promote" && { description: "Refused unless it keeps up with the log." }),
+      summary: type === "promote" ? "Promote a learner" : "Demote a voter",
+      ...(type === "promote" && {
+        description: "Fails unless the learner has caught up with the log.",
+      }),
       successes: { 200: json(cluster) },
       errors: NAMED_ERRORS,
       example: { url: `${MEMBERS}/${type === "promote" ? "n1" : "n4"}/${type}` },
@@ -195,7 +200,7 @@ export const clusterRoutes = [
     ...shown,
     id: "getLeader",
     path: LEADER,
-    summary: "Show who leads",
+    summary: "Get the leader",
     successes: { 200: json(leader) },
     errors: [...SHOW_ERRORS, "NO_LEADER"],
     example: { url: LEADER },
@@ -206,9 +211,10 @@ export const clusterRoutes = [
     id: "transferLeadership",
     methods: ["post"],
     path: LEADER,
-    summary: "Hand leadership over",
-    description: "To the target, or to the member with the newest log. The body may be left out.",
-    body: component("NewLeader", "Who is to lead; otherwise who has most of the log.", {
+    summary: "Transfer leadership",
+    description:
+      "Transfers to the target, or to the member with the newest log. The body is optional.",
+    body: component("NewLeader", "The new leader; by default, the most up-to-date voter.", {
       target: name.optional(),
     }),
     mayLackBody: true,
@@ -245,7 +251,7 @@ function makeChanges(context: RouteContext, changes: MemberChanges): Promise<boo
 /** Refuses an idempotency key, as changes of members are not remembered. */
 function refuseName({ headers }: RouteContext["request"]): void {
   if (headers["idempotency-key"] === undefined) return;
-  throw invalid("an Idempotency-Key is for writes: ask who is a member before you try again");
+  throw invalid("Idempotency-Key is not supported here: check the member list before you retry");
 }
 
 function addOf({ name: id, peer_url: url, ...more }: z.output<typeof memberBody>) {
@@ -314,5 +320,5 @@ function describeMember({ progress, ...view }: MemberView) {
 function leaderOf(service: KvService): Answer {
   const { leader: name, term } = service.leadership;
   if (name !== null) return jsonAnswer({ leader: name, client_url: service.leaderUrl, term });
-  throw new ServiceError("NO_LEADER", "no leader is known: an election is under way");
+  throw new ServiceError("NO_LEADER", "no leader is known: an election is in progress");
 }

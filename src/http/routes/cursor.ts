@@ -66,7 +66,7 @@ function cursorBytes(cursor: string): Buffer {
 
 /** The error for a cursor that no response contained. */
 export function damaged(): ServiceError {
-  return invalid("the cursor cannot be read: it must be exactly the one that the last page gave");
+  return invalid("the cursor is invalid: pass the one from the previous page unchanged");
 }
 
 function read(cursor: string): Place & { readonly checksum: number } {

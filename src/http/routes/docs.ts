@@ -34,15 +34,15 @@ const START = `SwaggerUIBundle({
 `;
 
 /** What `/` answers to clients other than browsers. */
-const ROUTES = `Quorate keeps keys and their values. /ui shows the cluster, and /docs all routes.
+const ROUTES = `Quorate is a key-value server. /ui is the console, and /docs lists all routes.
 
 /keys/{key}/     a value: GET, PUT, DELETE
-/v1/kv/{key}     a key, with all that is known of it
+/v1/kv/{key}     a key with its metadata
 /v1/kv?prefix=   a list of keys
-/v1/watch        changes as they happen
-/v1/cluster      the members, and who leads
+/v1/watch        a stream of changes
+/v1/cluster      the members and the leader
 /readyz          whether this node is ready
-/openapi.json    all routes, for programs
+/openapi.json    the OpenAPI document
 `;
 
 /** These routes work at any time, and are never forwarded. */

@@ -16,7 +16,7 @@ const base64 = z.string().describe("bytes in base64");
 const number = z.int().nonnegative();
 const range = {
   key: base64,
-  end: base64.nullable().optional().describe("of a range, in base64; null: it has no end"),
+  end: base64.nullable().optional().describe("the end of a range, in base64; null: unbounded"),
 };
 const parts = <Part extends z.ZodType>(part: Part) =>
   z.array(part).max(IMPORT_PARTS_MAX).default([]);
@@ -37,17 +37,17 @@ const changesBody = component("ImportRequest", "Leases and changes of another cl
     "each is granted unless it exists, and expires after left_ms",
   ),
   revisions: parts(z.strictObject({ revision: number, changes: parts(change) })).describe(
-    "in order; one without changes only raises the revision of the cluster",
+    "in order; one without changes only raises the cluster's revision",
   ),
 });
 
 const passwordHash = z
   .string()
   .refine((hash) => hash === LOCKED || (bcryptCostOf(hash) ?? Number.NaN) <= BCRYPT_COST_MAX, {
-    error: `a bcrypt hash of cost ${BCRYPT_COST_MAX} at most`,
+    error: `a bcrypt hash with a cost of at most ${BCRYPT_COST_MAX}`,
   })
   .nullable()
-  .describe(`a bcrypt hash; "${LOCKED}": no password is right; null: the user has none`);
+  .describe(`a bcrypt hash; "${LOCKED}": no password matches; null: the user has no password`);
 
 const usersBody = component("ImportUsersRequest", "A role or a user of etcd.", {
   role: z
@@ -68,14 +68,14 @@ export const importRoutes = [
     methods: ["post"],
     path: "/v1/admin/import",
     tag: "administration",
-    summary: "Repeat changes of another cluster",
+    summary: "Import changes from another cluster",
     description:
       "Keys keep their version and creation revision. A revision keeps its number if this " +
       "cluster has not reached it yet, and gets the next one otherwise. For root only.",
     query: anyParams,
     body: changesBody,
     successes: {
-      200: json(component("Imported", "The changes are applied.", { revision: z.int() })),
+      200: json(component("Imported", "The changes were applied.", { revision: z.int() })),
     },
     errors: [...WRITE_ERRORS, "INVALID_VALUE", "LEASE_NOT_FOUND", "LEASE_EXISTS", "NO_SPACE"],
     example: { url: "/v1/admin/import", body: { revisions: [{ revision: 1 }] } },
@@ -98,13 +98,15 @@ export const importRoutes = [
     methods: ["post"],
     path: "/v1/admin/import/users",
     tag: "administration",
-    summary: "Copy a role or a user of etcd, with the hash of the password",
+    summary: "Import an etcd role, or a user with its password hash",
     description: "For root only.",
     query: anyParams,
     headers: REQUEST,
     body: usersBody,
     successes: {
-      200: json(component("ImportedUsers", "It is copied, or exists.", { changed: z.boolean() })),
+      200: json(
+        component("ImportedUsers", "It was imported, or already exists.", { changed: z.boolean() }),
+      ),
     },
     errors: [
       ...READ_ERRORS,

@@ -40,21 +40,20 @@ import { simpleValue } from "../openapi/responses.ts";
 import { type Found, readOrWait } from "./long-poll.ts";
 import { keyWatch } from "./watch.ts";
 
-export const SLASHES =
-  "Slashes are part of the key, and may be escaped or not; one at the end is not.";
+export const SLASHES = "Slashes, escaped or not, are part of the key, except for a trailing one.";
 export const SINCE_TEXT = {
-  since: "wait for a change after this revision, or with events: begin after it",
+  since: "wait for a change after this revision, or start an event stream after it",
 };
 
 /** The fields of a put, besides the encoding of its value. */
 export const putFields = {
-  value: z.string().describe("in UTF-8, at most 1.5 MiB unless the node is set otherwise"),
+  value: z.string().describe("UTF-8 text, at most 1.5 MiB by default"),
   version: z
     .int()
     .nonnegative()
     .optional()
     .describe("the version that the key must have; 0: it must not exist"),
-  ttl: ttlOrKeep.optional().describe("how long the key lives, in seconds; keep: as long as before"),
+  ttl: ttlOrKeep.optional().describe("the key's TTL in seconds; keep: leave the TTL unchanged"),
   lease: leaseId.optional(),
 };
 
@@ -64,7 +63,7 @@ const EMPTY = '{"value":""}';
 
 const valueBody = component(
   "Value",
-  "A value, and under which terms it is to be written.",
+  "A value, with conditions and options for the write.",
   putFields,
 );
 
@@ -75,7 +74,7 @@ export const keyRoutes = [
     path: PATH,
     tag: "values",
     summary: "Read a value",
-    description: `A key that is not there has the value "" and version 0. ${SLASHES}`,
+    description: `A key that does not exist has the value "" and version 0. ${SLASHES}`,
     query: { ...readParams, ...waitParams, strict: flag() },
     texts: SINCE_TEXT,
     watch: keyWatch(PREFIX),
@@ -86,7 +85,7 @@ export const keyRoutes = [
         headers: [...KEY_ANSWER, "X-Accel-Buffering", "Quorate-Cluster-Id"],
         content: {
           "application/json": simpleValue,
-          "text/event-stream": z.string().describe("as GET /v1/watch"),
+          "text/event-stream": z.string().describe("the same events as GET /v1/watch"),
         },
       },
       304: notModified(KEY_ANSWER),
@@ -109,7 +108,7 @@ export const keyRoutes = [
     path: PATH,
     tag: "values",
     summary: "Write a value",
-    description: `Answered once a majority has it on disk. ${SLASHES}`,
+    description: `Responds once a majority has the write on disk. ${SLASHES}`,
     query: writeParams,
     headers: KEY_WRITE,
     body: valueBody,
@@ -132,7 +131,7 @@ export const keyRoutes = [
     path: PATH,
     tag: "values",
     summary: "Delete a key",
-    description: "Done, too, where there is no such key: Quorate-Deleted says 0 then.",
+    description: "Also succeeds if the key does not exist, with Quorate-Deleted: 0.",
     query: deleteParams,
     headers: KEY_WRITE,
     successes: { 200: json(simpleValue, DELETE_ANSWER) },
@@ -196,7 +195,7 @@ export function deleteOf(
 /** The lease of a put. */
 export function leaseOf({ ttl, lease }: Omit<Terms, "version">): LeaseChoice {
   if (ttl !== undefined && lease !== undefined) {
-    throw invalid("a key has either a ttl or a lease, not both");
+    throw invalid("a key can have a ttl or a lease, not both");
   }
   if (lease !== undefined) return { kind: "lease", id: lease };
   if (ttl === undefined) return NO_LEASE;

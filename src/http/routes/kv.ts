@@ -43,9 +43,9 @@ const PREFIX = "/v1/kv/";
 const PATH = "/v1/kv/{key}";
 const BYTES_TYPE = "application/octet-stream";
 const INCREMENT = "/increment";
-const bytes = z.string().describe("the bytes of the value, as they are");
+const bytes = z.string().describe("the raw bytes of the value");
 
-const kvBody = component("PutRequest", "As Value, but base64 can stand for any bytes.", {
+const kvBody = component("PutRequest", "Like Value, but accepts any bytes in base64.", {
   ...putFields,
   encoding: encoding.optional(),
 });
@@ -56,7 +56,7 @@ export const kvRoutes = [
     methods: ["get"],
     path: PATH,
     tag: "keys",
-    summary: "Read a key, with all that is known of it",
+    summary: "Read a key with its metadata",
     description: SLASHES,
     query: { ...readParams, ...waitParams, raw: flag(), revision: wholeNumber().optional() },
     texts: SINCE_TEXT,
@@ -75,7 +75,7 @@ export const kvRoutes = [
         content: {
           "application/json": keyValue,
           [BYTES_TYPE]: bytes,
-          "text/event-stream": z.string().describe("as GET /v1/watch"),
+          "text/event-stream": z.string().describe("the same events as GET /v1/watch"),
         },
       },
       304: notModified(KEY_ANSWER),
@@ -100,14 +100,14 @@ export const kvRoutes = [
     path: PATH,
     tag: "keys",
     summary: "Write a key",
-    description: `A body of another type than JSON is stored as it is. ${SLASHES}`,
+    description: `A body that is not of type JSON is stored unchanged. ${SLASHES}`,
     query: { ...writeParams, prev: flag() },
     headers: KEY_WRITE,
     body: kvBody,
     bytes: { [BYTES_TYPE]: bytes, "text/plain": bytes },
     successes: {
-      200: json(putResult, PUT_ANSWER, "the key was there, and is changed"),
-      201: json(putResult, PUT_ANSWER, "the key is new"),
+      200: json(putResult, PUT_ANSWER, "the key was updated"),
+      201: json(putResult, PUT_ANSWER, "the key was created"),
     },
     errors: PUT_ERRORS,
     example: { url: "/v1/kv/app/color", body: { value: "blue" } },
@@ -155,7 +155,8 @@ export const kvRoutes = [
     path: `${PATH}${INCREMENT}`,
     tag: "keys",
     summary: "Count",
-    description: "Adds to the whole number that the key holds, or to `initial`.",
+    description:
+      "Adds to the integer stored in the key, or to `initial` if the key does not exist.",
     query: anyParams,
     body: z.strictObject(incrementFields),
     mayLackBody: true,

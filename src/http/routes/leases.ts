@@ -27,7 +27,7 @@ export const leaseRoutes = [
     path: LEASES,
     tag: "leases",
     summary: "List leases",
-    description: "In the order of their ids; those of single keys with a ttl come last.",
+    description: "Sorted by id; the leases of single keys with a ttl come last.",
     query: { ...anyParams, ...pageParams },
     successes: { 200: json(leaseList) },
     errors: READ_ERRORS,
@@ -49,13 +49,15 @@ export const leaseRoutes = [
     path: LEASES,
     tag: "leases",
     summary: "Grant a lease",
-    description: "Keys that are put with ?lease= end with it. Its time stands without a leader.",
+    description:
+      "Keys written with ?lease= are deleted when the lease expires or is revoked. Its timer " +
+      "pauses while there is no leader.",
     query: anyParams,
     body: component("LeaseRequest", "A lease to grant.", {
       ttl,
-      id: leaseId.optional().describe("an id to take; the server finds one otherwise"),
+      id: leaseId.optional().describe("the id to use; by default, the server chooses one"),
     }),
-    successes: { 201: json(lease, ["Location"], "it begins") },
+    successes: { 201: json(lease, ["Location"], "the lease was granted") },
     errors: [...WRITE_ERRORS, "LEASE_EXISTS", "NO_SPACE"],
     example: { url: "/v1/leases", body: { id: 7, ttl: 30 } },
     async handle({ service, call, body }) {
@@ -76,10 +78,10 @@ export const leaseRoutes = [
     methods: ["get"],
     path: LEASE,
     tag: "leases",
-    summary: "Read how long a lease lives",
+    summary: "Get a lease and its remaining TTL",
     description:
-      "With ?keys=true also its keys, in their order: at most 1,000 of them and 256 KiB at once, " +
-      "which may be fewer than the limit. The cursor of the answer asks for the next ones.",
+      "With ?keys=true, also returns its keys in order: at most 1,000 keys and 256 KiB per " +
+      "page, which may be fewer than the limit. Pass the returned cursor to get the next page.",
     query: {
       ...anyParams,
       keys: flag(),
@@ -110,7 +112,7 @@ export const leaseRoutes = [
     methods: ["put"],
     path: LEASE,
     tag: "leases",
-    summary: "Let a lease begin anew",
+    summary: "Renew a lease",
     query: anyParams,
     headers: REQUEST,
     successes: { 200: json(lease) },
@@ -127,7 +129,7 @@ export const leaseRoutes = [
     methods: ["delete"],
     path: LEASE,
     tag: "leases",
-    summary: "End a lease, and delete its keys",
+    summary: "Revoke a lease and delete its keys",
     query: anyParams,
     successes: { 200: json(deleteResult) },
     errors: [...WRITE_ERRORS, "LEASE_NOT_FOUND", "INVALID_KEY"],

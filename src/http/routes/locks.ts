@@ -31,9 +31,9 @@ const wait = z
         .transform((seconds) => Math.ceil(seconds * 1_000)),
       duration({ minMs: 0, maxMs: WAIT_MAX_S * 1_000 }).transform(Math.ceil),
     ],
-    `use seconds or a time such as 500ms, up to ${WAIT_MAX_S} s`,
+    `use seconds or a duration such as 500ms, up to ${WAIT_MAX_S} s`,
   )
-  .describe("how long to wait for the lock: seconds, or a time such as 5s");
+  .describe("how long to wait for the lock: seconds, or a duration such as 5s");
 
 export const lockRoutes = [
   route({
@@ -41,7 +41,7 @@ export const lockRoutes = [
     methods: ["get"],
     path: LOCKS,
     tag: "locks",
-    summary: "List locks, and who holds them",
+    summary: "List locks and their holders",
     query: { ...anyParams, ...pageParams },
     successes: { 200: json(lockList) },
     errors: READ_ERRORS,
@@ -61,7 +61,7 @@ export const lockRoutes = [
     methods: ["get"],
     path: LOCK,
     tag: "locks",
-    summary: "Read who holds a lock",
+    summary: "Get the holder of a lock",
     query: anyParams,
     successes: { 200: json(lockState) },
     errors: READ_ERRORS,
@@ -76,20 +76,24 @@ export const lockRoutes = [
     methods: ["post"],
     path: LOCK,
     tag: "locks",
-    summary: "Take a lock, or wait for it",
+    summary: "Acquire a lock",
     description:
-      "The token grows from holder to holder. Guard what the lock is for by a transaction " +
-      "that compares the create_revision of the lock's key with the token. Who asks again under " +
-      "the same owner, or without one under the same Idempotency-Key, finds what it has.",
+      "Each holder gets a higher fencing token. To guard a write, use a transaction that " +
+      "compares the create_revision of the lock's key with the token. A retry with the same " +
+      "owner, or without an owner but with the same Idempotency-Key, resumes the earlier " +
+      "request.",
     query: anyParams,
-    body: component("LockRequest", "A lock to take.", {
+    body: component("LockRequest", "A lock request.", {
       owner: z
         .string()
         .min(1)
         .max(256)
-        .refine((text) => text.isWellFormed(), "it has half of a surrogate pair: it is not text")
+        .refine(
+          (text) => text.isWellFormed(),
+          "it has an unpaired surrogate, so it is not valid text",
+        )
         .optional()
-        .describe("who asks: the same owner has the same lock when it asks again"),
+        .describe("identifies the caller: a retry with the same owner gets the same lock"),
       ttl,
       wait: wait.optional(),
     }),
@@ -108,10 +112,10 @@ export const lockRoutes = [
     methods: ["put"],
     path: LOCK,
     tag: "locks",
-    summary: "Keep a lock for longer",
+    summary: "Renew a lock",
     query: anyParams,
     headers: REQUEST,
-    body: component("LockRenewal", "A lock to keep for longer.", { token: z.int().min(1), ttl }),
+    body: component("LockRenewal", "A lock to renew.", { token: z.int().min(1), ttl }),
     successes: { 200: json(lock) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD"],
     example: { url: "/v1/locks/deploy", body: { token: 812, ttl: 30 } },
@@ -125,7 +129,7 @@ export const lockRoutes = [
     methods: ["delete"],
     path: LOCK,
     tag: "locks",
-    summary: "Give a lock back",
+    summary: "Release a lock",
     query: { ...anyParams, token: wholeNumber().optional() },
     successes: { 200: json(released) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT"],
@@ -133,7 +137,9 @@ export const lockRoutes = [
     async handle({ service, call, path, query: { token } }) {
       const name = nameIn(path);
       if (token === undefined) {
-        throw invalid("say which: ?token= and the token that came with the lock");
+        throw invalid(
+          'the parameter "token" is required: pass the token that was returned with the lock',
+        );
       }
       const result = await service.locks.release({ name, token }, call);
       return { ...jsonAnswer({ released: result.released }), headers: replayHeaders(result) };

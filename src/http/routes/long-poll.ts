@@ -56,7 +56,7 @@ export async function readOrWait(
   const { since } = query;
   const waitMs = query.wait ?? (revision === null ? preferredWaitMs(request.headers) : 0);
   if (revision !== null && (query.wait ?? since) !== undefined) {
-    throw invalid("the past does not change: leave out revision, or since and wait");
+    throw invalid("a past revision cannot change: omit revision, or omit since and wait");
   }
   const call = readCall(context);
   const wanted = { key, revision, call };

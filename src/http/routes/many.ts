@@ -70,8 +70,8 @@ export const manyRoutes = [
     tag: "many keys",
     summary: "List keys in bytewise order",
     description:
-      "The cursor of a page leads to the next one, at the same revision. " +
-      "With since and wait it waits for a change under the prefix, and says 304 if none comes.",
+      "Pass a page's cursor to get the next page at the same revision. With since and wait, " +
+      "the request waits for a change under the prefix, and returns 304 if there is none.",
     query: listParams,
     headers: [...REQUEST, "Prefer"],
     successes: { 200: json(list, READ_ANSWER), 304: notModified(READ_ANSWER) },
@@ -93,14 +93,16 @@ export const manyRoutes = [
     methods: ["post"],
     path: "/v1/batch/get",
     tag: "many keys",
-    summary: "Read many keys in one view",
+    summary: "Read several keys at one revision",
     query: { ...readParams, revision: wholeNumber().optional() },
     headers: REQUEST,
     body: component("BatchRequest", "The keys to read.", {
       keys: z
-        .array(z.union([keyName, keyBody], "a key is a text, or an object with its encoding"))
+        .array(
+          z.union([keyName, keyBody], "a key must be a string, or an object with its encoding"),
+        )
         .max(BATCH_KEYS_MAX)
-        .describe("of 1 to 4096 bytes each; those that are no text in base64"),
+        .describe("1 to 4096 bytes each; use base64 for keys that are not valid text"),
     }),
     successes: { 200: json(batch, READ_ANSWER) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG"],
@@ -143,7 +145,7 @@ async function newsOrTimeout(
   const waitMs = query.wait ?? (canWait ? preferredWaitMs(request.headers) : 0);
   if (query.wait === undefined && waitMs === 0) return null;
   if (since === undefined) throw invalid('"wait" needs "since"');
-  if (start !== undefined || end !== undefined) throw invalid('"wait" is for a "prefix"');
+  if (start !== undefined || end !== undefined) throw invalid('"wait" needs "prefix"');
   const { consistency } = await service.reads.reached({ ...call, mayBeAhead: true });
   const selection = prefixRange(prefix ?? FIRST_KEY);
   const storeRevision = await changeOrQuiet(service, { selection, since, waitMs, call });

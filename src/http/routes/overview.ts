@@ -25,25 +25,25 @@ const member = z.strictObject({
   name: z.string(),
   role: z.enum(["leader", "follower", "candidate", "learner"]).nullable(),
   votes: z.boolean(),
-  reachable: z.boolean().describe("from the node that answers"),
-  heard_ms: ms.describe("since the leader last heard it"),
-  lag: count.nullable().describe("how many of the leader's entries it lacks"),
-  round_trip_ms: ms.describe("how long it took to answer this node"),
-  fsync_ms: ms.describe("99 of 100 writes to its disk were faster"),
-  loop_delay_ms: ms.describe("99 of 100 times, its event loop was free sooner"),
+  reachable: z.boolean().describe("whether the responding node can reach it"),
+  heard_ms: ms.describe("the time since its last contact with the leader"),
+  lag: count.nullable().describe("how many entries it is behind the leader"),
+  round_trip_ms: ms.describe("its round-trip time from this node"),
+  fsync_ms: ms.describe("the 99th percentile of its disk sync latency"),
+  loop_delay_ms: ms.describe("the 99th percentile of its event-loop delay"),
   memory_bytes: count.nullable(),
-  disk_bytes: count.nullable().describe("of its log and its newest snapshot"),
+  disk_bytes: count.nullable().describe("the size of its log and newest snapshot"),
   version: z.string().nullable(),
   client_url: z.string().nullable(),
   ...unknownRates,
 });
 
-const overview = component("Overview", "The cluster, as this node sees it. Null: not known.", {
+const overview = component("Overview", "The cluster, as seen by this node. Null means unknown.", {
   answered_by: z.string(),
   time: z.iso.datetime(),
   health: z.strictObject({
     state: z.enum(["healthy", "degraded", "no_majority"]),
-    text: z.string().describe("one line, for people"),
+    text: z.string().describe("a human-readable summary"),
     may_fail: count.describe("how many more voters may fail"),
   }),
   cluster: z.strictObject({
@@ -51,9 +51,9 @@ const overview = component("Overview", "The cluster, as this node sees it. Null:
     term: count,
     leader: z.string().nullable(),
     leader_for_ms: ms,
-    changing: z.boolean().describe("a change of the members is under way"),
+    changing: z.boolean().describe("a membership change is in progress"),
   }),
-  rates: z.strictObject(rates).describe("of all nodes together, in the last seconds"),
+  rates: z.strictObject(rates).describe("the total of all nodes, over the last few seconds"),
   members: z.array(member),
   store: z.strictObject({
     revision: count,
@@ -61,7 +61,7 @@ const overview = component("Overview", "The cluster, as this node sees it. Null:
     key_bytes: count,
     history_bytes: count,
     leases: count,
-    watchers: count.describe("of all nodes"),
+    watchers: count.describe("the total of all nodes"),
     last_backup: z.iso.datetime().nullable(),
   }),
   events: z
@@ -73,14 +73,14 @@ const overview = component("Overview", "The cluster, as this node sees it. Null:
         text: z.string(),
       }),
     )
-    .describe("what happened, the newest first; no two have the same id"),
+    .describe("recent events, newest first, with unique ids"),
 });
 
 export function overviewRoute(gate: Gate, about: About): NodeRoute {
-  return nodeRoute("/v1/overview", "Show how all nodes are doing", {
+  return nodeRoute("/v1/overview", "Get an overview of all nodes", {
     description:
-      "The node answers within a second, also without a majority. Clients may ask once a second: " +
-      "all of them share the answers of the other nodes.",
+      "Responds within a second, even without a quorum. Clients may poll once a second: they " +
+      "share one set of responses from the other nodes.",
     successes: { 200: json(overview) },
     errors: [...ANY_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
     answer: async () => {

@@ -38,27 +38,27 @@ export const TEXT = { "content-type": "text/plain; charset=utf-8" };
 
 export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
   return [
-    nodeRoute("/livez", "Whether the process lives", {
+    nodeRoute("/livez", "Check liveness", {
       isPublic: true,
-      successes: { 200: text("text/plain", [], "it does") },
+      successes: { 200: text("text/plain", [], "the process is running") },
       answer: () => ({ status: 200, headers: TEXT, body: "ok\n" }),
     }),
-    nodeRoute("/readyz", "Whether requests would be answered", {
+    nodeRoute("/readyz", "Check readiness", {
       isPublic: true,
       query: z.strictObject({ verbose: flag() }),
       successes: {
-        200: text("text/plain", [], "they would"),
-        503: text("text/plain", [], "they would have to wait, or be refused"),
+        200: text("text/plain", [], "the node can serve requests"),
+        503: text("text/plain", [], "requests would wait or be rejected"),
       },
       example: { url: "/readyz?verbose" },
       answer: (_request, { verbose }) => readiness(gate, verbose === true),
     }),
-    nodeRoute("/version", "The versions of Quorate and of its etcd API", {
+    nodeRoute("/version", "Get the versions of Quorate and its etcd API", {
       isPublic: true,
       successes: { 200: json(version) },
       answer: () => jsonAnswer(versionOf(about)),
     }),
-    nodeRoute("/v1/status", "How the node is doing", {
+    nodeRoute("/v1/status", "Get the node's status", {
       successes: { 200: json(status) },
       errors: [...ANY_ERRORS, ...AUTH_ERRORS, "NOT_READY"],
       answer: () => {

@@ -69,7 +69,7 @@ const operationSchema = z.union(
 
 function list<Part extends z.ZodType>(part: Part) {
   const error = ({ input }: { readonly input?: unknown }) =>
-    `it has ${(input as unknown[]).length} parts, and ${TXN_LENGTH_MAX} at most can be`;
+    `it has ${(input as unknown[]).length} parts, but the maximum is ${TXN_LENGTH_MAX}`;
   return z.array(part).max(TXN_LENGTH_MAX, { error }).default([]);
 }
 

@@ -22,8 +22,8 @@ export const txnRoutes = [
     methods: ["delete"],
     path: "/v1/kv",
     tag: "many keys",
-    summary: "Delete many keys under one revision",
-    description: "Takes a prefix that is not empty, or all=true.",
+    summary: "Delete keys by prefix, in one revision",
+    description: "Requires a non-empty prefix, or all=true.",
     query: {
       ...anyParams,
       prefix: z.string().min(1).optional(),
@@ -35,7 +35,7 @@ export const txnRoutes = [
     example: { url: "/v1/kv?prefix=old/" },
     async handle({ service, call, query: { prefix, key_encoding: of, all } }) {
       if ((prefix === undefined) === !all) {
-        throw invalid("name a prefix that is not empty, or say all=true");
+        throw invalid("specify a non-empty prefix, or all=true");
       }
       const operation = {
         type: "delete",
@@ -53,14 +53,14 @@ export const txnRoutes = [
     methods: ["post"],
     path: "/v1/txn",
     tag: "many keys",
-    summary: "Compare, and do all of one list or all of the other",
+    summary: "Run a transaction",
     description:
-      "At most 128 operations, 8 MiB in all; one entry of the log, and one revision. A compare " +
-      "names exactly one of version, mod_revision, create_revision, lease, value and exists; a " +
-      "get names a key or a prefix. A transaction that can write is refused as a whole if it " +
-      "would read more than 50,000 keys or 16 MiB: use a list. " +
-      "An answer that comes again, under an Idempotency-Key, repeats no " +
-      "values that were read: more says where there were some.",
+      "Runs the success operations if all compares hold, otherwise the failure operations, as " +
+      "one log entry and one revision. The limits are 128 operations and 8 MiB in total. A " +
+      "compare names exactly one of version, mod_revision, create_revision, lease, value and " +
+      "exists; a get names a key or a prefix. A transaction that can write is rejected if it " +
+      "would read more than 50,000 keys or 16 MiB: use a list instead. A response replayed for " +
+      "an Idempotency-Key omits the values that were read, and sets more where there were any.",
     query: { ...anyParams, fail: z.enum(["409"], "use 409, or leave it out").optional() },
     body: txnBody,
     successes: { 200: json(txnResult, TXN_ANSWER) },

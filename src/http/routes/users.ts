@@ -40,14 +40,14 @@ const shown = {
   headers: REQUEST,
 } as const;
 const changed = { tag: "users", query: anyParams, headers: REQUEST } as const;
-const gone = json(component("Nothing", "It is gone.", {}));
+const gone = json(component("Nothing", "It was deleted.", {}));
 
 export const userRoutes = [
   route({
     ...shown,
     id: "getAuth",
     path: AUTH,
-    summary: "Show who you are",
+    summary: "Get the current user",
     successes: { 200: json(shapes.auth) },
     errors: [...ANY_ERRORS, ...NOT_SERVED],
     example: { url: AUTH },
@@ -60,15 +60,15 @@ export const userRoutes = [
     id: "setAuth",
     methods: ["put"],
     path: AUTH,
-    summary: "Enable authentication, so that every request needs a user, or disable it",
-    description: "With a password, the user root is made in the same step.",
-    body: component("AuthPut", "Whether clients must be users.", {
+    summary: "Enable or disable authentication",
+    description: "With a password, the user root is created in the same step.",
+    body: component("AuthPut", "Whether authentication is required.", {
       enabled: z.boolean(),
       password: z
         .string()
         .min(1)
         .optional()
-        .describe("a new one for root; needed where there is no such user"),
+        .describe("a new password for root; required if that user does not exist"),
     }),
     successes: { 200: json(shapes.auth) },
     errors: [...WRITE_ERRORS, "ROOT_NOT_FOUND", "ROOT_WITHOUT_ROLE"],
@@ -96,7 +96,7 @@ export const userRoutes = [
     ...shown,
     id: "getUser",
     path: `${USERS}/{name}`,
-    summary: "Show a user",
+    summary: "Get a user",
     successes: { 200: json(shapes.user) },
     errors: [...READ_ERRORS, "USER_NOT_FOUND"],
     example: { url: `${USERS}/ann` },
@@ -109,11 +109,11 @@ export const userRoutes = [
     id: "putUser",
     methods: ["put"],
     path: `${USERS}/{name}`,
-    summary: "Make a user, or change its password or roles",
+    summary: "Create a user, or change its password or roles",
     body: shapes.userPut,
     successes: { 200: json(shapes.user) },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED", "TOO_MANY_USERS"],
-    example: { url: `${USERS}/ann`, body: { password: "a long one", roles: [] } },
+    example: { url: `${USERS}/ann`, body: { password: "use a long password", roles: [] } },
     async handle({ service, call, path, body: { roles = null, password = null } }) {
       const changed = await service.users.put(nameIn(path, USERS), { roles, password }, call);
       return listAnswer(describeUser(changed));
@@ -147,7 +147,7 @@ export const userRoutes = [
     id: "deleteUser",
     methods: ["delete"],
     path: `${USERS}/{name}`,
-    summary: "Delete a user, and all tokens of it",
+    summary: "Delete a user and its tokens",
     successes: { 200: gone },
     errors: [...WRITE_ERRORS, "USER_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${USERS}/ann` },
@@ -174,7 +174,7 @@ export const userRoutes = [
     ...shown,
     id: "getRole",
     path: `${ROLES}/{name}`,
-    summary: "Show a role",
+    summary: "Get a role",
     successes: { 200: json(shapes.role) },
     errors: [...READ_ERRORS, "ROLE_NOT_FOUND"],
     example: { url: `${ROLES}/app` },
@@ -187,7 +187,7 @@ export const userRoutes = [
     id: "putRole",
     methods: ["put"],
     path: `${ROLES}/{name}`,
-    summary: "Make a role, or replace all that its users may do",
+    summary: "Create a role, or replace its permissions",
     body: shapes.rolePut,
     successes: { 200: json(shapes.role) },
     errors: [...WRITE_ERRORS, "KEY_TOO_LONG", "TOO_MANY_USERS"],
@@ -226,7 +226,7 @@ export const userRoutes = [
     id: "deleteRole",
     methods: ["delete"],
     path: `${ROLES}/{name}`,
-    summary: "Delete a role, and take it from its users",
+    summary: "Delete a role and revoke it from its users",
     successes: { 200: gone },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${ROLES}/app` },
@@ -240,7 +240,7 @@ export const userRoutes = [
     ...shown,
     id: "listTokens",
     path: TOKENS,
-    summary: "List tokens: your own, and of all users for root",
+    summary: "List your tokens, or all tokens as root",
     successes: { 200: json(shapes.tokens) },
     errors: READ_ERRORS,
     example: { url: TOKENS },
@@ -253,10 +253,10 @@ export const userRoutes = [
     id: "createToken",
     methods: ["post"],
     path: TOKENS,
-    summary: "Make a token, by which a program is a user",
-    body: component("TokenRequest", "Whose token it is, and for how long.", {
-      user: z.string().min(1).optional().describe("you, unless it is said"),
-      purpose: z.string().max(256).default("").describe("to know it by in the list"),
+    summary: "Create an API token",
+    body: component("TokenRequest", "The token's user and lifetime.", {
+      user: z.string().min(1).optional().describe("the current user by default"),
+      purpose: z.string().max(256).default("").describe("a label shown in the list of tokens"),
       ttl: ttl.optional().describe(`in seconds; ${TOKEN_DAYS} days by default`),
     }),
     successes: { 201: json(shapes.newToken) },
@@ -265,7 +265,7 @@ export const userRoutes = [
     async handle({ service, call, body, request }) {
       refuseTokens(call, request);
       const { user = ownName(call), purpose, ttl: ttlMs = TOKEN_DAYS * 86_400_000 } = body;
-      if (user === null) throw invalid('say whose token it is, by "user" or --for');
+      if (user === null) throw invalid('specify the token\'s user with "user" or --for');
       const made = await service.users.createToken({ user, purpose, ttlMs }, call);
       return { ...jsonAnswer({ ...describeToken(made), token: made.token }), status: 201 };
     },
@@ -275,7 +275,7 @@ export const userRoutes = [
     id: "revokeToken",
     methods: ["delete"],
     path: `${TOKENS}/{id}`,
-    summary: "Revoke a token at once",
+    summary: "Revoke a token",
     successes: { 200: gone },
     errors: [...WRITE_ERRORS, "TOKEN_NOT_FOUND"],
     example: { url: `${TOKENS}/unknown` },
@@ -296,7 +296,7 @@ function ownName(call: Call): string | null {
 function refuseTokens(call: Call, { headers }: FastifyRequest): void {
   const { token } = credentialsIn(headers.authorization, undefined);
   if (userOf(call) === null || token === undefined) return;
-  const text = "a token cannot make others: sign in with a password or a certificate";
+  const text = "a token cannot create other tokens: sign in with a password or a certificate";
   throw new ServiceError("PERMISSION_DENIED", text);
 }
 
@@ -323,7 +323,7 @@ function rangeOf(given: Omit<z.output<typeof shapes.permission>, "right">): KeyR
   const { key, prefix, start, end, key_encoding: encoding } = given;
   const count = [key, prefix, start].filter((each) => each !== undefined).length;
   if (count !== 1 || (end !== undefined && start === undefined)) {
-    throw invalid("a permission is for a key, a prefix, or what is from start to end");
+    throw invalid("a permission needs a key, a prefix, or a range from start to end");
   }
   if (key !== undefined) return { key: keyFrom(key, encoding) };
   if (prefix !== undefined) return prefixRange(prefixFrom(prefix, encoding));

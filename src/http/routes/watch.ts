@@ -21,7 +21,7 @@ import { SseSink } from "./sse-sink.ts";
 const eventKinds = z
   .string()
   .transform((text) => parseList(text, (kind) => kind) ?? [text])
-  .pipe(z.array(z.enum(EVENT_KINDS, "use put, delete and expire, with commas between")))
+  .pipe(z.array(z.enum(EVENT_KINDS, "use put, delete and expire, separated by commas")))
   .transform((kinds): ReadonlySet<EventKind> => new Set(kinds))
   .optional();
 
@@ -36,9 +36,10 @@ type WatchQuery = Values<typeof watchParams>;
 
 const stream = z.string().meta({
   description:
-    "Server-Sent Events: put, delete and expire with the key; progress, when everything up to a " +
-    "revision was sent; synced, after the keys of initial=true; error, and then the end. Only " +
-    "the last event of a revision has an id: send it as Last-Event-ID to resume at any node.",
+    "Server-Sent Events: put, delete and expire carry the key; progress means that all events " +
+    "up to a revision were sent; synced follows the keys of initial=true; error ends the " +
+    "stream. Only the last event of a revision has an id: send it as Last-Event-ID to resume " +
+    "on any node.",
 });
 
 export const watchRoutes = [
@@ -47,10 +48,10 @@ export const watchRoutes = [
     methods: ["get"],
     path: "/v1/watch",
     tag: "many keys",
-    summary: "Be told of changes",
-    description: "Takes a key or a prefix; prefix= stands for all keys.",
+    summary: "Watch for changes",
+    description: "Requires a key or a prefix; an empty prefix matches all keys.",
     query: { ...watchParams, key: z.string().optional(), prefix: z.string().optional() },
-    texts: { since: "begin after this revision of the store; now, unless it is said" },
+    texts: { since: "start after this revision of the store; the current one by default" },
     headers: ["Request-Id", "Quorate-Timeout-Ms", "Last-Event-ID"],
     successes: { 200: events(stream) },
     errors: [...READ_ERRORS, "INVALID_KEY", "KEY_TOO_LONG", "TOO_MANY_WATCHERS"],
@@ -168,5 +169,5 @@ function targetOf({
   if (key !== undefined) return { key: keyFrom(key) };
   if (prefix === "") return prefixRange(FIRST_KEY);
   if (prefix !== undefined) return prefixRange(prefixFrom(prefix));
-  throw invalid("say what to watch: key=… or prefix=…, where prefix= stands for all keys");
+  throw invalid("specify what to watch: key=… or prefix=…; an empty prefix matches all keys");
 }

@@ -124,7 +124,7 @@ function withTimeout<Agent extends http.Agent>(agent: Agent, silenceMs: number):
   agent.createConnection = (...args) => {
     const socket = connect(...args) as Socket;
     return socket.setTimeout(silenceMs, () => {
-      const error = new Error(`the server was silent for ${silenceMs / 1_000} s`);
+      const error = new Error(`the server did not respond for ${silenceMs / 1_000} s`);
       socket.destroy(Object.assign(error, { code: "ETIMEDOUT" }));
     });
   };

@@ -98,8 +98,8 @@ class BackupSchedule {
     this.#retryAt = nodeClock.now() + waitMs;
     // Errors of connections may have a code alone.
     const why = message || code;
-    const next = `the next try is in ${Math.ceil(waitMs / 1_000)} s`;
-    this.#options.log.warn(`no backup to ${this.#target.text}: ${why}; ${next}`);
+    const next = `retrying in ${Math.ceil(waitMs / 1_000)} s`;
+    this.#options.log.warn(`backup to ${this.#target.text} failed: ${why}; ${next}`);
   }
 
   async #makeIfDue(): Promise<void> {
@@ -162,7 +162,8 @@ class BackupSchedule {
     const givenUp = new AbortController();
     const pieces = new Pieces(backup);
     const timer = setInterval(() => {
-      const why = (this.#rank() ?? rank) > rank ? "it is another node's turn now" : pieces.problem;
+      const why =
+        (this.#rank() ?? rank) > rank ? "another node has taken over the backup" : pieces.problem;
       if (why !== null) givenUp.abort(new Error(why));
     }, CHECK_MS);
     try {
@@ -187,10 +188,11 @@ class Pieces {
 
   /** Why the backup has to be given up. Null: all is well. */
   get problem(): string | null {
-    if (performance.now() - this.#takenAt > STALL_MS) return "nothing more is taken there";
+    if (performance.now() - this.#takenAt > STALL_MS)
+      return "the destination has stopped accepting data";
     // The backup keeps in memory what is replaced meanwhile.
     const isLarge = this.#backup.replacedBytes() > clientMemoryBytes() / 2;
-    return isLarge ? "it is too slow for what is written meanwhile" : null;
+    return isLarge ? "the upload is too slow for the current write rate" : null;
   }
 
   async *all(): AsyncGenerator<Uint8Array> {

@@ -92,7 +92,7 @@ export async function identityFor(
   const founders = isToJoin(config) ? 1 : (initialCluster?.size ?? 1);
   const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
   if (damage !== null)
-    log.error(`${damage}; set aside as *.damaged, with the log of the node that it was`);
+    log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
   if (found !== null) {
     checkOwner(found, config);
     if (join.length > 0) await tellUnusedJoin(found, join, asker);
@@ -133,8 +133,7 @@ function checkOwner(found: NodeIdentity, config: Config): void {
   const { name, dataDir, initialCluster } = config;
   if (!isOwner(found, config)) {
     throw new StorageError(
-      `${dataDir} belongs to node ${found.id}, not to ${name}: ` +
-        "give each node a --data-dir of its own",
+      `${dataDir} belongs to node ${found.id}, not to ${name}: give each node its own --data-dir`,
     );
   }
   if (found.joined || initialCluster === null || isToJoin(config)) return;
@@ -164,8 +163,8 @@ export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean
 
 export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): StorageError {
   return new StorageError(
-    `${dataDir} belongs to another cluster (${cluster}): ` +
-      "leave out --initial-cluster, or use the one it was made with, or another --data-dir",
+    `${dataDir} belongs to another cluster (${cluster}): omit --initial-cluster, use its ` +
+      "original value, or choose another --data-dir",
   );
 }
 
@@ -187,8 +186,9 @@ export function isFoundedBy(
 
 function wasToJoin(dataDir: string): StorageError {
   return new StorageError(
-    `${dataDir} is of a node that was about to join a cluster: start it with --join again (or ` +
-      `--initial-cluster-state existing), or remove ${JOIN_FILE} from it to found another cluster`,
+    `${dataDir} belongs to a node that was about to join a cluster: start it with --join again ` +
+      `(or --initial-cluster-state existing), or remove ${JOIN_FILE} from it to create a new ` +
+      "cluster",
   );
 }
 
@@ -261,15 +261,16 @@ const IN_USE_FACTOR = 3;
 
 function inUse(id: NodeId): StorageError {
   return new StorageError(
-    `${id} runs already, with another data directory: choose another --name, or end the other one`,
+    `${id} is already running with another data directory: choose another --name, or stop the ` +
+      "other node",
   );
 }
 
 function beyondHelp(id: NodeId): StorageError {
   return new StorageError(
-    `the cluster knows ${id} with another data directory. If that one is lost, so are its ` +
-      "promises, and in a cluster this small the others cannot make them good: start with " +
-      "that directory, or make another node's a cluster of one with quorate recover",
+    `the cluster knows ${id} with another data directory. If that directory is lost, so are ` +
+      "its votes and log entries, and this cluster is too small to recover them: start with that " +
+      "directory, or run quorate recover on another node to make it a cluster of one",
   );
 }
 
@@ -282,7 +283,7 @@ function checkIsEmpty(disk: Disk, dataDir: string): void {
   const shown = printable(foreign, PATH_CHARS_MAX);
   const hint = isOfEtcd ? ". To convert the data of etcd, start with quorate etcd" : "";
   throw new StorageError(
-    `${dataDir} holds ${shown}, but nothing that says it is Quorate's: ` +
-      `choose an empty --data-dir${hint}`,
+    `${dataDir} contains ${shown}, but is not a Quorate data directory: choose an empty ` +
+      `--data-dir${hint}`,
   );
 }

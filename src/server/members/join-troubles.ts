@@ -24,12 +24,12 @@ export class JoinTroubles {
     const isFirst = !this.#whys.has(url);
     this.#whys.set(url, printable(why, WHY_CHARACTERS_MAX));
     this.#log[isFirst ? "info" : "debug"](
-      `asking ${url} to join: ${this.#whys.get(url)}; trying again`,
+      `cannot join through ${url}: ${this.#whys.get(url)}; trying again`,
     );
     const now = performance.now();
     if (now - this.#toldAt < PAUSE_MS) return;
     this.#toldAt = now;
-    this.#log.warn(`no member lets this node join: ${this.#all()}; trying again`);
+    this.#log.warn(`no member has accepted this node: ${this.#all()}; trying again`);
   }
 
   #all(): string {

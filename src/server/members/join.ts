@@ -124,13 +124,15 @@ export async function tellUnusedJoin(
   urls: readonly string[],
   { log, ...asker }: Asker & { readonly log: Log },
 ): Promise<void> {
-  log.info(`a member of the cluster ${cluster} already: --join only helps to find the others`);
+  log.info(
+    `already a member of the cluster ${cluster}: --join is used only to find the other members`,
+  );
   const answers = await Promise.all(urls.map((url) => clusterAt(url, asker)));
   const other = answers.find((answer) => answer !== null && foundingIdOf(answer) !== cluster);
   if (!other) return;
   log.error(
-    `--join names nodes of another cluster (${foundingIdOf(other)}), but this --data-dir is ` +
-      `of ${cluster}, and stays so: to have this node join them, give it an empty --data-dir`,
+    `--join names nodes of another cluster (${foundingIdOf(other)}), but this --data-dir ` +
+      `belongs to ${cluster}, and stays in it: to join them, use an empty --data-dir`,
   );
 }
 
@@ -144,7 +146,7 @@ export async function clusterAt(url: string, asker: Asker): Promise<ClusterAnswe
 
 function allRemoved(urls: readonly string[]): StartError {
   const whom = urls.length === 1 ? `${urls[0]} was` : `${urls.join(", ")} were all`;
-  return new StartError(`${whom} removed from the cluster: name a member of it by --join`);
+  return new StartError(`${whom} removed from the cluster: pass a current member to --join`);
 }
 
 /** The incarnation of a node that joins. It is on disk before any member hears it. */
@@ -177,22 +179,22 @@ async function ask(url: string, about: Asking): Promise<Attempt> {
   if (code === "MEMBER_REMOVED") return { type: "removed", why };
   if (retryable || response.status >= 500) return { type: "later", why };
   const isForUsers = code === "AUTH_REQUIRED" || code === "INVALID_TOKEN";
-  if (isForUsers) refused(url, `${why}: give a token of an operator by --join-token`);
+  if (isForUsers) refused(url, `${why}: pass an operator's token with --join-token`);
   return (code === "MEMBER_EXISTS" && (await recognised(url, about))) || refused(url, why);
 }
 
 /** The server is not a Quorate node, or it is the peer URL of one. */
 function strangeAnswer(status: number): string {
   const isNoNode =
-    status < 500 ? "; that is no client URL of a Quorate node (is it a peer URL?)" : "";
-  return `it answers ${status}${isNoNode}`;
+    status < 500 ? "; that is not the client URL of a Quorate node (is it a peer URL?)" : "";
+  return `it responds with ${status}${isNoNode}`;
 }
 
 /** Null: the member with this name has another address. */
 async function recognised(url: string, about: Asking): Promise<Attempt | null> {
   const response = await request(`${url}/v1/cluster`, about);
   if (response.type === "later") return response;
-  if (response.status >= 400) return { type: "later", why: `it answers ${response.status}` };
+  if (response.status >= 400) return { type: "later", why: `it responds with ${response.status}` };
   const answer = readAnswer(url, response.text);
   const { name, peerUrl } = about.config;
   const isHere = answer.members.some((one) => one.name === name && one.peer_url === peerUrl);
@@ -201,7 +203,7 @@ async function recognised(url: string, about: Asking): Promise<Attempt | null> {
 
 function settled(type: "taken" | "known", answer: ClusterAnswer): Attempt {
   if (!answer.changing) return { type, answer };
-  return { type: "later", why: "another change of the members is under way" };
+  return { type: "later", why: "another membership change is in progress" };
 }
 
 function refused(url: string, why: string): never {
@@ -233,14 +235,14 @@ async function request(
     return { type: "answered", status: statusCode, text: await body.text() };
   } catch (error) {
     signal.throwIfAborted();
-    return { type: "later", why: `it does not answer (${causeOf(error)})` };
+    return { type: "later", why: `it does not respond (${causeOf(error)})` };
   }
 }
 
 function readAnswer(url: string, text: string): ClusterAnswer {
   const parsed = answerSchema.safeParse(jsonOf(text));
   if (parsed.success) return parsed.data;
-  throw new StartError(`${url} is no member of a Quorate cluster: its answer makes no sense`);
+  throw new StartError(`${url} is not a member of a Quorate cluster: its response is invalid`);
 }
 
 function jsonOf(text: string): unknown {

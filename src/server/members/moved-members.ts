@@ -33,7 +33,9 @@ export function heedInitialCluster({ self, peers }: Parts, config: Config, log: 
   for (const [id, peerUrl] of others) peers.suggest(id, peerUrl);
   const unknown = others.filter((one) => !isMember(one)).map(([id]) => id);
   if (unknown.length === 0) return;
-  log.info(`--initial-cluster names ${unknown.join(", ")}: no members here, and not asked`);
+  log.info(
+    `--initial-cluster names ${unknown.join(", ")}: ignored, as the cluster has no such members`,
+  );
 }
 
 /**

@@ -26,7 +26,7 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
   let isAsking = false;
   let failures = 0;
   const tell = throttled((why: string) => {
-    log.warn(`the others do not know yet that this node is at ${self.peerUrl}: ${why}`);
+    log.warn(`the cluster has not yet recorded that this node is at ${self.peerUrl}: ${why}`);
   });
   const look = async (): Promise<void> => {
     const { configuration } = opened.node.currentMembers();
@@ -38,7 +38,7 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
     const moves = places.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
     try {
       await service.members.change(moves, ownCall(CHANGE_MS));
-      log.info(`the others know now that this node is at ${self.peerUrl}`);
+      log.info(`the cluster has recorded that this node is at ${self.peerUrl}`);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
       failures += 1;
@@ -57,10 +57,10 @@ export async function resignLeadership({ opened, service }: Parts, log: Log): Pr
     if (role !== "leader" || configuration.voters.length === 1) return;
     try {
       const leader = await service.members.transfer(null, ownCall(TRANSFER_MS));
-      return log.info(`${leader} leads now`);
+      return log.info(`${leader} is the new leader`);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
-      log.info(`nobody took over in time (${error.code})`);
+      log.info(`no node took over leadership in time (${error.code})`);
     }
   }
 }

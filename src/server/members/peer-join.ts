@@ -53,7 +53,7 @@ export async function joinByPeers(
   if (others.size === 0) {
     throw new StartError(
       "--initial-cluster-state is existing, but --initial-cluster lists no other member: list " +
-        "the members of the cluster, or use the state new to found one",
+        "the members of the cluster, or use the state new to create one",
     );
   }
   const transport = transportOf(incarnation, options);
@@ -102,7 +102,7 @@ async function ask(transport: HttpTransport, id: NodeId, config: Config): Promis
   const reply = await transport.calls.join(id, profileOf(config), JOIN_MS).catch(asCallError);
   if (!(reply instanceof PeerCallError)) return reply;
   const why = reply.isUnknownPath
-    ? "that is no peer port of Quorate, or it has an older version"
+    ? "that is not a Quorate peer port, or the node has an older version"
     : reply.message;
   return { type: "later", why };
 }

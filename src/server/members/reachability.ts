@@ -90,7 +90,7 @@ export function unreachableLine({ peerListen, peerUrl }: Config): string | null 
   if (peerListen.some((at) => !isLoopback(at.host)) || isLoopback(host)) return null;
   return (
     `--peer-listen ${peerListen.map(addressText).join()} is for this machine only, but ` +
-    `--peer-url says ${peerUrl}: the other nodes cannot reach this one there, unless ` +
-    "something passes that on"
+    `--peer-url is ${peerUrl}: other nodes cannot reach this node there without a proxy or ` +
+    "port forwarding"
   );
 }

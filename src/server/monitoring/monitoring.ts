@@ -71,21 +71,40 @@ export class Monitoring {
     metrics.gauge("quorate_build_info", "The version of Quorate.", () => {
       return [{ labels: { version: packageJson.version }, value: 1 }];
     });
-    metrics.gauge("etcd_server_version", "The version of etcd whose API this node has.", () => {
-      return [{ labels: { server_version: ETCD_VERSION }, value: 1 }];
-    });
-    metrics.histogram("etcd_disk_wal_fsync_duration_seconds", "Writes to the disk.", () => {
-      return this.fsyncs;
-    });
-    metrics.histogram("quorate_event_loop_delay_seconds", "How late timers are.", () => {
+    metrics.gauge(
+      "etcd_server_version",
+      "The version of the etcd API that this node implements.",
+      () => {
+        return [{ labels: { server_version: ETCD_VERSION }, value: 1 }];
+      },
+    );
+    metrics.histogram(
+      "etcd_disk_wal_fsync_duration_seconds",
+      "The latency of writes to the disk.",
+      () => {
+        return this.fsyncs;
+      },
+    );
+    metrics.histogram("quorate_event_loop_delay_seconds", "The delay of the event loop.", () => {
       return this.longTurns.delay;
     });
-    metrics.gauge("quorate_certificate_end_timestamp_seconds", "Of the port's certificate.", () => {
-      return [...certificateEnds()].map(([port, at]) => ({ labels: { port }, value: at / 1_000 }));
-    });
-    metrics.counter("etcd_network_peer_received_bytes_total", "From a peer.", () => {
-      return [...this.#received].map(([From, value]) => ({ labels: { From }, value }));
-    });
+    metrics.gauge(
+      "quorate_certificate_end_timestamp_seconds",
+      "The time at which a port's certificate expires.",
+      () => {
+        return [...certificateEnds()].map(([port, at]) => ({
+          labels: { port },
+          value: at / 1_000,
+        }));
+      },
+    );
+    metrics.counter(
+      "etcd_network_peer_received_bytes_total",
+      "The bytes received from a peer.",
+      () => {
+        return [...this.#received].map(([From, value]) => ({ labels: { From }, value }));
+      },
+    );
   }
 
   #processStatus({ headroom }: Parts["opened"]): ProcessStatus {

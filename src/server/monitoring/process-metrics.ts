@@ -6,19 +6,23 @@ import type { Metrics } from "./metrics.ts";
 export function addProcessMetrics(metrics: Metrics): void {
   const startedAt = Math.round(performance.timeOrigin) / 1_000;
   const files = filesMax();
-  metrics.gauge("process_start_time_seconds", "When the process started.", () => startedAt);
-  metrics.gauge("process_resident_memory_bytes", "Resident memory.", () =>
+  metrics.gauge(
+    "process_start_time_seconds",
+    "The time at which the process started.",
+    () => startedAt,
+  );
+  metrics.gauge("process_resident_memory_bytes", "The size of resident memory.", () =>
     process.memoryUsage.rss(),
   );
-  metrics.counter("process_cpu_seconds_total", "Processor time.", () => {
+  metrics.counter("process_cpu_seconds_total", "The CPU time used.", () => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;
   });
-  metrics.gauge("process_max_fds", "How many files may be open.", () =>
+  metrics.gauge("process_max_fds", "The maximum number of open file descriptors.", () =>
     Number.isFinite(files) ? files : null,
   );
-  metrics.gauge("process_open_fds", "Open files and connections.", openFiles);
-  metrics.gauge("nodejs_heap_size_used_bytes", "The part of V8's heap in use.", () => {
+  metrics.gauge("process_open_fds", "The number of open file descriptors.", openFiles);
+  metrics.gauge("nodejs_heap_size_used_bytes", "The size of the V8 heap in use.", () => {
     return process.memoryUsage().heapUsed;
   });
 }

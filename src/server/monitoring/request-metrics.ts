@@ -26,32 +26,44 @@ export function addGrpcMetrics(
     return { labels, stats };
   });
   const codes = new Map(Object.entries(Code).map(([name, code]) => [code as number, nameOf(name)]));
-  metrics.counter("grpc_server_started_total", "Calls of gRPC that have begun.", () => {
+  metrics.counter("grpc_server_started_total", "The number of gRPC calls started.", () => {
     return seen(kinds).map(({ labels, stats }) => ({ labels, value: stats.started }));
   });
-  metrics.counter("grpc_server_handled_total", "Calls of gRPC that have ended.", () => {
+  metrics.counter("grpc_server_handled_total", "The number of gRPC calls completed.", () => {
     return endedOf(kinds, (code) => ({ grpc_code: codes.get(code) ?? "Unknown" }));
   });
-  metrics.histogram("grpc_server_handling_seconds", "How long calls of gRPC took.", () => {
+  metrics.histogram("grpc_server_handling_seconds", "The duration of gRPC calls.", () => {
     return durationsOf(kinds);
   });
-  metrics.counter("etcd_network_client_grpc_received_bytes_total", "From clients of gRPC.", () => {
-    return server.traffic.received;
-  });
-  metrics.counter("etcd_network_client_grpc_sent_bytes_total", "To clients of gRPC.", () => {
-    return server.traffic.sent;
-  });
+  metrics.counter(
+    "etcd_network_client_grpc_received_bytes_total",
+    "The bytes received from gRPC clients.",
+    () => {
+      return server.traffic.received;
+    },
+  );
+  metrics.counter(
+    "etcd_network_client_grpc_sent_bytes_total",
+    "The bytes sent to gRPC clients.",
+    () => {
+      return server.traffic.sent;
+    },
+  );
 }
 
 /** Returns where the requests of each route are counted. */
 export function addHttpMetrics(metrics: Metrics): ClientServerOptions["statsOf"] {
   const kinds: Kind[] = [];
-  metrics.counter("quorate_http_requests_total", "Answered requests of HTTP.", () => {
+  metrics.counter("quorate_http_requests_total", "The number of HTTP requests completed.", () => {
     return endedOf(kinds, (code) => ({ code: String(code) }));
   });
-  metrics.histogram("quorate_http_request_duration_seconds", "How long they took.", () => {
-    return durationsOf(kinds);
-  });
+  metrics.histogram(
+    "quorate_http_request_duration_seconds",
+    "The duration of HTTP requests.",
+    () => {
+      return durationsOf(kinds);
+    },
+  );
   return (method, route) => {
     const stats = new RequestStats();
     kinds.push({ labels: { method, route }, stats });

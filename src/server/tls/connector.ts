@@ -23,7 +23,8 @@ export interface ConnectorOptions {
   readonly onProblem?: (text: string) => void;
 }
 
-const NO_TLS = "the node there speaks no TLS: give it certificates, or this one --allow-plain";
+const NO_TLS =
+  "that node does not use TLS: give it certificates, or start this one with --allow-plain";
 
 export function connectorWith(options: ConnectorOptions): buildConnector.connector {
   const {

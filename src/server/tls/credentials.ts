@@ -105,10 +105,10 @@ export function datesLine(
   now: number,
 ): string | null {
   if (now < Date.parse(validFrom)) {
-    return `the certificate ${file} is not valid before ${validFrom}: look at the clock`;
+    return `the certificate ${file} is not valid before ${validFrom}: check the clock`;
   }
   const days = Math.floor((Date.parse(validTo) - now) / DAY_MS);
-  if (days < 0) return `the certificate ${file} has expired on ${validTo}: renew it`;
+  if (days < 0) return `the certificate ${file} expired on ${validTo}: renew it`;
   // One that lives for days is renewed by a program.
   const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * SOON_DAYS * DAY_MS;
   return isLong && days < SOON_DAYS
@@ -140,6 +140,6 @@ export function parsed<T>(file: string | null, what: string, parse: () => T): T 
   try {
     return parse();
   } catch (cause) {
-    throw new StartError(`${file} is no ${what}: ${(cause as Error).message}`, { cause });
+    throw new StartError(`${file} is not a ${what}: ${(cause as Error).message}`, { cause });
   }
 }

@@ -93,7 +93,7 @@ export class LiveCredentials {
       this.#log.error(`${error.message}; the old files stay in use`);
       return;
     }
-    this.#log.info(`read ${cert} anew: it is valid until ${this.#current.certificate.validTo}`);
+    this.#log.info(`reloaded ${cert}: it is valid until ${this.#current.certificate.validTo}`);
     this.#apply();
   }
 

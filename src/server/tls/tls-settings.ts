@@ -67,10 +67,10 @@ function rulesForFiles(config: TlsSettings): readonly Rule[] {
       isAlone(peerCertFile, peerTrustedCaFile),
       "nodes check each other's certificates: add --peer-trusted-ca-file",
     ],
-    [autoTls && certFile !== null, "--auto-tls makes a certificate: leave out --cert-file"],
+    [autoTls && certFile !== null, "--auto-tls creates a certificate: omit --cert-file"],
     [
       peerAutoTls && peerCertFile !== null,
-      "--peer-auto-tls makes a certificate: leave out --peer-cert-file",
+      "--peer-auto-tls creates a certificate: omit --peer-cert-file",
     ],
     [isAlone(trustedCaFile, certFile) && !autoTls, "--trusted-ca-file needs TLS: add --cert-file"],
     [clientCertAuth && trustedCaFile === null, "--client-cert-auth needs --trusted-ca-file"],
@@ -120,15 +120,12 @@ function rulesForUrls(config: TlsSettings): readonly Rule[] {
       hasTls(peerListen) && !peers,
       "--peer-listen has an https address: add --peer-cert-file and --peer-key-file",
     ],
-    [
-      isHttps && !peers,
-      `the other nodes are to speak TLS to ${peerUrl}: add --peer-cert-file, or write http://`,
-    ],
+    [isHttps && !peers, `the peer URL ${peerUrl} needs TLS: add --peer-cert-file, or use http://`],
     [
       // etcd allows it, as a proxy may be in between.
       !isHttps && !acceptsPlain && !isEtcd,
-      `the other nodes are to speak plain HTTP to ${peerUrl}, which is for TLS: write https://, ` +
-        "or add --allow-plain while the cluster moves to TLS",
+      `the peer URL ${peerUrl} is plain HTTP, but the peer port requires TLS: use https://, or ` +
+        "add --allow-plain while the cluster moves to TLS",
     ],
   ];
 }

@@ -23,7 +23,7 @@ export function certificateCheck(
       const name: unknown = certificate.toLegacyObject().subject["CN"];
       if (!commonNames.some((allowed) => allowed === name)) return "has no allowed common name";
     }
-    if (hosts.length > 0 && !isFor(certificate, hosts)) return "is for no allowed host";
+    if (hosts.length > 0 && !isFor(certificate, hosts)) return "is not valid for any allowed host";
     return revocations.admit(socket, certificate) ? null : certificateProblem("CERT_REVOKED");
   };
 }

@@ -96,7 +96,7 @@ export class Authenticator {
     const signed = token && (await this.#deps.signedTokens?.verify(token));
     if (signed) return this.#remembered.add(token, signed.author, signed.leftMs);
     this.#deps.permissions.recordSignIn({ author: null, client }, "INVALID_TOKEN");
-    throw new ServiceError("INVALID_TOKEN", "this token is wrong, has ended or was revoked");
+    throw new ServiceError("INVALID_TOKEN", "this token is invalid, has expired or was revoked");
   }
 
   /** Throws a ServiceError after too many wrong passwords, unless this one was right before. */

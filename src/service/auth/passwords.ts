@@ -81,7 +81,8 @@ export class Passwords {
       this.#repetitions.take(id, this.#clock.now());
       return false;
     }
-    if (!this.#places.hasRoom(client)) throw refused(1_000, "too many users sign in at once");
+    if (!this.#places.hasRoom(client))
+      throw refused(1_000, "too many users are signing in at once");
     this.#places.take(client);
     await this.#turnOf(client);
     let restMs = 0;
@@ -156,5 +157,5 @@ export class Passwords {
 
 function refused(waitMs: number, why: string): ServiceError {
   const details = { retry_after_ms: Math.ceil(waitMs) };
-  return new ServiceError("TOO_MANY_REQUESTS", `${why}: wait before the next one`, { details });
+  return new ServiceError("TOO_MANY_REQUESTS", `${why}: wait before trying again`, { details });
 }

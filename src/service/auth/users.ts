@@ -237,7 +237,7 @@ export class UserAdmin {
     if (found !== undefined) return found;
     throw new ServiceError(
       "COMMIT_TIMEOUT",
-      "this was changed, and another client deleted it then",
+      "the change was applied, but another client then deleted the user or role",
     );
   }
 

@@ -70,11 +70,14 @@ export function locksFrom(
 
 export function tooManyKeys(name: string): ServiceError {
   const text = `the lock "${name}" has more than ${QUEUE_KEYS_MAX} keys below ${PREFIX}`;
-  return new ServiceError("OVERLOADED", `${text}: delete those that are no requests for it`);
+  return new ServiceError("OVERLOADED", `${text}: delete the keys that are not lock requests`);
 }
 
 export function tooManyWait(name: string): ServiceError {
-  return new ServiceError("OVERLOADED", `${QUEUE_MAX} want the lock "${name}" already`);
+  return new ServiceError(
+    "OVERLOADED",
+    `the queue of the lock "${name}" is full, with ${QUEUE_MAX} requests`,
+  );
 }
 
 /** The owner of a key in a queue: its value, cut to OWNER_BYTES_MAX bytes. */

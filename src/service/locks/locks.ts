@@ -295,7 +295,7 @@ export class Locks {
     this.#mustRead(name, wanted);
     const holder = this.#queueNow(name)?.oldest ?? null;
     const details = holder === null ? {} : { owner: ownerIn(holder), token: holder.createRevision };
-    throw new ServiceError("LOCK_HELD", `the lock "${name}" is held by another`, { details });
+    throw new ServiceError("LOCK_HELD", `the lock "${name}" is held by another owner`, { details });
   }
 
   /**
@@ -341,7 +341,7 @@ export class Locks {
     const result = await this.#write({ type: "once", key, command }, terms);
     if (result.ok) return result;
     if (result.code !== "TXN_TOO_LARGE") throw refusalError(result);
-    throw new ServiceError("OVERLOADED", "more wait for this lock than can be looked at");
+    throw new ServiceError("OVERLOADED", "this lock has too many waiters to read");
   }
 
   #write(command: PlainCommand | Once, terms: Terms): Promise<KvResult> {
@@ -412,5 +412,5 @@ function afterEntering(error: unknown): unknown {
 }
 
 function notHeld(name: string): ServiceError {
-  return new ServiceError("LOCK_HELD", `the lock "${name}" is not held under this token`);
+  return new ServiceError("LOCK_HELD", `the lock "${name}" is not held with this token`);
 }

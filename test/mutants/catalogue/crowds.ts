@@ -136,7 +136,7 @@ export const crowds: readonly Mutation[] = [
     edits: [
       {
         file: "src/http/documents.ts",
-        from: 'throw new ServiceError("NOT_READY", `this cannot be shown now: ${why}`);',
+        from: 'throw new ServiceError("NOT_READY", `this document is unavailable: ${why}`);',
         to: "throw new Error(why);",
       },
     ],

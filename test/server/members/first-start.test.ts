@@ -73,7 +73,7 @@ test("a new directory gets an identity, and keeps it", async () => {
 test("another node's directory is refused", async () => {
   await identityFor(disk, configOf("n1"), start);
   await expect(identityFor(disk, configOf("n2"), start)).rejects.toThrow(
-    `${path} belongs to node n1, not to n2: give each node a --data-dir of its own`,
+    `${path} belongs to node n1, not to n2: give each node its own --data-dir`,
   );
 });
 
@@ -95,7 +95,7 @@ test("M12: a directory that was about to join founds nothing", async () => {
 test("a directory with other files is refused", async () => {
   writeFileSync(join(path, "thesis.pdf"), "");
   await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(
-    `${path} holds thesis.pdf`,
+    `${path} contains thesis.pdf`,
   );
 });
 
@@ -112,7 +112,9 @@ test.each([
   "n1/identity.json",
 ])("a node does not start empty beside %s", async (file) => {
   create(file);
-  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(`${path} holds ${file}`);
+  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(
+    `${path} contains ${file}`,
+  );
   expect(disk.list()).toEqual([]);
 });
 
@@ -197,7 +199,8 @@ test("a directory is lost only when nobody has heard of it for a while", async (
 
 test("a name that is in use is refused", async () => {
   await expect(ask([{ n2: known(5), n3: nothing }])).rejects.toThrow(
-    "n1 runs already, with another data directory: choose another --name, or end the other one",
+    "n1 is already running with another data directory: " +
+      "choose another --name, or stop the other node",
   );
 });
 

@@ -61,7 +61,7 @@ test("who was removed is passed over, and the next one asked", async () => {
   expect(identity).toMatchObject({ cluster: "test", id: "n4", joined: false });
   expect(identity.bootstrap.learners).toEqual(["n4"]);
   expect(said).toEqual([
-    `asking ${gone} to join: this node was removed from the cluster: stop it; trying again`,
+    `cannot join through ${gone}: this node was removed from the cluster: stop it; trying again`,
   ]);
 });
 
@@ -69,7 +69,7 @@ test("where all were removed there is nobody to ask, and it ends", async () => {
   const urls = [await removed(), await removed()];
   await expect(joinBy(...urls)).rejects.toThrow(
     new StartError(
-      `${urls.join(", ")} were all removed from the cluster: name a member of it by --join`,
+      `${urls.join(", ")} were all removed from the cluster: pass a current member to --join`,
     ),
   );
 });
@@ -77,6 +77,6 @@ test("where all were removed there is nobody to ask, and it ends", async () => {
 test("so it does where one is known, and that one was removed", async () => {
   const url = await removed();
   await expect(joinBy(url)).rejects.toThrow(
-    new StartError(`${url} was removed from the cluster: name a member of it by --join`),
+    new StartError(`${url} was removed from the cluster: pass a current member to --join`),
   );
 });

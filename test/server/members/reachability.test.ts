@@ -51,7 +51,7 @@ test.each([
 ])("--peer-listen %s does not go with --peer-url %s", (listen, url) => {
   const flags = { "peer-listen": listen, "peer-url": url };
   const line = unreachableLine(configWith(flags));
-  expect(line).toMatch(/^--peer-listen \S+ is for this machine only, but --peer-url says http/);
+  expect(line).toMatch(/^--peer-listen \S+ is for this machine only, but --peer-url is http/);
   expect(line).toContain(url);
 });
 
