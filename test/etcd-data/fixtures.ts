@@ -15,7 +15,16 @@ import { lineOf } from "./members.ts";
 export const VERSIONS = ["3.4", "3.7"] as const;
 type Folder = "stopped" | "ranAgain" | "crashed" | "restored";
 
+/** One of the databases has 16 MiB, so each file is read only once. */
+const loaded = new Map<string, ReturnType<typeof load>>();
+
 export function fixtureOf(version: string) {
+  if (!loaded.has(version)) loaded.set(version, load(version));
+  const fixture = loaded.get(version) as ReturnType<typeof load>;
+  return { ...fixture, snapshot: Buffer.from(fixture.snapshot), wal: Buffer.from(fixture.wal) };
+}
+
+function load(version: string) {
   const file = join(import.meta.dirname, `fixtures/etcd-${version}.json.br`);
   const { snapshot, folders, ...rest } = JSON.parse(
     brotliDecompressSync(readFileSync(file)).toString(),

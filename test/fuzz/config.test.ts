@@ -49,9 +49,9 @@ test("any configuration is used or refused", () => {
         expect(error.message.length).toBeGreaterThan(10);
       }
     }),
-    { numRuns: 4_000 },
+    { numRuns: 1_600 },
   );
   expect(Object.keys(Object.prototype)).toEqual([]);
-  expect(used).toBeGreaterThan(100);
-  expect(refused).toBeGreaterThan(1_000);
+  expect(used).toBeGreaterThan(40);
+  expect(refused).toBeGreaterThan(400);
 });

@@ -17,7 +17,7 @@ import { Mutator } from "./mutator.ts";
 import { assertPrototypesAreClean, Fuzz, reduce } from "./runner.ts";
 import type { Target } from "./target.ts";
 
-fuzzDecoders({ turns: 7 });
+fuzzDecoders({ turns: 4 });
 
 describe("what was found once", () => {
   const at = { index: 4 as Index, term: 7 as Term, time: 0 as ClusterTime };

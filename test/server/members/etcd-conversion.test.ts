@@ -1,5 +1,6 @@
 /** Data directories that real etcd has left become those of Quorate, or are refused. */
 import { spawnSync } from "node:child_process";
+import { hash } from "node:crypto";
 import {
   closeSync,
   globSync,
@@ -43,7 +44,7 @@ function directoryOf(
     },
     etcdFiles() {
       const paths = globSync(join(dataDir, "member/*/*"));
-      return paths.map((path) => [path, statSync(path).mtimeMs, readFileSync(path, "base64")]);
+      return paths.map((path) => [path, statSync(path).mtimeMs, hash("sha1", readFileSync(path))]);
     },
   };
 }
