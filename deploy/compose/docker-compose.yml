@@ -1,5 +1,5 @@
-# One node on this host, and its cluster on several: docs/GETTING-STARTED.md. All hosts have this
-# same file, and each has an .env of its own, after the example of n1.env.
+# One node of a cluster that spans several hosts: see docs/GETTING-STARTED.md. Every host uses this
+# file, with its own .env based on n1.env.
 version: "3.4"
 
 services:
@@ -7,9 +7,9 @@ services:
     image: ${IMAGE:-quorate}
     restart: unless-stopped
     stop_grace_period: 15s
-    # Nodes and clients reach it at the address of the host.
+    # Nodes and clients reach it at the host's address.
     network_mode: host
-    # The owner of the private keys, who may read them.
+    # Run as the owner of the private keys, to be able to read them.
     user: "${OWNER:-1000}:0"
     environment:
       QUORATE_NAME: ${NAME}

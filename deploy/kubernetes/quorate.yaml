@@ -1,4 +1,4 @@
-# Three nodes of Quorate, for any namespace. docs/KUBERNETES.md says how to use it.
+# A three-node Quorate cluster for any namespace. See docs/KUBERNETES.md.
 # Clients in the cluster reach them at http://quorate:4001, or http://quorate.<namespace>.svc:4001.
 apiVersion: v1
 kind: Service
@@ -11,7 +11,7 @@ spec:
   ports:
     - { name: client, port: 4001, targetPort: client }
 ---
-# Gives each node a name of its own, such as quorate-0.quorate-nodes.
+# Gives each node a stable DNS name, such as quorate-0.quorate-nodes.
 apiVersion: v1
 kind: Service
 metadata:
@@ -27,7 +27,7 @@ spec:
     - { name: client, port: 4001, targetPort: client }
     - { name: peer, port: 5001, targetPort: peer }
 ---
-# Two of three nodes have to serve, so one at a time may be evicted.
+# A quorum needs two of three nodes, so only one may be evicted at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -39,7 +39,7 @@ spec:
   selector:
     matchLabels: *labels
 ---
-# Nodes know no passwords yet: only they may reach the port for peers.
+# Without TLS, peers are not authenticated, so only the nodes may reach the peer port.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -66,7 +66,7 @@ metadata:
 spec:
   replicas: 3
   serviceName: quorate-nodes
-  # A node alone never gets ready, so none can wait for the one before it.
+  # A node is not ready without a quorum, so the pods must start in parallel.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
@@ -74,7 +74,7 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # Kubernetes would add variables of the service that look like settings: QUORATE_…
+      # Kubernetes would add service variables that look like settings: QUORATE_…
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 15
@@ -113,8 +113,8 @@ spec:
               value: quorate.$(NAMESPACE),$(QUORATE_NAME).quorate-nodes
             - name: QUORATE_PEER_LISTEN
               value: 0.0.0.0:5001
-            # Every pod that reaches the ports may do everything. With certificates from a secret,
-            # leave this out: docs/SECURITY.md.
+            # Any pod that can reach the ports has full access. With certificates from a secret,
+            # remove this: see docs/SECURITY.md.
             - name: QUORATE_INSECURE
               value: "true"
             - name: QUORATE_INITIAL_CLUSTER
@@ -125,7 +125,7 @@ spec:
           ports:
             - { name: client, containerPort: 4001 }
             - { name: peer, containerPort: 5001 }
-          # A node with much data takes a while to read it: up to five minutes are fine.
+          # Allow up to five minutes for a node to load its data.
           startupProbe:
             httpGet: { path: /livez, port: client }
             periodSeconds: 2
@@ -135,7 +135,7 @@ spec:
             httpGet: { path: /readyz, port: client }
             periodSeconds: 5
             timeoutSeconds: 5
-          # A busy node is no dead one: a restart would only add to its work.
+          # Tolerate slow responses: restarting a busy node would only add to its load.
           livenessProbe:
             httpGet: { path: /livez, port: client }
             periodSeconds: 10

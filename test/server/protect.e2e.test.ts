@@ -39,5 +39,5 @@ test.skipIf(toolMissing !== null)("only users can access a protected cluster", a
   expect(await sh(asAnn.replace("--user ann", ""), clientPort)).toContain("AUTH_REQUIRED");
   expect(await sh(asAnn.replace("/app/", "/other/"), clientPort)).toContain("PERMISSION_DENIED");
   expect(await make(running, "add-node")).toMatch(/^n4 .* https:/);
-  expect(running.output).not.toMatch(/speaks TLS|do not know yet/);
+  expect(running.output).not.toMatch(/requires TLS|has not yet recorded that/);
 });
