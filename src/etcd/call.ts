@@ -43,7 +43,7 @@ export interface CallTarget extends CallDeps {
 
 /** How long a call without a timeout may wait for memory, and read. */
 const PATIENCE_MS = 60_000;
-/** A call that ends at its deadline gives its handler so much longer, so that its error is first. */
+/** A call that ends at its deadline gives its handler this much longer to fail first. */
 const DEADLINE_SLACK_MS = 5;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
 /** The requests of one stream that are handled at once. */

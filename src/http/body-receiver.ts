@@ -22,8 +22,8 @@ export type ReceiveBody = (
 ) => Promise<Received>;
 
 /**
- * Receives bodies of at most `usualLimit` bytes. A large body is read on when there is memory for it,
- * and handed over in a slice, as parsing it takes long. `onRead` is called for each chunk.
+ * Receives bodies of at most `usualLimit` bytes. A large body is read on when there is memory for
+ * it, and handed over in a slice, as parsing it takes long. `onRead` is called for each chunk.
  */
 export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBody {
   return (request, scope, limit = usualLimit) => {
