@@ -1,4 +1,4 @@
-/** What every version has written is read by this one (U3): docs/UPGRADES.md. */
+/** What every version has written is read by this one (U3): docs/STORAGE.md. */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

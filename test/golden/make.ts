@@ -2,7 +2,7 @@
  * Makes the golden data directories of this version: `node test/golden/make.ts v0.1`.
  *
  * Once for each version that is released, and never again: what is kept is what that version has
- * written, and every later one must read it (docs/UPGRADES.md).
+ * written, and every later one must read it (docs/STORAGE.md).
  */
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,6 +1,6 @@
 /**
  * While a node of version 0.1 is in the cluster, it can read all that is written, and has the same
- * state as the others: with another digest it would end in quarantine (docs/UPGRADES.md).
+ * state as the others: with another digest it would end in quarantine (docs/STORAGE.md).
  */
 import { join } from "node:path";
 import fc from "fast-check";

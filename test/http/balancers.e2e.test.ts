@@ -1,4 +1,4 @@
-/** Real proxies in front of a real node, set up as docs/OPERATIONS.md says. */
+/** Real proxies in front of a real node, set up as docs/CONFIGURATION.md says. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import type { Lab } from "../service/lab.ts";
 import { Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
 
-const GUIDE = join(import.meta.dirname, "..", "..", "docs", "OPERATIONS.md");
+const GUIDE = join(import.meta.dirname, "..", "..", "docs", "CONFIGURATION.md");
 const guide = readFileSync(GUIDE, "utf8");
 
 /** The arguments that run a proxy with what it is told in a file, in the foreground. */

@@ -1,4 +1,4 @@
-/** From version 0.1 to this one, a node at a time, while clients write (docs/UPGRADES.md). */
+/** From version 0.1 to this one, a node at a time, while clients write (docs/OPERATIONS.md). */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/client.ts";
