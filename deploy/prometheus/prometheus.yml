@@ -7,7 +7,8 @@ rule_files:
   - quorate-alerts.yml
 
 scrape_configs:
-  - job_name: quorate
+  # The alerts and the dashboard of etcd's mixin select jobs with "etcd" in their name.
+  - job_name: quorate-etcd
     static_configs:
       - targets: ["127.0.0.1:4001", "127.0.0.1:4002", "127.0.0.1:4003"]
     # With TLS:

@@ -3,7 +3,7 @@ groups:
   - name: quorate
     rules:
       - alert: QuorateNoLeader
-        expr: max by (job) (etcd_server_has_leader{job="quorate"}) == 0 or absent(etcd_server_has_leader{job="quorate"})
+        expr: max by (job) (etcd_server_has_leader{job=~"quorate.*"}) == 0 or absent(etcd_server_has_leader{job=~"quorate.*"})
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -11,7 +11,7 @@ groups:
           description: Start the nodes that are down. A majority of voters must run and reach each other.
 
       - alert: QuorateMemberDown
-        expr: up{job="quorate"} == 0
+        expr: up{job=~"quorate.*"} == 0
         for: 30s
         labels: { severity: warning }
         annotations:
@@ -19,7 +19,7 @@ groups:
           description: Restart it. If its disk is lost, start it with an empty data directory and --join.
 
       - alert: QuorateMemberSilent
-        expr: quorate_member_silent_seconds{job="quorate"} > 10
+        expr: quorate_member_silent_seconds{job=~"quorate.*"} > 10
         for: 30s
         labels: { severity: warning }
         annotations:
@@ -28,8 +28,8 @@ groups:
 
       - alert: QuorateLagGrows
         expr: >-
-          quorate_member_lag_entries{job="quorate"} > 1000
-          and deriv(quorate_member_lag_entries{job="quorate"}[5m]) > 0
+          quorate_member_lag_entries{job=~"quorate.*"} > 1000
+          and deriv(quorate_member_lag_entries{job=~"quorate.*"}[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -39,7 +39,7 @@ groups:
       - alert: QuorateSlowDisk
         expr: >-
           histogram_quantile(0.99,
-          sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job="quorate"}[5m]))) > 0.25
+          sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"quorate.*"}[5m]))) > 0.25
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -47,7 +47,7 @@ groups:
           description: Give the node a dedicated disk. A leader with a slow disk slows all writes.
 
       - alert: QuorateManyElections
-        expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job="quorate"}[15m])) >= 4
+        expr: max by (job) (increase(etcd_server_leader_changes_seen_total{job=~"quorate.*"}[15m])) >= 4
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -55,7 +55,7 @@ groups:
           description: Look for slow disks, overloaded machines and packet loss, or raise --election-ms.
 
       - alert: QuorateDiskNearlyFull
-        expr: quorate_disk_free_bytes{job="quorate"} < 2 * quorate_disk_needed_bytes{job="quorate"}
+        expr: quorate_disk_free_bytes{job=~"quorate.*"} < 2 * quorate_disk_needed_bytes{job=~"quorate.*"}
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -64,8 +64,8 @@ groups:
 
       - alert: QuorateDataNearlyFull
         expr: >-
-          etcd_mvcc_db_total_size_in_use_in_bytes{job="quorate"}
-          > 0.9 * etcd_server_quota_backend_bytes{job="quorate"}
+          etcd_mvcc_db_total_size_in_use_in_bytes{job=~"quorate.*"}
+          > 0.9 * etcd_server_quota_backend_bytes{job=~"quorate.*"}
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -73,7 +73,7 @@ groups:
           description: Delete keys, or raise --quota-bytes on all nodes.
 
       - alert: QuorateBackupTooOld
-        expr: time() - max by (job) (quorate_backup_last_success_timestamp_seconds{job="quorate"} != 0) > 86400
+        expr: time() - max by (job) (quorate_backup_last_success_timestamp_seconds{job=~"quorate.*"} != 0) > 86400
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -81,7 +81,7 @@ groups:
           description: Check the nodes' logs for backup errors.
 
       - alert: QuorateBackupMissing
-        expr: max by (job) (quorate_backup_last_success_timestamp_seconds{job="quorate"}) == 0
+        expr: max by (job) (quorate_backup_last_success_timestamp_seconds{job=~"quorate.*"}) == 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -89,7 +89,7 @@ groups:
           description: Check the nodes' logs for backup errors.
 
       - alert: QuorateCertificateEnds
-        expr: quorate_certificate_end_timestamp_seconds{job="quorate"} - time() < 14 * 86400
+        expr: quorate_certificate_end_timestamp_seconds{job=~"quorate.*"} - time() < 14 * 86400
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -99,7 +99,7 @@ groups:
           description: Replace its files. The node reloads them automatically.
 
       - alert: QuorateDamageFound
-        expr: increase(quorate_disk_damages_total{job="quorate"}[1h]) > 0
+        expr: increase(quorate_disk_damages_total{job=~"quorate.*"}[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: A file on {{ $labels.instance }} was damaged on disk, and is being rewritten.

@@ -131,6 +131,7 @@ export class EtcdDatabase {
       ...fields,
       format: FORMAT,
       clusterIds: null,
+      alarms: [],
       quota: NO_QUOTA,
       commands: 1,
       hash: new Digest(digest.readInt32BE(0), digest.readInt32BE(4)),

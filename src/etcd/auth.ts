@@ -1,5 +1,6 @@
 /** The service Auth: users, roles and tokens. Quorate's own API has the same ones. */
 import type { AuthChange } from "../kv/auth/change.ts";
+import { BCRYPT_COST_MAX, bcryptCostOf } from "../kv/auth/password-hash.ts";
 import { type Permission, RIGHTS, ROOT } from "../kv/auth/users.ts";
 import { byteName } from "../service/auth/names.ts";
 import { newToken } from "../service/auth/node-secrets.ts";
@@ -19,6 +20,8 @@ import { FIRST_KEY } from "../kv/key.ts";
 
 /** Stands for all keys that follow. */
 const OPEN_END = Uint8Array.of(0);
+/** More than a bcrypt hash has in base64. */
+const HASHED_CHARS_MAX = 128;
 const TYPES = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE } as const;
 const EVERYTHING: readonly Permission[] = [{ right: "readwrite", key: FIRST_KEY, end: null }];
 
@@ -79,9 +82,12 @@ function userHandlers(backend: Backend, change: Change) {
     userDelete: ({ name }, { call }) => change({ type: "deleteUser", user: byteName(name) }, call),
 
     /** As in etcd, nobody can log in after a change to an empty password. */
-    async userChangePassword({ name: user, password: wanted }, { call }) {
-      const password = wanted === "" ? newToken() : wanted;
-      await backend.service.users.setPassword({ user, password }, call);
+    async userChangePassword({ name: user, password, hashedPassword }, { call }) {
+      if (password === "" && hashedPassword !== "") {
+        const passwordHash = bcryptOf(hashedPassword);
+        return change({ type: "setPassword", user: byteName(user), passwordHash }, call);
+      }
+      await backend.service.users.setPassword({ user, password: password || newToken() }, call);
       return { header: backend.header() };
     },
 
@@ -126,6 +132,14 @@ function roleHandlers(backend: Backend, change: Change) {
       return change({ type: "revokePermission", role: byteName(role), range }, call);
     },
   } satisfies Partial<Handlers<typeof Auth>>;
+}
+
+/** `hashedPassword` is a bcrypt hash in base64. Any other text would lock the user out. */
+function bcryptOf(hashedPassword: string): string {
+  const hash = Buffer.from(hashedPassword.slice(0, HASHED_CHARS_MAX), "base64").toString("latin1");
+  if ((bcryptCostOf(hash) ?? Number.POSITIVE_INFINITY) <= BCRYPT_COST_MAX) return hash;
+  const text = `hashedPassword must be a bcrypt hash in base64, with a cost of at most ${BCRYPT_COST_MAX}`;
+  throw new RpcError(Code.invalidArgument, text);
 }
 
 /** As etcd says it, without its usual prefix. */

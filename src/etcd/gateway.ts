@@ -12,24 +12,21 @@ import { commonNameOf } from "../lib/node-tls.ts";
 import { Client } from "../net/client.ts";
 import { SMALL_BYTES } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
-import type { Gate } from "../service/gate.ts";
 import type { CallDeps, CallTarget, MessageFormat } from "./call.ts";
 import { failure } from "./errors.ts";
 import type { Served } from "./exchange.ts";
 import { requestIn } from "./json-requests.ts";
 import { errorBody, jsonBodyOf, JsonTransport } from "./json-transport.ts";
+import { addMonitoringRoutes, type MonitoringRoutesOptions } from "./monitoring-routes.ts";
 
-export interface GatewayOptions extends CallDeps {
+export interface GatewayOptions extends CallDeps, MonitoringRoutesOptions {
   readonly methods: ReadonlyMap<string, Served>;
-  readonly gate: Gate;
   /** The largest request of gRPC. */
   readonly messageBytesMax: number;
   /** Whether larger requests are refused, as in etcd, even if their bodies can be received. */
   readonly isEtcd: boolean;
   /** Shared with gRPC, as etcd's gateway is a client of it. */
   readonly traffic: Traffic;
-  /** The text for Prometheus. */
-  readonly metrics: () => Promise<Uint8Array>;
   /** Resolves to the body, or to the reason why it was not received. */
   readonly receiveBody: (
     request: IncomingMessage,
@@ -129,17 +126,7 @@ export function addGateway(app: FastifyInstance, options: GatewayOptions): void 
   app.post("/v3/*", async (_request, reply) => {
     return reply.code(404).type("application/json").send(errorBody(Code.notFound, "Not Found"));
   });
-  app.get("/metrics", async (_request, reply) => {
-    return reply.type("text/plain; version=0.0.4").send(await options.metrics());
-  });
-  app.get<{ Querystring: { serializable?: unknown } }>("/health", async ({ query }, reply) => {
-    // Liveness probes ask so, as restarting a node does not bring back a quorum.
-    const skipped = query.serializable === "true" ? ["leader", "caught-up"] : [];
-    const failed = options.gate.checks().find(({ name, ok }) => !ok && !skipped.includes(name));
-    const body = { health: String(failed === undefined), reason: failed?.name ?? "" };
-    void reply.code(failed === undefined ? 200 : 503).type("application/json");
-    return reply.send(JSON.stringify(body));
-  });
+  addMonitoringRoutes(app, options);
 }
 
 function handle(

@@ -1,4 +1,5 @@
 /** The standard health service: whether this node can serve clients. */
+import { Code, RpcError } from "../grpc/status.ts";
 import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";
 import { encoded } from "./messages.ts";
@@ -11,10 +12,16 @@ import {
 /** How often a watch of the health looks for a change. */
 const LOOK_MS = 1_000;
 
-export function healthHandlers({ gate }: Backend): Handlers<typeof Health> {
-  const now = () => (gate.isReady ? Status.SERVING : Status.NOT_SERVING);
+/** As in etcd, only the server as a whole has a status: its name is empty. */
+export function healthHandlers({ gate, settings }: Backend): Handlers<typeof Health> {
+  // etcd is SERVING without a leader too, and liveness probes rely on that.
+  const isServing = () => (settings.isEtcd ? gate.isOpen : gate.isReady);
+  const now = () => (isServing() ? Status.SERVING : Status.NOT_SERVING);
   return {
-    check: async () => ({ status: now() }),
+    async check({ service }) {
+      if (service !== "") throw new RpcError(Code.notFound, "unknown service");
+      return { status: now() };
+    },
 
     watch(exchange) {
       let last: Status | null = null;
@@ -24,9 +31,16 @@ export function healthHandlers({ gate }: Backend): Handlers<typeof Health> {
         last = status;
         exchange.send(encoded(HealthCheckResponseSchema, { status }));
       };
-      const timer = setInterval(() => exchange.scope.run(tell), LOOK_MS);
-      exchange.onClose(() => clearInterval(timer));
-      exchange.receive(tell);
+      exchange.receive(({ service }) => {
+        if (service !== "") {
+          return exchange.send(
+            encoded(HealthCheckResponseSchema, { status: Status.SERVICE_UNKNOWN }),
+          );
+        }
+        const timer = setInterval(() => exchange.scope.run(tell), LOOK_MS);
+        exchange.onClose(() => clearInterval(timer));
+        return tell();
+      });
     },
   };
 }

@@ -3,14 +3,12 @@ import { quoted } from "../etcd-data/obstacles.ts";
 import { etcdSnapshot } from "../etcd-data/snapshot-writer.ts";
 import { lacksBcrypt } from "../kv/auth/password-hash.ts";
 import type { FrozenStore } from "../kv/snapshot.ts";
+import { alarmTexts, serveAlarm } from "./alarms.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
 import { countOf, encoded } from "./messages.ts";
 import {
-  AlarmRequest_AlarmAction as Action,
-  type AlarmMember,
-  AlarmType,
   DowngradeRequest_DowngradeAction as DowngradeAction,
   type Maintenance,
   type SnapshotRequestSchema,
@@ -26,16 +24,9 @@ const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
 
 export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenance> {
   return {
-    /** An alarm ends by itself when there is space again, and can be disarmed before. */
-    async alarm({ action, memberID, alarm }, { call }) {
-      const alarms = alarmsOf(backend);
-      if (action === Action.GET) return { header: backend.header(), alarms };
-      const { spaceAlarm } = backend.service;
-      await backend.service.authorizeOperator(call);
-      const isMeant = (each: Alarm) => each.memberID === memberID && each.alarm === alarm;
-      const disarmed = action === Action.DEACTIVATE ? alarms.filter(isMeant) : [];
-      if (disarmed.length > 0) spaceAlarm.disarm();
-      return { header: backend.header(), alarms: disarmed };
+    async alarm(request, { call }) {
+      const alarms = await serveAlarm(backend, request, call);
+      return { header: backend.header(), alarms };
     },
 
     status: async () => statusOf(backend),
@@ -87,34 +78,24 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
   };
 }
 
-type Alarm = Pick<AlarmMember, "memberID" | "alarm">;
-
-/** Each node has an alarm of its own. */
-function alarmsOf(backend: Backend): Alarm[] {
-  if (!backend.service.spaceAlarm.isOn) return [];
-  return [{ memberID: backend.idOf(backend.name), alarm: AlarmType.NOSPACE }];
-}
-
 function statusOf(backend: Backend) {
   const { service } = backend;
   const { term, committed, applied, leader } = service.raftStatus();
-  const { usedBytes, keyBytes, quota } = service.storeStatus();
+  const { usedBytes, quota } = service.storeStatus();
   return {
     header: backend.header(),
     version: ETCD_VERSION,
     storageVersion: STORAGE_VERSION,
     // etcdctl divides by it, also where there is no key yet.
     dbSize: BigInt(Math.max(1, usedBytes)),
-    dbSizeInUse: BigInt(Math.max(1, keyBytes)),
+    // Tools defragment when this is much smaller, which would free nothing here.
+    dbSizeInUse: BigInt(Math.max(1, usedBytes)),
     dbSizeQuota: BigInt(quota.bytes),
     leader: backend.idOf(leader),
     raftIndex: BigInt(committed),
     raftAppliedIndex: BigInt(applied),
     raftTerm: BigInt(term),
-    errors: [
-      ...(leader === null ? [failure("noLeader").message] : []),
-      ...alarmsOf(backend).map(() => "NOSPACE"),
-    ],
+    errors: [...(leader === null ? [failure("noLeader").message] : []), ...alarmTexts(backend)],
     isLearner: backend.isLearner,
     downgradeInfo: {},
   };

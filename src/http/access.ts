@@ -102,7 +102,7 @@ export class Access {
 
 /** Probes and scrapers use any name that reaches the node, and get no keys or values. */
 function isProbe({ method = "", url = "" }: IncomingMessage): boolean {
-  return READS.has(method) && /^\/(livez|readyz|health|metrics)(\?|$)/.test(url);
+  return READS.has(method) && /^\/((livez|readyz)(\/\w+)?|health|metrics)(\?|$)/.test(url);
 }
 
 /** Whether the request comes from a page of this node, or from no web page at all. */

@@ -224,7 +224,8 @@ export function tagsOf(headers: IncomingHttpHeaders): {
 } {
   return {
     match: readTag("If-Match", headers["if-match"]),
-    noneMatch: readTag("If-None-Match", headers["if-none-match"]),
+    // It compares weakly (RFC 9110), and proxies that compress a response make its ETag weak.
+    noneMatch: readTag("If-None-Match", headers["if-none-match"]?.replace(/^W\/(?=")/, "")),
   };
 }
 

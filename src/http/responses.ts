@@ -8,7 +8,7 @@ import type { Gate } from "../service/gate.ts";
 import type { Expiry, Reading, WithExpiry } from "../service/reads.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
 import { LargeJson } from "./json-pieces.ts";
-import { fromPathOf, pathOf, urlOf } from "./request.ts";
+import { acceptsEvents, fromPathOf, pathOf, urlOf } from "./request.ts";
 import { PIECE_BYTES, SMALL_BYTES, workBytes } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import type { RequestScope } from "../request/scope.ts";
@@ -97,6 +97,9 @@ export class Responder {
   fail(request: FastifyRequest, reply: FastifyReply, error: Failure): void {
     const { leader, term } = this.#gate.service?.leadership ?? NO_LEADERSHIP;
     const body = errorBody(error, { leader, term, requestId: request.id });
+    if (isPassing(error) && request.method === "GET" && acceptsEvents(request.headers)) {
+      return this.write(request, reply, errorEvent(error, body));
+    }
     const moved = error instanceof NotLeaderError ? locationOf(error, request) : null;
     this.write(request, reply, { ...(moved ?? statusOf(error)), body });
   }
@@ -212,9 +215,24 @@ function retryAfter({ details }: Failure): string {
   return typeof ms === "number" ? String(Math.ceil(ms / 1_000)) : RETRY_AFTER;
 }
 
+/** Whether the client should send the same request again later. */
+function isPassing({ code }: Failure): boolean {
+  return STATUS_CODES[code] === 503 || STATUS_CODES[code] === 429;
+}
+
+/** A browser's EventSource reconnects when a stream ends, but never after another status than 200. */
+function errorEvent(error: Failure, body: string): Made {
+  const retryMs = 1_000 * Number(retryAfter(error));
+  return {
+    status: 200,
+    headers: { "content-type": "text/event-stream; charset=utf-8" },
+    body: `retry: ${retryMs}\nevent: error\ndata: ${body}\n\n`,
+  };
+}
+
 function statusOf(error: Failure): Omit<Answer, "body"> {
   const status = STATUS_CODES[error.code];
-  const later = status === 503 || status === 429;
+  const later = isPassing(error);
   return {
     status,
     headers: {

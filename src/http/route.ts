@@ -275,6 +275,8 @@ export interface NodeRoute extends Description {
   /** It tells nothing of the cluster, so it needs no user. */
   readonly isPublic?: true;
   readonly query: z.ZodObject;
+  /** Returns the URL without the parameters that the route reads itself. */
+  readonly checkedUrl?: (url: string) => string;
   readonly answer: (
     request: FastifyRequest,
     query: Readonly<Record<string, unknown>>,
@@ -309,10 +311,10 @@ export function addNodeRoutes(
   { responder }: RouteDeps,
   routes: readonly NodeRoute[],
 ): void {
-  for (const { query, answer, isPublic = false, ...about } of routes) {
+  for (const { query, answer, isPublic = false, checkedUrl = String, ...about } of routes) {
     const config = { needs: isPublic ? "nothing" : "user" } as const;
     app.get(patternOf(about), { config }, async (request, reply) => {
-      const answered = await answer(request, queryOf(urlOf(request), query));
+      const answered = await answer(request, queryOf(checkedUrl(urlOf(request)), query));
       return responder.send({ request, reply, scope: exchangeOf(request).scope }, answered);
     });
   }

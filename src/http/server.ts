@@ -214,12 +214,12 @@ function bounds(limits: ClientServerLimits) {
 }
 
 /** For health checks, which often have no certificate. They tell nothing else. */
-const OPEN_PATHS: ReadonlySet<string> = new Set(["/livez", "/readyz", "/health"]);
+const OPEN_URLS = /^\/(health|(livez|readyz)(\/\w+)?)(\?((exclude|serializable)=[\w-]*(&|$))*)?$/;
 
 /** Null: the connection is as the port demands. */
 function tlsRefusal({ socket, method, url = "" }: IncomingMessage): HttpError | null {
   const refusal = tlsConnectionOf(socket)?.refusal ?? null;
-  if (refusal === null || (method === "GET" && OPEN_PATHS.has(url))) return null;
+  if (refusal === null || (method === "GET" && OPEN_URLS.test(url))) return null;
   return new HttpError(refusal.code, refusal.text);
 }
 

@@ -1,6 +1,7 @@
 /** What each command does to the state. Deterministic, and complete: it never throws. */
 import { unreachable } from "../lib/assert.ts";
 import { crc32c } from "../lib/crc32c.ts";
+import { changedAlarms } from "./alarms.ts";
 import { changeUsers } from "./auth/change.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
 import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
@@ -90,6 +91,9 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
       state.format = Math.max(state.format, command.format);
       state.clusterIds ??= command.clusterIds ?? null;
       return done(state, {});
+    case "alarm":
+      state.alarms = changedAlarms(state.alarms, command, time);
+      return done(state, {});
     case "auth": {
       const options = { time, sessionsMax: sessionsMax(state) };
       const refused = changeUsers(state.users, command.change, options);
@@ -138,6 +142,8 @@ function bump(state: State, { revision }: Of<"bump">): KvResult {
   const { keyspace, leases } = state;
   keyspace.bump(Math.max(revision, keyspace.revision + FIXED.bumpMin));
   leases.nextId = Math.max(leases.nextId, keyspace.revision);
+  // They are about the members of the old cluster.
+  state.alarms = [];
   return done(state, {});
 }
 

@@ -1,4 +1,5 @@
 /** What can be asked of the store through the log. command.ts has the bytes. */
+import type { AlarmChange } from "./alarms.ts";
 import type { AuthChange } from "./auth/change.ts";
 import type { Author } from "./auth/users.ts";
 import type { Condition } from "./compare.ts";
@@ -62,6 +63,7 @@ export type PlainCommand =
   | { readonly type: "format"; readonly format: number; readonly clusterIds?: ClusterIds }
   /** Changes users, roles or tokens. */
   | { readonly type: "auth"; readonly change: AuthChange }
+  | (AlarmChange & { readonly type: "alarm" })
   | (Import & { readonly type: "import" });
 
 /** Carried out once, however often it comes under this key. */
@@ -69,7 +71,7 @@ export type Once = {
   readonly type: "once";
   /** 1 to IDEMPOTENCY_KEY_MAX characters of ASCII. */
   readonly key: string;
-  /** None of `renew`, `expire`, `bump`, `quota`, `format` and `auth`. */
+  /** None of `renew`, `expire`, `bump`, `quota`, `format`, `auth` and `alarm`. */
   readonly command: PlainCommand;
 };
 

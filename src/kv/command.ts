@@ -21,6 +21,7 @@
  *              command as of `once`, once or auth
  *  15 auth     change of users: see auth/codec.ts
  *  16 import   leases and revisions of another cluster: see import.ts
+ *  17 alarm    change of alarms: see alarms.ts
  * flags      = 1: return the previous version; of a put, 2: a lease follows; 4: no value follows
  * txn, lease = see operation.ts
  * conditions = see compare.ts
@@ -31,6 +32,7 @@
  */
 import { AssertionError, unreachable } from "../lib/assert.ts";
 import { BytePool, ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
+import { decodeAlarmChange, encodeAlarmChange, FORMAT_WITH_ALARMS } from "./alarms.ts";
 import { changeCodec } from "./auth/codec.ts";
 import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 import { decodeConditions, encodeConditions } from "./compare.ts";
@@ -86,6 +88,7 @@ const OPS = [
   "as",
   "auth",
   "import",
+  "alarm",
 ] as const satisfies readonly Command["type"][];
 /** Most commands, and most authors, have fewer bytes besides key and value. */
 const SMALL_BYTES = 48;
@@ -163,6 +166,9 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "import":
       out.isNew(3);
       return importCodec.encode(out, command);
+    case "alarm":
+      out.isNew(FORMAT_WITH_ALARMS);
+      return encodeAlarmChange(out, command);
     case "as":
       out.isNew();
       out.sizedString(command.author.user);
@@ -275,6 +281,8 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
       return { type, change: changeCodec.decode(source) };
     case "import":
       return decodeImport(source);
+    case "alarm":
+      return { type, ...decodeAlarmChange(source) };
     default:
       return unreachable(type);
   }

@@ -6,6 +6,7 @@
  * History, and responses to idempotency keys, have half each of what these leave free, and an
  * eighth and a quarter of the quota at least. With `keepsHistory`, history counts like the keys.
  */
+import { hasAlarm, type RaisedAlarm } from "./alarms.ts";
 import { addedByChange } from "./auth/change.ts";
 import type { Users } from "./auth/users.ts";
 import type { Keys } from "./changes.ts";
@@ -26,6 +27,7 @@ export interface State extends Keys {
   /** That all members understand. */
   format: number;
   clusterIds: ClusterIds | null;
+  alarms: readonly RaisedAlarm[];
 }
 
 /** Before a leader has set another one. */
@@ -54,8 +56,11 @@ export function usedBytes({ keyspace, leases, users, quota, format }: State): nu
 
 /** Whether there is room for any command. */
 export function hasPlenty(state: State): boolean {
-  const { bytes, isDiskLow } = state.quota;
-  return !isDiskLow && bytes - usedBytes(state) >= FIXED.plentyBytes;
+  return mayGrow(state) && state.quota.bytes - usedBytes(state) >= FIXED.plentyBytes;
+}
+
+function mayGrow({ quota, alarms }: State): boolean {
+  return !quota.isDiskLow && !hasAlarm(alarms, "noSpace");
 }
 
 /** Whether a command may be carried out: it adds nothing, or there is room for that. */
@@ -63,7 +68,7 @@ export function hasRoom(state: State, command: Command): boolean {
   if (hasPlenty(state)) return true;
   const { quota } = state;
   const added = addedBy(state, command);
-  return added === 0 || (!quota.isDiskLow && usedBytes(state) + added <= quota.bytes);
+  return added === 0 || (mayGrow(state) && usedBytes(state) + added <= quota.bytes);
 }
 
 /** How many bytes of responses there may be. */

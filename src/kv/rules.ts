@@ -68,6 +68,9 @@ export function rulesOfFormat(format: number): Rules {
 
 /** The rules that are equal in all formats that use them. */
 export const FIXED = {
+  alarmsMax: 64,
+  /** See `lingersUntil` in alarms.ts. */
+  alarmLingerMs: 60_000,
   // A command beyond these limits is malformed.
   keyBytesMax: 4 * KIB,
   valueBytesMax: 8 * MIB,

@@ -1,5 +1,6 @@
 /** A state from the chunks of a snapshot, built beside the present one. */
 import { ByteReader, bytesOf, MalformedError, NewerError } from "../lib/bytes.ts";
+import { decodeRaisedAlarm, type RaisedAlarm } from "./alarms.ts";
 import { loadRecord, recordCodec } from "./auth/codec.ts";
 import { Users } from "./auth/users.ts";
 import { decodeQuota, type Quota } from "./command.ts";
@@ -15,6 +16,7 @@ import { NO_QUOTA, type State } from "./quota.ts";
 import { decodeResult, leaseCodec } from "./result.ts";
 import {
   AFTER_GAP,
+  ALARMS,
   BASES,
   CHANGES,
   DELETE,
@@ -66,6 +68,7 @@ export class SnapshotReader {
   private clusterIds: ClusterIds | null = null;
   private readonly responses = new IdempotencyTable();
   private readonly users = new Users();
+  private readonly alarms: RaisedAlarm[] = [];
   private userRecords = 0;
   private readonly leased = new LeasedKeys();
   /** How many keys have a lease that has not been read yet. */
@@ -99,13 +102,13 @@ export class SnapshotReader {
 
   /** Hands over the state. Throws MalformedError if the snapshot is not complete. */
   commit(): void {
-    const { header, keyspace, leases, responses, users, quota, clusterIds } = this;
+    const { header, keyspace, leases, responses, users, quota, clusterIds, alarms } = this;
     if (header === null || this.stage !== END) throw new MalformedError("the snapshot is cut off");
     if (header.compactRevision > 0) keyspace.compact(header.compactRevision);
     keyspace.compactedBefore = header.compactRevision;
     if (this.waiting > 0) throw new MalformedError("a key whose lease is not there");
     const format = this.commandFormat;
-    this.done({ keyspace, leases, responses, users, quota, format, clusterIds }, header);
+    this.done({ keyspace, leases, responses, users, quota, format, clusterIds, alarms }, header);
   }
 
   private readRecord(kind: number, source: ByteReader): void {
@@ -118,6 +121,8 @@ export class SnapshotReader {
         return this.readLease(source);
       case RESPONSES:
         return this.readResponse(source);
+      case ALARMS:
+        return void this.alarms.push(decodeRaisedAlarm(source));
       default:
         loadRecord(this.users, recordCodec.decode(source));
         this.userRecords += 1;
@@ -303,8 +308,10 @@ function mayFollow(kind: number, stage: number): boolean {
     case RESPONSES:
       return stage >= HEADER && stage <= RESPONSES;
     case USERS:
-    case END:
       return (stage >= HEADER && stage <= RESPONSES) || stage === USERS;
+    case ALARMS:
+    case END:
+      return mayFollow(USERS, stage) || stage === ALARMS;
     case PART:
       return stage >= HEADER && stage !== END;
     default:

@@ -27,6 +27,8 @@
  * responses = 5 (u8), then to the end of the chunk, the oldest first: key, or key and user (sized),
  *            fingerprint (u32), time (varint), result (sized)
  * users    = 8 (u8), then to the end of the chunk: as auth/codec.ts says
+ * alarms   = 9 (u8), then to the end of the chunk: as alarms.ts says. They follow the users, from
+ *            command format 3 on
  * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
  * part     = 7 (u8), then to the end of the chunk: the next part of a large value
  * value    = length (varint), then the bytes, unless it is large: that has just come in parts, and
@@ -34,6 +36,7 @@
  * ```
  */
 import { ByteWriter } from "../lib/bytes.ts";
+import { encodeRaisedAlarm, type RaisedAlarm } from "./alarms.ts";
 import { recordCodec, type UsersRecord } from "./auth/codec.ts";
 import type { HashState } from "./state-hash.ts";
 import { encodeQuota, type Quota } from "./command.ts";
@@ -69,6 +72,7 @@ export interface FrozenFields extends StateFields {
   /** Of commands: see format.ts. */
   readonly format: number;
   readonly clusterIds: ClusterIds | null;
+  readonly alarms: readonly RaisedAlarm[];
 }
 
 /** The keys of a snapshot: a `View`, or the same from another source. */
@@ -97,6 +101,7 @@ export const RESPONSES = 5;
 export const END = 6;
 export const PART = 7;
 export const USERS = 8;
+export const ALARMS = 9;
 
 export const DELETE = 1;
 export const NEXT_REVISION = 2;
@@ -159,6 +164,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
     counts.push(
       yield* encodeRecords(USERS, fields.users, (out, each) => recordCodec.encode(out, each)),
     );
+  yield* encodeRecords(ALARMS, fields.alarms, encodeRaisedAlarm);
 
   const end = new ByteWriter();
   end.u8(END);

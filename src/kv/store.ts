@@ -2,6 +2,7 @@
 import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
+import { activeAlarms } from "./alarms.ts";
 import { answer, type RangeResult, type Selection } from "./answer.ts";
 import { recordsOf } from "./auth/codec.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
@@ -84,6 +85,7 @@ export class KvStore {
       quota: NO_QUOTA,
       format: 1,
       clusterIds: null,
+      alarms: [],
     };
   }
 
@@ -176,6 +178,11 @@ export class KvStore {
 
   get quota(): Quota {
     return this.state.quota;
+  }
+
+  /** It may include one that has ended since the last command: see `activeAlarms`. */
+  get alarms(): State["alarms"] {
+    return this.state.alarms;
   }
 
   get clusterIds(): State["clusterIds"] {
@@ -327,6 +334,7 @@ export class KvStore {
     this.state.leases.settle();
     if (rulesOf(this.state).keepsSessions) users.tokens.dropEnded(time, FIXED.tokensDroppedMax);
     trimHistory(this.state);
+    if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
     const result = applyCommand(this.state, decode(bytes), time);
     this.timeline.note(time, this.revision);
     if (this.compactRevision !== compactRevision) this.timeline.compact(this.compactRevision);
@@ -385,6 +393,7 @@ export class KvStore {
       quota,
       format,
       clusterIds,
+      alarms: this.alarms,
     };
     return {
       view,

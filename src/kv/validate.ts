@@ -4,6 +4,7 @@
  */
 import { unreachable } from "../lib/assert.ts";
 import type { Uint64 } from "../lib/bytes.ts";
+import { problemOfAlarm } from "./alarms.ts";
 import type { AuthChange } from "./auth/change.ts";
 import { type Author, USER_BYTES_MAX } from "./auth/users.ts";
 import type { Command, Once, PlainCommand } from "./command-types.ts";
@@ -69,6 +70,10 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
       const problem = problemOfImport(command);
       return problem === null ? null : invalid(problem);
     }
+    case "alarm": {
+      const problem = problemOfAlarm(command);
+      return problem === null ? ofNumber(command.neededBytes, "a size") : invalid(problem);
+    }
     case "once":
       return ofOnce(command) ?? validateCommand(command.command, valueBytesMax);
     case "as":
@@ -82,7 +87,9 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
 
 /** Commands without an idempotency key: clients do not send them, or their result is long. */
 export function mayBeOnce(type: Command["type"]): type is PlainCommand["type"] {
-  return !["once", "as", "renew", "expire", "bump", "quota", "format", "auth"].includes(type);
+  return !["once", "as", "renew", "expire", "bump", "quota", "format", "auth", "alarm"].includes(
+    type,
+  );
 }
 
 export function mayHaveAuthor(type: Command["type"]): type is (PlainCommand | Once)["type"] {

@@ -2,7 +2,7 @@
 import { Histogram } from "./histogram.ts";
 
 /** The first bound that Prometheus is told of. */
-const FIRST_MS = 1;
+export const FIRST_MS = 1;
 
 export class RequestStats {
   /** By the code with which they ended. */

@@ -40,6 +40,8 @@ export interface NodeDeps<Result> {
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   /** Called after a turn in which the configuration changed or was committed. */
   readonly onConfiguration: (now: CurrentConfiguration) => void;
+  /** Called with the duration of each batch of entries that was applied. */
+  readonly onApplied?: ((ms: number) => void) | undefined;
 }
 
 /** The newest configuration in this node's log, which may not be committed yet. */
@@ -407,6 +409,7 @@ export class RaftNode<Result> {
       }
       this.waiters.applied(entry, entry.kind === "command" ? this.applyCommand(entry) : null);
     }
+    if (ready.committed.length > 0) this.deps.onApplied?.(runtime.now() - start);
     this.waiters.reached(log.applied);
     if (!settle()) this.wake();
   }

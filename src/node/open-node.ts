@@ -34,6 +34,7 @@ export interface OpenNodeOptions<Result> {
   readonly machine: StateMachine<Result>;
   readonly onChange: (now: RaftStatus, before: RaftStatus) => void;
   readonly onConfiguration: (now: CurrentConfiguration) => void;
+  readonly onApplied?: (ms: number) => void;
   readonly onSnapshot: (event: SnapshotEvent) => void;
 }
 
@@ -167,8 +168,8 @@ function assemble<Result>(
     snapshots: storage.snapshots,
     heal: (damage, done) => snapshots.healFromMemory(damage, done),
   });
-  const { onChange, onConfiguration } = options;
-  const events = { onChange, onConfiguration, guard };
+  const { onChange, onConfiguration, onApplied } = options;
+  const events = { onChange, onConfiguration, onApplied, guard };
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
   const segment = must(wal.durable.at(-1), "the start has created a segment").sequence;
   const start = startNumber(segment, options.random);

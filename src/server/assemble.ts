@@ -88,7 +88,11 @@ export interface AssembleOptions extends Pick<PeerJoinOptions, "releasePeerPort"
   readonly turns: Turns;
   readonly requests: RequestLayer;
   /** Get the durations of writes to the disk, and what happens. */
-  readonly monitoring: { readonly fsyncs: Histogram; readonly eventLog: EventLog };
+  readonly monitoring: {
+    readonly fsyncs: Histogram;
+    readonly applies: Histogram;
+    readonly eventLog: EventLog;
+  };
   /** The cluster has removed this node. It may be called more than once. */
   readonly onRemoved: (why: string) => void;
   /** The node starts to ask a cluster to let it join, which may take any time. */
@@ -101,7 +105,7 @@ export interface AssembleOptions extends Pick<PeerJoinOptions, "releasePeerPort"
  * signal fires.
  */
 export async function assemble(options: AssembleOptions): Promise<Parts> {
-  const { log, monitoring } = options;
+  const { log, monitoring, signedTokens } = options;
   const { disk, config: given } = await openDisk(options);
   const self = new LocalIdentity(await identityOf(disk, options), given.peerUrl);
   // From here on the name is the id of the node, which can differ from the name in the settings.
@@ -139,7 +143,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
       if (before.isRecovering && !now.isRecovering) endRecovery({ disk, self, opened }, now, log);
       if (now.leader !== null && now.leader !== now.id) void peers.ask(now.leader);
     },
-    onSnapshot: (event) => tellOfSnapshot(event, options),
+    ...observersOf(options),
   });
   self.become(identity);
   self.start = opened.start;
@@ -155,7 +159,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     scheduler: options.requests.scheduler,
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { log, self, peers, transport, opened }),
-    signedTokens: options.signedTokens,
+    signedTokens,
     clusterIds: newClusterIds(self),
   });
   follow(peers, node);
@@ -177,6 +181,13 @@ function identityOf(disk: NodeDisk, options: AssembleOptions): Promise<NodeIdent
 /** Raft's turns come before the sliced work for clients. */
 function runtimeOf({ requests: { scheduler } }: AssembleOptions): Runtime {
   return { ...nodeClock, defer: (run) => scheduler.first(run), doing: scheduler.onWork };
+}
+
+function observersOf(options: AssembleOptions) {
+  return {
+    onApplied: (ms: number) => options.monitoring.applies.observe(performance.now(), ms),
+    onSnapshot: (event: SnapshotEvent) => tellOfSnapshot(event, options),
+  };
 }
 
 function guardOf({ log, requests }: AssembleOptions): Guard {

@@ -18,6 +18,7 @@ import type { Monitoring } from "./monitoring/monitoring.ts";
 import { drainable, listen, withTls } from "./listen.ts";
 import type { Log } from "./log.ts";
 import { metricsListener } from "./metrics-listener.ts";
+import { addProbeMetrics } from "./monitoring/probe-metrics.ts";
 import { addGrpcMetrics, addHttpMetrics } from "./monitoring/request-metrics.ts";
 import { throttled } from "./report.ts";
 import { rpcMethodsOf } from "../etcd/call.ts";
@@ -60,6 +61,11 @@ export class ClientListener {
       scheduler: requests.scheduler,
     });
     addGrpcMetrics(metrics, rpcMethods, grpc);
+    addProbeMetrics(metrics, gate.probeCounts);
+    metrics.gauge("etcd_server_id", "The member id of this node, in hexadecimal.", () => {
+      if (gate.service === null) return null;
+      return [{ labels: { server_id: backend.idOf(backend.name).toString(16) }, value: 1 }];
+    });
     this.#http = httpServer(gate, options, grpc);
     const { app, receiveBody } = this.#http;
     addGateway(app, {
@@ -114,6 +120,7 @@ function httpServer(
       clientUrl,
       version,
       etcdVersion: ETCD_VERSION,
+      isEtcd: config.isEtcd,
       cluster,
       longTurn: () => monitoring.longTurns.longest,
       loopDelay: monitoring.longTurns.delay,

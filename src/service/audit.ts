@@ -65,6 +65,7 @@ export function actionsOf(command: PlainCommand, result: KvResult | null): reado
     case "bump":
     case "quota":
     case "format":
+    case "alarm":
       // Clients do not send these.
       return [];
     default:

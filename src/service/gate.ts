@@ -1,6 +1,7 @@
 /** Lets clients use the service only while this node can serve them, on every front end. */
 import { ServiceError } from "../request/errors.ts";
 import type { Check, KvService } from "./kv-service.ts";
+import { ProbeCounts } from "./probe-counts.ts";
 
 /**
  * The front ends get the service from here. They listen before the service runs and after it has
@@ -17,6 +18,7 @@ export class Gate {
   removed: string | null = null;
   /** Whether this node is a learner. Null: learners are ready too, which they are not in etcd. */
   isLearner: (() => boolean) | null = null;
+  readonly probeCounts = new ProbeCounts();
   #service: KvService | null = null;
   readonly #untilStarted: (() => void)[] = [];
   #isStopping = false;
@@ -73,6 +75,12 @@ export class Gate {
   readinessChecks(): readonly Check[] {
     if (this.isLearner === null || this.#service === null) return this.checks();
     return [...this.checks(), { name: "non_learner", ok: !this.isLearner() }];
+  }
+
+  /** Whether `open` would return the service. */
+  get isOpen(): boolean {
+    const isRefusing = this.#isStopping || this.quarantined !== null || this.removed !== null;
+    return this.#service !== null && !isRefusing;
   }
 
   get isReady(): boolean {

@@ -1,6 +1,7 @@
 /** The service of one node for all its front ends. */
 import type { Clock, Millis } from "../lib/clock.ts";
 import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
+import { hasAlarm } from "../kv/alarms.ts";
 import type { PlainCommand, Quota } from "../kv/command.ts";
 import type { ClusterIds } from "../kv/format.ts";
 import type { Lease } from "../kv/leases.ts";
@@ -17,6 +18,7 @@ import { Permissions } from "./auth/permissions.ts";
 import { Propagation, PROPAGATION_MS } from "./auth/propagation.ts";
 import { UserAdmin } from "./auth/users.ts";
 import type { AuditLog } from "./audit.ts";
+import { Alarms } from "./alarms.ts";
 import { Backups, type BackupDeps } from "./backups.ts";
 import type { Call } from "../request/call.ts";
 import type { Addresses } from "../cluster/cluster-view.ts";
@@ -35,7 +37,7 @@ import { Members, type MembersDeps } from "../cluster/members.ts";
 import { QuotaKeeper } from "../cluster/quota-keeper.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
-import { shortage, SpaceAlarm } from "../cluster/space.ts";
+import { shortage } from "../cluster/space.ts";
 import { RequestLimit } from "./request-limit.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../kv/operation.ts";
@@ -112,6 +114,7 @@ export interface Check {
 
 /** The memory of a watch besides the bounds of its range. */
 const WATCH_BYTES = 1024;
+const ALARMED = "an operator has raised the NOSPACE alarm: etcdctl alarm disarm ends it";
 
 /**
  * All operations that a node offers to clients. Every promise settles by the deadline of its call.
@@ -131,7 +134,7 @@ export class KvService {
   /** Null: there is no limit. */
   readonly requestLimit: RequestLimit | null;
   readonly users: UserAdmin;
-  readonly spaceAlarm: SpaceAlarm;
+  readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
   readonly load = new Load();
   /** Null: what clients do is not recorded. */
@@ -160,8 +163,6 @@ export class KvService {
     const freshness = new Freshness({ ...deps, readIndexes, load: this.load });
     this.#freshness = freshness;
     const forwarding = forwardCalls({ ...deps, callTimeoutMs });
-    const spaceAlarm = new SpaceAlarm(store, clock);
-    this.spaceAlarm = spaceAlarm;
     const permissions = new Permissions({ store, audit });
     this.permissions = permissions;
     const writer = new Writer({
@@ -169,7 +170,7 @@ export class KvService {
       permissions,
       freshness,
       forwarding,
-      spaceAlarm,
+      onNoSpace: (bytes, deadline) => this.alarms.onRefused(bytes, deadline),
       load: this.load,
       limits: limits.writes,
       valueBytesMax: limits.valueBytesMax,
@@ -185,6 +186,7 @@ export class KvService {
     this.authenticator = new Authenticator(shared);
     const propagation = new Propagation(deps);
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
+    this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     this.consistencyCheck = new ConsistencyCheck({
       store,
       scheduler,
@@ -260,6 +262,11 @@ export class KvService {
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
   catchUpForPeer(): Promise<boolean> {
     return this.#freshness.tryCatchUp(PROPAGATION_MS);
+  }
+
+  /** Resolves to whether a linearizable read would succeed within this time. */
+  tryCatchUp(timeoutMs: number): Promise<boolean> {
+    return this.#freshness.tryCatchUp(timeoutMs);
   }
 
   /** Rejects with a ServiceError unless the client is an operator, by the newest known rights. */
@@ -390,13 +397,18 @@ export class KvService {
   /** If one of these is not ok, requests would wait. */
   checks(): readonly Check[] {
     const { isRecovering, diskHangs } = this.raftStatus();
+    const { store } = this.#deps;
     return [
       { name: "leader", ok: this.leadership.leader !== null },
       { name: "caught-up", ok: this.#isCaughtUp },
       { name: "certain", ok: !isRecovering },
       { name: "disk", ok: !diskHangs },
       // A full cluster still serves reads and deletes, so the node stays ready.
-      { name: "space", ok: true, why: shortage(this.#deps.store) },
+      {
+        name: "space",
+        ok: true,
+        why: hasAlarm(store.alarms, "noSpace") ? ALARMED : shortage(store),
+      },
     ];
   }
 

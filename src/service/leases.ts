@@ -1,5 +1,6 @@
 /** Renews the leases of clients, and ends those that have expired. */
 import { must } from "../lib/assert.ts";
+import { lingersUntil } from "../kv/alarms.ts";
 import { encodeCommand, LEASES_MAX } from "../kv/command.ts";
 import type { Lease } from "../kv/leases.ts";
 import type { KvStore } from "../kv/store.ts";
@@ -110,8 +111,11 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
 }
 
 /** When the log needs a new time: followers know no other, and so honour a token until then. */
-function nextTick({ clusterTime, leases, users }: KvStore): number {
+function nextTick({ clusterTime, leases, users, alarms, quota }: KvStore): number {
   if (leases.size > 0) return clusterTime + TICK_MS;
+  const alarm = alarms.find(({ kind }) => kind === "refused");
+  const alarmEnd = alarm === undefined ? 0 : lingersUntil(alarm, quota);
+  const latest = alarmEnd > clusterTime ? alarmEnd : Number.POSITIVE_INFINITY;
   const end = users.tokens.nextEnd(clusterTime);
-  return end === null ? Number.POSITIVE_INFINITY : Math.min(end, clusterTime + TOKEN_TICK_MS);
+  return end === null ? latest : Math.min(latest, end, clusterTime + TOKEN_TICK_MS);
 }

@@ -3,6 +3,7 @@
  * from this node's own state when that applies the entry. If a write fails, the client learns
  * whether it may have been applied: "not applied" is only said if that is certain, now and later.
  */
+import { hasAlarm } from "../kv/alarms.ts";
 import { decodeCommand, encodeValid, type Once, type PlainCommand } from "../kv/command.ts";
 import { formatOf } from "../kv/format.ts";
 import { withOldTtl } from "../kv/old-ttl.ts";
@@ -22,7 +23,6 @@ import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-reques
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Load } from "../cluster/load.ts";
 import { accessRefused, isAboutUsers, noSpace } from "./refusals.ts";
-import type { SpaceAlarm } from "../cluster/space.ts";
 import { userOf } from "../request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { checkedReplay } from "./replays.ts";
@@ -36,14 +36,15 @@ export interface WriteLimits {
 export interface WriterDeps {
   readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied" | "currentMembers">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
-  readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands">;
+  readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands" | "alarms">;
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly leaders: LeaderWatch;
   readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "ask">;
   readonly clock: Clock;
   readonly limits: WriteLimits;
   readonly valueBytesMax: number;
-  readonly spaceAlarm: Pick<SpaceAlarm, "rearm">;
+  /** Raises the alarm for a write of this size, before its client gets the error. */
+  readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
   readonly load: Load;
   readonly permissions: Permissions;
 }
@@ -84,6 +85,7 @@ export class Writer {
   async propose(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
     const { permissions } = this.#deps;
     permissions.authorize(actor, "user");
+    if (hasAlarm(this.#deps.store.alarms, "corrupt") && command.type !== "auth") throw corrupt();
     const author = userOf(actor);
     const whole = author === null ? command : ({ type: "as", author, command } as const);
     const problem = validateCommand(whole, this.#deps.valueBytesMax);
@@ -116,11 +118,11 @@ export class Writer {
       const end = (result: KvResult | ServiceError) => {
         load.writesUnderWay -= 1;
         this.#bytes -= command.length;
-        const isFull = result instanceof ServiceError && result.code === "NO_SPACE";
-        if (isFull) this.#deps.spaceAlarm.rearm();
         if (result instanceof ServiceError) {
           load.failedWrites += 1;
-          return reject(result);
+          if (result.code !== "NO_SPACE") return reject(result);
+          const raised = this.#deps.onNoSpace(command.length, deadline);
+          return void raised.then(() => reject(result), reject);
         }
         const now = clock.now();
         load.writes.observe(now, now - begunAt);
@@ -308,6 +310,11 @@ function forOlder(command: Uint8Array, store: WriterDeps["store"]): Uint8Array |
 function tooNew(): ServiceError {
   const text = "not all members run a version of Quorate that can do this: upgrade the others";
   return new ServiceError("NOT_READY", text);
+}
+
+function corrupt(): ServiceError {
+  const text = "an operator has raised the CORRUPT alarm: etcdctl alarm disarm allows writes again";
+  return new ServiceError("CORRUPT", text);
 }
 
 function tooLarge({ length }: Uint8Array): ServiceError {

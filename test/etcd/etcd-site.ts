@@ -19,14 +19,14 @@ export async function startEtcdSite(
   options: LabOptions = {},
   { isEtcd = false, limits = {} } = {},
 ) {
-  return serveEtcd(await Site.alone({ lab: options, limits }), isEtcd);
+  return serveEtcd(await Site.alone({ lab: options, limits, access: { isEtcd } }), isEtcd);
 }
 
 /** The front ends of a follower in a cluster of three. */
 export async function startEtcdFollower(options: LabOptions = {}) {
   const lab = await Lab.start(["n1", "n2", "n3"], options);
   const node = await lab.follower();
-  const site = new Site(node.id);
+  const site = new Site(node.id, {}, { isEtcd: true });
   site.gate.serve(node.service);
   return serveEtcd({ site, lab, node }, true);
 }
@@ -36,7 +36,11 @@ async function serveEtcd(
   isEtcd: boolean,
 ) {
   const { app, gate, fatal, requests, receiveBody } = site;
-  const backend = new Backend({ gate, cluster: () => "test" });
+  const backend = new Backend({
+    gate,
+    cluster: () => "test",
+    settings: { isEtcd, maxLearners: 1 },
+  });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
   const shared = { methods, requests, access: new CallAccess(gate) };
   site.grpc = new GrpcServer({

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
+import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { Lock } from "../../src/etcd/proto/lock_pb.ts";
 import { eventually } from "../eventually.ts";
 import { type EtcdSite, startEtcdFollower } from "./etcd-site.ts";
@@ -97,4 +98,21 @@ test("the gateway ends a call at its deadline", async () => {
   const response = await post("kv/put", { key: "aw==" }, { "grpc-timeout": "20m" });
   expect(response.status).toBe(504);
   expect(await response.json()).toEqual({ code: 4, message: "context deadline exceeded" });
+});
+
+test("liveness probes pass, and readiness probes fail", async () => {
+  const get = async (path: string) => {
+    const { status, text } = await site.site.ask(path);
+    return [status, text];
+  };
+  expect(await get("/health")).toEqual([503, '{"health":"false","reason":"RAFT NO LEADER"}']);
+  expect(await get("/readyz/linearizable_read")).toEqual([
+    503,
+    "[-]linearizable_read failed: etcdserver: no leader\n\n",
+  ]);
+  expect((await get("/readyz"))[0]).toBe(503);
+  for (const path of ["/health?serializable=true", "/livez", "/readyz?exclude=linearizable_read"]) {
+    expect((await get(path))[0], path).toBe(200);
+  }
+  expect(await client.call(Health.method.check, {})).toMatchObject({ status: 1 });
 });

@@ -56,22 +56,43 @@ test("a node alone gets others at once", async () => {
   expect((await handlers.memberAdd(added, context())).members).toHaveLength(2);
 });
 
-test("an alarm that was disarmed comes back with the next refused write", async () => {
-  lab = await Lab.start(["n1"]);
-  const leader = await lab.leader();
-  const backend = backendOf(leader);
-  const memberID = backend.idOf("n1");
-  const alarm = AlarmType.NOSPACE;
-  const handlers = maintenanceHandlers(backend);
-  const ask = async (action: Action) => {
-    const request = create(AlarmRequestSchema, { action, memberID, alarm });
-    return (await handlers.alarm(request, context())).alarms;
-  };
-  expect(await ask(Action.GET)).toEqual([]);
-  await leader.service.write({ type: "quota", bytes: 0, isDiskLow: false }, within());
-  expect(await ask(Action.DEACTIVATE)).toEqual([{ memberID, alarm }]);
-  expect([await ask(Action.GET), await ask(Action.DEACTIVATE)]).toEqual([[], []]);
-  const refused = await failure(leader.service.write(putOf("k", "v"), within()));
-  expect(refused).toMatchObject({ code: "NO_SPACE" });
-  expect(await ask(Action.GET)).toEqual([{ memberID, alarm }]);
+function askAlarm(node: LabNode, request: object) {
+  const handlers = maintenanceHandlers(backendOf(node));
+  return handlers
+    .alarm(create(AlarmRequestSchema, request), context())
+    .then(({ alarms }) => alarms);
+}
+
+test("NOSPACE comes with a refused write, and every node lists and disarms it", async () => {
+  lab = await Lab.start(["n1", "n2", "n3"]);
+  const [leader, follower] = [await lab.leader(), await lab.follower()];
+  const raised = { memberID: backendOf(leader).idOf(leader.id), alarm: AlarmType.NOSPACE };
+  await leader.service.write(putOf("k", "v"), within());
+  const bytes = leader.store.usedBytes + 1;
+  await leader.service.write({ type: "quota", bytes, isDiskLow: false }, within());
+  expect(await askAlarm(follower, {})).toEqual([]);
+  for (let round = 0; round < 2; round++) {
+    const refused = await failure(leader.service.write(putOf("l", "v"), within()));
+    expect(refused).toMatchObject({ code: "NO_SPACE" });
+    expect(await askAlarm(follower, {})).toEqual([raised]);
+    expect(await askAlarm(follower, { alarm: AlarmType.CORRUPT })).toEqual([]);
+    expect(await askAlarm(follower, { action: Action.DEACTIVATE, ...raised })).toEqual([raised]);
+    expect(await askAlarm(leader, {})).toEqual([]);
+  }
+
+  for (const [alarm, code, name] of [
+    [AlarmType.NOSPACE, "NO_SPACE", "NOSPACE"],
+    [AlarmType.CORRUPT, "CORRUPT", "CORRUPT"],
+  ]) {
+    await leader.service.write({ type: "quota", bytes: 1e12, isDiskLow: false }, within());
+    const own = { memberID: 2n ** 64n - 1n, alarm };
+    expect(await askAlarm(leader, { action: Action.ACTIVATE, ...own })).toEqual([own]);
+    expect(await failure(follower.service.write(putOf("l", "v"), within()))).toMatchObject({
+      code,
+    });
+    const { errors } = await maintenanceHandlers(backendOf(follower)).status({}, context());
+    expect(errors).toEqual([`memberID:${own.memberID} alarm:${name}`]);
+    expect(await askAlarm(follower, { action: Action.DEACTIVATE, ...own })).toEqual([own]);
+    await leader.service.write(putOf("l", "v"), within());
+  }
 });

@@ -253,7 +253,7 @@ test("probes and metrics are served under any host name, and nothing else is", a
   expect(await statusOf("/readyz?verbose")).toBe(200);
   // This server has no routes for these two, which shows that the host was accepted.
   for (const url of ["/health", "/metrics"]) expect(await statusOf(url)).toBe(404);
-  for (const url of ["/v1/kv/livez", "/livez/x", "/v1/kv?prefix=/livez"]) {
+  for (const url of ["/v1/kv/livez", "/livez/x/y", "/v1/kv?prefix=/livez"]) {
     expect(await statusOf(url)).toBe(421);
   }
 });

@@ -140,9 +140,17 @@ describe("reads", () => {
   });
 });
 
+test("a weak If-None-Match is compared like a strong one", async () => {
+  await prepare("there");
+  const url = `/keys/${key}/`;
+  const weak = { "if-none-match": `W/${(await site.ask(url)).headers["etag"]}` };
+  expect((await site.ask(url, { headers: weak })).status).toBe(304);
+  expect((await site.ask(url, { method: "DELETE", headers: weak })).status).toBe(412);
+  expect((await site.ask(url, { headers: { "if-none-match": 'W/"1"' } })).status).toBe(200);
+});
+
 test.each([
   ["if-match", 'W/"2"'],
-  ["if-none-match", 'W/"2"'],
   ["if-match", "2"],
   ["if-match", '"0"'],
   ["if-none-match", '"0"'],

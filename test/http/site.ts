@@ -54,7 +54,7 @@ export class Site {
   constructor(
     name: string,
     { memoryBytesMax: bytesMax = 512 * 1024 * 1024, ...limits }: SiteLimits = {},
-    access: Partial<AccessRules> = {},
+    { isEtcd = false, ...access }: Partial<AccessRules> & { readonly isEtcd?: boolean } = {},
   ) {
     const { patienceMs } = { ...clientServerLimits, ...limits };
     this.requests = testLayer({ bytesMax, patienceMs, onError: this.fatal });
@@ -70,6 +70,7 @@ export class Site {
         loopDelay: new Histogram(1),
         overview: () => this.#overviews?.read() ?? null,
         etcdVersion: "3.7.4",
+        isEtcd,
       },
       statsOf: (method, url) => {
         this.routes.push({ method, url });

@@ -42,6 +42,20 @@ describe("before the node runs", () => {
     expect(reply.headers).not.toHaveProperty("quorate-term");
   });
 
+  test.each(["/v1/watch?key=k", "/v1/kv/k"])("an EventSource on %s will reconnect", async (url) => {
+    const reply = await site.ask(url, { headers: { accept: "text/event-stream" } });
+    expect(reply.status).toBe(200);
+    expect(reply.headers["content-type"]).toMatch(/^text\/event-stream/);
+    const [, data = ""] = /^retry: 1000\nevent: error\ndata: (.*)\n\n+$/.exec(reply.text) ?? [];
+    expect(JSON.parse(data)).toMatchObject({ code: "NOT_READY", retryable: true });
+  });
+
+  test("checks can be excluded, by their own names and by those of etcd", async () => {
+    const reply = await site.ask("/readyz?exclude=serializable_read&verbose&exclude=unknown");
+    expect(reply).toMatchObject({ status: 200, text: "[+] same-state\nok\n" });
+    expect((await site.ask("/readyz?exclude=started")).status).toBe(200);
+  });
+
   test("it lives, but is not ready", async () => {
     expect(await site.ask("/livez")).toMatchObject({ status: 200, text: "ok\n" });
     expect(await ready()).toEqual({

@@ -48,6 +48,21 @@ test("every node has all metrics that the alerts and the dashboard ask for", asy
   expect(asked.filter((name) => name !== "up" && !had.has(name))).toEqual([]);
 });
 
+test("a new node has the series that etcd's alerts and dashboard use", async () => {
+  const text = await (await fetch(`${cluster.members[1]?.url}/metrics`)).text();
+  const call = (type: string, service: string, method: string) =>
+    `grpc_type="${type}",grpc_service="etcdserverpb.${service}",grpc_method="${method}"`;
+  expect(text.split("\n")).toEqual(
+    expect.arrayContaining([
+      `grpc_server_started_total{${call("bidi_stream", "Watch", "Watch")}} 0`,
+      `grpc_server_started_total{${call("server_stream", "Maintenance", "Snapshot")}} 0`,
+      `grpc_server_handled_total{${call("unary", "KV", "Txn")},grpc_code="Unavailable"} 0`,
+      `grpc_server_handling_seconds_count{${call("unary", "KV", "Txn")}} 0`,
+      expect.stringMatching(/^etcd_disk_backend_commit_duration_seconds_count [1-9]/),
+    ]),
+  );
+});
+
 test("calls of gRPC and requests of HTTP are counted, with how they ended", async () => {
   const [node] = cluster.members;
   const url = node?.url ?? "";

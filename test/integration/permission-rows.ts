@@ -145,6 +145,11 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
 export const plainRows: Readonly<Record<string, typeof OPEN | readonly User[]>> = {
   "/health": OPEN,
   "/metrics": OPEN,
+  "/livez/serializable_read": OPEN,
+  "/readyz/data_corruption": OPEN,
+  "/readyz/serializable_read": OPEN,
+  "/readyz/linearizable_read": OPEN,
+  "/readyz/non_learner": OPEN,
 };
 
 const bytes = (text: string) => Buffer.from(text).toString("base64");

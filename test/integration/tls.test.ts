@@ -141,7 +141,17 @@ test("health checks need neither TLS nor a certificate; nothing else goes withou
   const agent = own.agent(null);
   const livez = await fetchText(agent, `https://127.0.0.1:${clients}/livez`);
   expect(livez).toBe("ok\n");
-  for (const path of ["/livez/", "/readyz?verbose", "//livez", "/v1/status", "/metrics", "/docs"]) {
+  const probe = await fetch(`${plain}/livez/serializable_read?exclude=NOSPACE&serializable=true`);
+  expect(probe.status).toBe(200);
+  for (const path of [
+    "/livez/",
+    "/readyz?exclude=a&verbose",
+    "/readyz?verbose",
+    "//livez",
+    "/v1/status",
+    "/metrics",
+    "/docs",
+  ]) {
     const { status, body } = await call(plain + path);
     expect([path, status, body["code"]]).toEqual([path, 400, "TLS_REQUIRED"]);
   }

@@ -69,6 +69,7 @@ function stateOf() {
     quota: NO_QUOTA,
     format: FORMAT,
     clusterIds: null,
+    alarms: [],
   };
   const ask = (command: Command, time: number) => applyCommand(state, command, time);
   return { ...state, ask };

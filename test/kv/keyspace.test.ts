@@ -49,7 +49,14 @@ function changesOf(keyspace: Keyspace): unknown[] {
 function encode(keyspace: Keyspace): Uint8Array[] {
   const view = keyspace.freeze();
   const [leases, responses] = [new Leases().freeze(), new IdempotencyTable().freeze()];
-  const state = { time: 0, commands: 0, hash: new Digest(), nextLease: 1, clusterIds: null };
+  const state = {
+    time: 0,
+    commands: 0,
+    hash: new Digest(),
+    nextLease: 1,
+    clusterIds: null,
+    alarms: [],
+  };
   const fields = { ...state, leases, responses, users: [], quota: NO_QUOTA, format: 1 };
   const chunks = drain(encodeSnapshot(view, fields));
   keyspace.release(view);

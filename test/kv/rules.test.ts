@@ -15,6 +15,8 @@ import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
 const MIB = 1024 * 1024;
 
 const FORMAT_1 = {
+  alarmsMax: 64,
+  alarmLingerMs: 60_000,
   keyBytesMax: 4_096,
   valueBytesMax: 8 * MIB,
   format1ValueBytesMax: MIB,
@@ -94,6 +96,7 @@ const FORMAT_3 = {
 /** Numbers in src/kv that are not in rules.ts, and why they are no rules. */
 const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
+    "alarms.ts: FORMAT_WITH_ALARMS",
     "command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
     "format.ts: FORMAT FORMAT_WITH_IDS FORMAT_WITH_PROFILES",

@@ -72,7 +72,8 @@ describe("in good order", () => {
     }
     const removal = { type: "delete", key: keyFor("k"), conditions: [], returnPrevious: false };
     await service.write(removal as PlainCommand, within());
-    expect(store.commands).toBe(commands + 1);
+    // The first refusal has raised the alarm.
+    expect(store.commands).toBe(commands + 2);
   });
 
   test("a node that is behind refuses nothing for a lack of space that has ended", async () => {

@@ -74,8 +74,8 @@ export const status = component("Status", "The status of the node.", {
 });
 
 export const version = component("Version", "The versions of Quorate and of its etcd API.", {
-  version: z.string().describe("the Quorate version"),
-  api: z.literal("v1"),
+  version: z.string().optional().describe("the Quorate version; `quorate etcd` omits it and `api`"),
+  api: z.literal("v1").optional(),
   etcdserver: z.string(),
   etcdcluster: z.string(),
   storage: z.string(),

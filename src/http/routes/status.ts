@@ -1,14 +1,13 @@
 /** The status of this node. These routes work at any time, and are never forwarded. */
-import { z } from "zod";
 import { NO_QUOTA } from "../../kv/quota.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Overview } from "../../cluster/overview.ts";
-import { flag } from "../params.ts";
-import { ANY_ERRORS, AUTH_ERRORS, json, text } from "../openapi/parts.ts";
-import { type Answer, jsonAnswer } from "../responses.ts";
+import { ANY_ERRORS, AUTH_ERRORS, json } from "../openapi/parts.ts";
+import { jsonAnswer } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
 import { status, version } from "../openapi/status-responses.ts";
+import { probeRoutes } from "./probes.ts";
 import type { Histogram } from "../../lib/histogram.ts";
 
 /** What the status routes need to know about the program. */
@@ -18,6 +17,8 @@ export interface About {
   readonly version: string;
   /** The version of etcd whose API this node also has. */
   readonly etcdVersion: string;
+  /** Whether the node was started as `quorate etcd`. */
+  readonly isEtcd?: boolean;
   /** The name of the cluster; null: the node is not part of one yet. */
   readonly cluster: () => string | null;
   /** The longest turn of the event loop in the last minutes; null: none was long. */
@@ -28,31 +29,19 @@ export interface About {
   readonly overview: () => Promise<Overview> | null;
 }
 
-function versionOf({ version: own, etcdVersion }: About) {
+/** Under `quorate etcd` it has exactly the fields of etcd. */
+function versionOf({ version: own, etcdVersion, isEtcd }: About) {
   const etcdcluster = etcdVersion.replace(/\d+$/, "0");
-  return { version: own, api: "v1", etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
+  const ofEtcd = { etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
+  return isEtcd ? ofEtcd : { version: own, api: "v1", ...ofEtcd };
 }
 
-/** The type of answers for people. */
+/** The headers of a response in plain text. */
 export const TEXT = { "content-type": "text/plain; charset=utf-8" };
 
 export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
   return [
-    nodeRoute("/livez", "Check liveness", {
-      isPublic: true,
-      successes: { 200: text("text/plain", [], "the process is running") },
-      answer: () => ({ status: 200, headers: TEXT, body: "ok\n" }),
-    }),
-    nodeRoute("/readyz", "Check readiness", {
-      isPublic: true,
-      query: z.strictObject({ verbose: flag() }),
-      successes: {
-        200: text("text/plain", [], "the node can serve requests"),
-        503: text("text/plain", [], "requests would wait or be rejected"),
-      },
-      example: { url: "/readyz?verbose" },
-      answer: (_request, { verbose }) => readiness(gate, verbose === true),
-    }),
+    ...probeRoutes(gate, about),
     nodeRoute("/version", "Get the versions of Quorate and its etcd API", {
       isPublic: true,
       successes: { 200: json(version) },
@@ -75,17 +64,6 @@ export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
       },
     }),
   ];
-}
-
-function readiness(gate: Gate, isVerbose: boolean): Answer {
-  const checks = gate.readinessChecks();
-  const isReady = checks.every(({ ok }) => ok);
-  const word = isReady ? "ok" : "not ready";
-  const lines = checks.map(({ name, ok, why }) => {
-    return `[${ok ? "+" : "-"}] ${name}${why ? `: ${why}` : ""}`;
-  });
-  const all = isVerbose ? [...lines, word] : [word];
-  return { status: isReady ? 200 : 503, headers: TEXT, body: `${all.join("\n")}\n` };
 }
 
 /** How long the event loop was held, since the start. */

@@ -35,7 +35,9 @@ export function refusalOfCommand(
 
 /** Nodes themselves send the other types. If a client asks for one, its node judges that first. */
 function isOfClient(type: (PlainCommand | Once)["type"]): boolean {
-  return !["compact", "renew", "expire", "clock", "bump", "quota", "format"].includes(type);
+  return !["compact", "renew", "expire", "clock", "bump", "quota", "format", "alarm"].includes(
+    type,
+  );
 }
 
 function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
@@ -71,6 +73,7 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
     case "bump":
     case "quota":
     case "format":
+    case "alarm":
       return;
     default:
       unreachable(command);

@@ -8,6 +8,7 @@ import type { Metrics, Sample } from "./metrics.ts";
 
 export function addClusterMetrics(metrics: Metrics, parts: Parts, config: Config): void {
   addConsensus(metrics, parts);
+  addLoad(metrics, parts);
   addData(metrics, parts);
   addBackups(metrics, parts, config);
   addDisk(metrics, parts);
@@ -16,7 +17,6 @@ export function addClusterMetrics(metrics: Metrics, parts: Parts, config: Config
 }
 
 function addConsensus(metrics: Metrics, { service, leaders }: Parts): void {
-  const { load } = service;
   const status = () => service.raftStatus();
   metrics.gauge("etcd_server_has_leader", "Whether a leader is known.", () =>
     leaders.leader === null ? 0 : 1,
@@ -47,6 +47,17 @@ function addConsensus(metrics: Metrics, { service, leaders }: Parts): void {
     },
   );
   metrics.gauge(
+    "quorate_recovering",
+    "Whether this node is recovering lost data and does not vote.",
+    () => (status().isRecovering ? 1 : 0),
+  );
+  metrics.gauge("quorate_voters", "The number of voters.", () => {
+    return status().configuration.voters.length;
+  });
+}
+
+function addLoad(metrics: Metrics, { service: { load } }: Parts): void {
+  metrics.gauge(
     "etcd_server_proposals_pending",
     "The number of writes in progress.",
     () => load.writesUnderWay,
@@ -72,25 +83,17 @@ function addConsensus(metrics: Metrics, { service, leaders }: Parts): void {
       return load.reads;
     },
   );
-  metrics.gauge(
-    "quorate_recovering",
-    "Whether this node is recovering lost data and does not vote.",
-    () => (status().isRecovering ? 1 : 0),
-  );
-  metrics.gauge("quorate_voters", "The number of voters.", () => {
-    return status().configuration.voters.length;
-  });
 }
 
 function addData(metrics: Metrics, { service, store }: Parts): void {
-  metrics.gauge("etcd_mvcc_db_total_size_in_bytes", "The size of keys and their history.", () => {
+  metrics.gauge("etcd_mvcc_db_total_size_in_bytes", "What counts against the quota.", () => {
     return store.usedBytes;
   });
-  metrics.gauge(
-    "etcd_mvcc_db_total_size_in_use_in_bytes",
-    "The size of current keys and values.",
-    () => store.liveBytes,
-  );
+  // A smaller value would fire etcd's alert for fragmentation, of which there is none.
+  metrics.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Equal to the total size.", () => {
+    return store.usedBytes;
+  });
+  metrics.gauge("quorate_key_bytes", "The present keys and values.", () => store.liveBytes);
   metrics.gauge("etcd_server_quota_backend_bytes", "The storage quota.", () => {
     return store.quota === NO_QUOTA ? null : store.quota.bytes;
   });

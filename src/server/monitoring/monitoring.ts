@@ -30,6 +30,8 @@ export class Monitoring {
   readonly eventLog: EventLog;
   /** The durations of writes to the disk. */
   readonly fsyncs = new Histogram(FSYNC_FIRST_MS);
+  /** The durations of applying committed entries to the store, for each batch. */
+  readonly applies = new Histogram(FSYNC_FIRST_MS);
   readonly metrics = new Metrics();
   /** The bytes that each peer has sent. */
   readonly #received = new Map<NodeId, number>();
@@ -85,6 +87,14 @@ export class Monitoring {
         return this.fsyncs;
       },
     );
+    metrics.histogram(
+      "etcd_disk_backend_commit_duration_seconds",
+      "Applying a batch of committed entries to the store, which is in memory.",
+      () => this.applies,
+    );
+    metrics.gauge("etcd_cluster_version", "As etcd_server_version, without the patch.", () => {
+      return [{ labels: { cluster_version: ETCD_VERSION.replace(/\.\d+$/, "") }, value: 1 }];
+    });
     metrics.histogram("quorate_event_loop_delay_seconds", "The delay of the event loop.", () => {
       return this.longTurns.delay;
     });

@@ -3,7 +3,8 @@ import type { GrpcServer } from "../../grpc/server.ts";
 import type { RpcMethod } from "../../grpc/rpc.ts";
 import { Code } from "../../grpc/status.ts";
 import type { ClientServerOptions } from "../../http/server.ts";
-import { RequestStats } from "../../lib/request-stats.ts";
+import { Histogram } from "../../lib/histogram.ts";
+import { FIRST_MS, RequestStats } from "../../lib/request-stats.ts";
 import type { Labels, Metrics, Sample } from "./metrics.ts";
 
 /** The requests of one kind, with the labels that tell it from others. */
@@ -12,28 +13,35 @@ interface Kind {
   readonly stats: RequestStats;
 }
 
+/** All series exist from the start, as `rate` misses the first count of a new one. */
 export function addGrpcMetrics(
   metrics: Metrics,
   methods: ReadonlyMap<string, RpcMethod>,
   server: GrpcServer,
 ): void {
-  const kinds = [...methods.values()].map(({ service, name, hasResponseStream, stats }): Kind => {
+  const kinds = [...methods.values()].map((method): Kind => {
+    const { service, name, stats } = method;
     const labels = {
-      grpc_type: hasResponseStream ? "bidi_stream" : "unary",
+      grpc_type: typeOf(method),
       grpc_service: service,
       grpc_method: name,
     };
     return { labels, stats };
   });
-  const codes = new Map(Object.entries(Code).map(([name, code]) => [code as number, nameOf(name)]));
+  const codes = Object.entries(Code).map(([name, code]) => [code, nameOf(name)] as const);
+  const none = new Histogram(FIRST_MS);
   metrics.counter("grpc_server_started_total", "The number of gRPC calls started.", () => {
-    return seen(kinds).map(({ labels, stats }) => ({ labels, value: stats.started }));
+    return kinds.map(({ labels, stats }) => ({ labels, value: stats.started }));
   });
   metrics.counter("grpc_server_handled_total", "The number of gRPC calls completed.", () => {
-    return endedOf(kinds, (code) => ({ grpc_code: codes.get(code) ?? "Unknown" }));
+    return kinds.flatMap(({ labels, stats }) => {
+      return codes.map(([code, name]) => {
+        return { labels: { ...labels, grpc_code: name }, value: stats.ended.get(code) ?? 0 };
+      });
+    });
   });
   metrics.histogram("grpc_server_handling_seconds", "The duration of gRPC calls.", () => {
-    return durationsOf(kinds);
+    return kinds.map(({ labels, stats }) => ({ labels, histogram: stats.durations ?? none }));
   });
   metrics.counter(
     "etcd_network_client_grpc_received_bytes_total",
@@ -55,7 +63,7 @@ export function addGrpcMetrics(
 export function addHttpMetrics(metrics: Metrics): ClientServerOptions["statsOf"] {
   const kinds: Kind[] = [];
   metrics.counter("quorate_http_requests_total", "The number of HTTP requests completed.", () => {
-    return endedOf(kinds, (code) => ({ code: String(code) }));
+    return endedOf(kinds);
   });
   metrics.histogram(
     "quorate_http_request_duration_seconds",
@@ -71,14 +79,15 @@ export function addHttpMetrics(metrics: Metrics): ClientServerOptions["statsOf"]
   };
 }
 
-function seen(kinds: readonly Kind[]): readonly Kind[] {
-  return kinds.filter(({ stats }) => stats.started > 0);
+function typeOf({ hasRequestStream, hasResponseStream }: RpcMethod): string {
+  if (hasRequestStream) return "bidi_stream";
+  return hasResponseStream ? "server_stream" : "unary";
 }
 
-function endedOf(kinds: readonly Kind[], labelsOf: (code: number) => Labels): readonly Sample[] {
+function endedOf(kinds: readonly Kind[]): readonly Sample[] {
   return kinds.flatMap(({ labels, stats }) => {
     return [...stats.ended].map(([code, value]) => {
-      return { labels: { ...labels, ...labelsOf(code) }, value };
+      return { labels: { ...labels, code: String(code) }, value };
     });
   });
 }

@@ -115,13 +115,25 @@ export const etcd: readonly Mutation[] = [
   {
     id: "B8-gateway-body-counts-once",
     breaks: "A hundred messages in a body of the gateway count as one request.",
-    edits: [{ file: "src/etcd/call.ts", from: "at < messages.length", to: "at < 1" }],
+    edits: [
+      {
+        file: "src/etcd/call.ts",
+        from: "    access.take(method,",
+        to: "    if (!this.isServing) access.take(method,",
+      },
+    ],
     tests: ["test/etcd/gateway-bounds.test.ts"],
   },
   {
     id: "B8-gateway-begins-every-message",
-    breaks: "One call of the gateway begins a hundred observers or snapshots.",
-    edits: [{ file: "src/etcd/call.ts", from: "all.slice(0, 1)", to: "all" }],
+    breaks: "The gateway takes every message of a body for a method that has one request.",
+    edits: [
+      {
+        file: "src/etcd/json-transport.ts",
+        from: 'served.method.methodKind === "bidi_streaming"',
+        to: "served.unary === null",
+      },
+    ],
     tests: ["test/etcd/gateway-bounds.test.ts"],
   },
 ];

@@ -1,0 +1,63 @@
+/** The alarms of the cluster, as etcd's API has them. */
+import type { Alarm } from "../kv/alarms.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Call } from "../request/call.ts";
+import type { Backend } from "./backend.ts";
+import {
+  type AlarmMember,
+  type AlarmRequest,
+  AlarmRequest_AlarmAction as Action,
+  AlarmType,
+} from "./proto/etcd_pb.ts";
+
+type EtcdAlarm = Pick<AlarmMember, "memberID" | "alarm">;
+
+/** Carries out the request. Resolves to the alarms that it has found, raised or disarmed. */
+export async function serveAlarm(
+  backend: Backend,
+  { action, memberID, alarm: type }: AlarmRequest,
+  call: Call,
+): Promise<EtcdAlarm[]> {
+  const { alarms, permissions } = backend.service;
+  const before = await alarms.list(call);
+  if (action === Action.GET) {
+    const all = etcdAlarms(backend, before);
+    return all.filter(({ alarm }) => type === AlarmType.NONE || alarm === type);
+  }
+  permissions.mustBeOperator(call);
+  const isMeant = (each: Alarm) => {
+    const found = etcdAlarm(backend, each);
+    return found.memberID === memberID && found.alarm === type;
+  };
+  if (action === Action.DEACTIVATE) {
+    const meant = before.filter(isMeant);
+    for (const each of meant) await alarms.change({ ...each, isOn: false }, call);
+    return etcdAlarms(backend, meant);
+  }
+  const isKnown = type === AlarmType.NOSPACE || type === AlarmType.CORRUPT;
+  if (action !== Action.ACTIVATE || !isKnown) return [];
+  const kind = type === AlarmType.NOSPACE ? "noSpace" : "corrupt";
+  await alarms.change({ kind, member: String(memberID), neededBytes: 0, isOn: true }, call);
+  return etcdAlarms(backend, alarms.active.filter(isMeant));
+}
+
+/** The active alarms, as `Status.errors` lists them. */
+export function alarmTexts(backend: Backend): string[] {
+  return etcdAlarms(backend, backend.service.alarms.active).map(({ memberID, alarm }) => {
+    return `memberID:${memberID} alarm:${alarm === AlarmType.CORRUPT ? "CORRUPT" : "NOSPACE"}`;
+  });
+}
+
+/** A member has each type only once, although an operator and a node may both have raised it. */
+function etcdAlarms(backend: Backend, alarms: readonly Alarm[]): EtcdAlarm[] {
+  const all = alarms.map((each) => etcdAlarm(backend, each));
+  return [...new Map(all.map((each) => [`${each.memberID} ${each.alarm}`, each])).values()];
+}
+
+function etcdAlarm(backend: Backend, { kind, member }: Alarm): EtcdAlarm {
+  return {
+    memberID:
+      kind === "refused" ? backend.idOf(member as NodeId) : BigInt.asUintN(64, BigInt(member)),
+    alarm: kind === "corrupt" ? AlarmType.CORRUPT : AlarmType.NOSPACE,
+  };
+}

@@ -1,0 +1,31 @@
+/** The HTTP routes of etcd for monitoring. `/livez` and `/readyz` are routes of the HTTP API. */
+import type { FastifyInstance } from "fastify";
+import type { Gate } from "../service/gate.ts";
+import { PROBE_CHECKS, probeQueryOf, runHealth, runProbe } from "../service/probes.ts";
+
+export interface MonitoringRoutesOptions {
+  readonly gate: Gate;
+  /** The text for Prometheus. */
+  readonly metrics: () => Promise<Uint8Array>;
+}
+
+export function addMonitoringRoutes(
+  app: FastifyInstance,
+  { gate, metrics }: MonitoringRoutesOptions,
+): void {
+  app.get("/metrics", async (_request, reply) => {
+    return reply.type("text/plain; version=0.0.4").send(await metrics());
+  });
+  app.get("/health", async ({ url }, reply) => {
+    const { status, body } = await runHealth(gate, probeQueryOf(url));
+    return reply.code(status).type("application/json").send(body);
+  });
+  for (const probe of ["livez", "readyz"] as const) {
+    for (const only of PROBE_CHECKS[probe]) {
+      app.get(`/${probe}/${only}`, async ({ url }, reply) => {
+        const { status, body } = await runProbe(gate, { probe, only }, probeQueryOf(url));
+        return reply.code(status).type("text/plain; charset=utf-8").send(body);
+      });
+    }
+  }
+}

@@ -1,0 +1,89 @@
+/** Lists, raises and disarms the alarms of the cluster. See kv/alarms.ts. */
+import type { Freshness } from "../cluster/read-barrier.ts";
+import { WARNING_SHARE } from "../cluster/space.ts";
+import {
+  activeAlarms,
+  type AlarmChange,
+  FORMAT_WITH_ALARMS,
+  type RaisedAlarm,
+} from "../kv/alarms.ts";
+import { encodeCommand } from "../kv/command.ts";
+import { FIXED } from "../kv/rules.ts";
+import type { KvStore } from "../kv/store.ts";
+import type { Clock, Millis } from "../lib/clock.ts";
+import type { RaftNode } from "../node/node.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Call } from "../request/call.ts";
+import { ServiceError } from "../request/errors.ts";
+import type { Permissions } from "./auth/permissions.ts";
+import type { Propagation } from "./auth/propagation.ts";
+
+export interface AlarmsDeps {
+  readonly store: Pick<KvStore, "alarms" | "quota" | "usedBytes" | "format">;
+  readonly node: Pick<RaftNode<unknown>, "clusterTime">;
+  readonly leaders: { readonly self: NodeId };
+  readonly clock: Pick<Clock, "now">;
+  readonly freshness: Pick<Freshness, "refreshRights">;
+  readonly permissions: Pick<Permissions, "authorize">;
+  readonly propagation: Pick<Propagation, "complete">;
+  /** As `Writer.write`. */
+  readonly write: (command: Uint8Array, deadline: Millis) => Promise<unknown>;
+}
+
+/** How long a refused write waits for its alarm. */
+const RAISE_MS = 1_000;
+
+export class Alarms {
+  readonly #deps: AlarmsDeps;
+  /** Null: this node is not raising an alarm for a refused write. */
+  #raising: Promise<void> | null = null;
+
+  constructor(deps: AlarmsDeps) {
+    this.#deps = deps;
+  }
+
+  /** By this node's own state. */
+  get active(): readonly RaisedAlarm[] {
+    const { store, node } = this.#deps;
+    return activeAlarms(store.alarms, store, node.clusterTime());
+  }
+
+  /** As `active`, after this node has caught up if it has a leader. */
+  async list(call: Call): Promise<readonly RaisedAlarm[]> {
+    await this.#deps.freshness.refreshRights(call);
+    return this.active;
+  }
+
+  /** For operators. Resolves when the change holds on all reachable members. */
+  async change(change: AlarmChange, call: Call): Promise<void> {
+    const { permissions, write, propagation } = this.#deps;
+    permissions.authorize(call, "operator");
+    await write(encodeCommand({ type: "alarm", ...change }), call.deadline);
+    await propagation.complete(call.deadline);
+  }
+
+  /** Reports a write of this size that found no space. Resolves when the alarm is raised, or not. */
+  async onRefused(bytes: number, deadline: Millis): Promise<void> {
+    const { store, node, clock, leaders, write } = this.#deps;
+    const { quota, usedBytes, format } = store;
+    const isKnown = this.active.some(({ kind, raisedAt }) => {
+      const isRecent = node.clusterTime() - raisedAt < FIXED.alarmLingerMs / 2;
+      return kind === "noSpace" || (kind === "refused" && (isRecent || !quota.keepsHistory));
+    });
+    if (isKnown || format < FORMAT_WITH_ALARMS) return;
+    // One huge write must not keep the alarm on when there is plenty of space again.
+    const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - WARNING_SHARE)));
+    const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);
+    const alarm = { kind: "refused", member: leaders.self, neededBytes } as const;
+    const raise = async () => {
+      const until = Math.min(deadline, clock.now() + RAISE_MS) as Millis;
+      try {
+        await write(encodeCommand({ type: "alarm", isOn: true, ...alarm }), until);
+      } catch (error) {
+        // The next refused write tries again.
+        if (!(error instanceof ServiceError)) throw error;
+      }
+    };
+    await (this.#raising ??= raise().finally(() => (this.#raising = null)));
+  }
+}

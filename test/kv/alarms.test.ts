@@ -1,0 +1,66 @@
+/** Alarms in the replicated state. */
+import { expect, test } from "vitest";
+import { activeAlarms } from "../../src/kv/alarms.ts";
+import { encodeCommand } from "../../src/kv/command.ts";
+import { KvStore } from "../../src/kv/store.ts";
+
+const put = {
+  type: "put",
+  key: "k",
+  value: Uint8Array.of(1),
+  conditions: [],
+  returnPrevious: false,
+};
+const refused = { type: "alarm", isOn: true, kind: "refused", member: "n1", neededBytes: 2_000 };
+const noSpace = { type: "alarm", isOn: true, kind: "noSpace", member: "7", neededBytes: 0 };
+const quota = (bytes: number, more = {}) => ({ type: "quota", bytes, isDiskLow: false, ...more });
+
+function storeWith(...commands) {
+  const store = new KvStore();
+  for (const each of [{ type: "format", format: 3 }, ...commands]) apply(store, each);
+  return store;
+}
+
+function apply(store: KvStore, command, time = 0) {
+  return store.apply(encodeCommand(command), time);
+}
+
+const kindsAt = (store: KvStore, time: number) =>
+  activeAlarms(store.alarms, store, time).map(({ kind }) => kind);
+
+test("the alarm for a refused write refuses nothing, and ends for good when there is room", () => {
+  const store = storeWith(quota(1_000), refused);
+  expect(apply(store, put).ok).toBe(true);
+  expect(kindsAt(store, 1e9)).toEqual(["refused"]);
+  apply(store, quota(10_000));
+  expect(kindsAt(store, 0)).toEqual([]);
+  apply(store, quota(1_000));
+  expect(kindsAt(store, 0)).toEqual([]);
+});
+
+test("where history is kept, it stays for a minute", () => {
+  const store = storeWith(quota(10_000, { keepsHistory: true }), refused);
+  expect([kindsAt(store, 59_999), kindsAt(store, 60_000)]).toEqual([["refused"], []]);
+});
+
+test("an operator's NOSPACE refuses puts until it is disarmed, also after a snapshot", () => {
+  const before = storeWith(quota(1e12), put, noSpace, noSpace);
+  const store = new KvStore();
+  const reader = store.restorer();
+  for (const chunk of before.freeze().chunks()) if (chunk.length > 0) reader.feed(chunk);
+  reader.commit();
+  expect(store.alarms).toEqual([{ kind: "noSpace", member: "7", neededBytes: 0, raisedAt: 0 }]);
+  expect(apply(store, put)).toMatchObject({ code: "NO_SPACE" });
+  expect(apply(store, { ...put, type: "delete" })).toMatchObject({ deleted: 1 });
+  apply(store, { ...noSpace, isOn: false });
+  expect(apply(store, put).ok).toBe(true);
+});
+
+test("alarms are limited, need format 3, and do not outlast a restore", () => {
+  const many = Array.from({ length: 70 }, (_, at) => ({ ...noSpace, member: String(at) }));
+  const store = storeWith(...many);
+  expect(store.alarms).toHaveLength(64);
+  expect([...encodeCommand(noSpace)]).toEqual([3, 17, 1, 0, 1, 0x37, 0]);
+  apply(store, { type: "bump", revision: 5 });
+  expect(store.alarms).toEqual([]);
+});
