@@ -4,26 +4,30 @@ import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
 /** Many times what the largest transaction has. */
 const FIELDS_MAX = 50_000;
+/** The limit of the decoder. */
+const DEPTH_MAX = 100;
 
 /** Throws an Error if the message has too many fields, with those of the messages in it. */
 export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
   // A field takes at least one byte.
   if (bytes.length <= FIELDS_MAX) return;
-  const messages = [{ schema, bytes }];
+  const reader = new BinaryReader(bytes);
   let count = 0;
-  for (const message of messages) {
-    const reader = new BinaryReader(message.bytes);
-    while (reader.pos < reader.len) {
+  const countIn = ({ fields }: DescMessage, end: number, depth: number): void => {
+    if (depth > DEPTH_MAX) throw new Error(`it is nested more than ${DEPTH_MAX} deep`);
+    while (reader.pos < end) {
       const [number, type] = reader.tag();
-      const field = message.schema.fields.find((each) => each.number === number);
+      const field = fields.find((each) => each.number === number);
       if (!fits(field, type)) throw new Error(`field ${number} has a wrong wire type`);
-      const content = type === WireType.LengthDelimited ? reader.bytes() : reader.skip(type);
-      if (field?.message !== undefined) messages.push({ schema: field.message, bytes: content });
+      const from = reader.pos;
+      if (field?.message === undefined) reader.skip(type);
+      else countIn(field.message, reader.uint32() + reader.pos, depth + 1);
       // A packed list can have a number in each byte.
-      count += field?.fieldKind === "list" && isNumber(field) ? 1 + content.length : 1;
+      count += field?.fieldKind === "list" && isNumber(field) ? reader.pos - from : 1;
       if (count > FIELDS_MAX) throw new Error(`it has more than ${FIELDS_MAX} fields`);
     }
-  }
+  };
+  countIn(schema, bytes.length, 1);
 }
 
 /** The decoder goes by the schema, so a wrong wire type could hide fields from the count. */
