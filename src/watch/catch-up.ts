@@ -58,7 +58,8 @@ export class CatchUp {
 
   /** Partial batches and the history take turns. No watcher may be full, or need compacted data. */
   step(): void {
-    this.#isTurnOfPartials = !this.#isTurnOfPartials;
+    // A partial batch keeps its events in memory, so some groups finish before the next ones begin.
+    this.#isTurnOfPartials = !this.#isTurnOfPartials || this.#groupsMax !== null;
     if (!this.#isTurnOfPartials || !this.#sendPartials()) this.#sendSlice();
   }
 

@@ -39,8 +39,8 @@ export const watchLimits: WatchLimits = {
   writesPerTurn: 500,
   // With fewer than the node applies in one turn, a watcher might never catch up.
   sliceChanges: 1_000,
-  // They take about 10 MB.
-  eventsMax: 200_000,
+  // To collect so many takes some milliseconds.
+  eventsMax: 50_000,
   sliceBytes: 256 * 1024,
   progressMs: 10_000,
   keepAliveMs: 15_000,

@@ -213,6 +213,22 @@ test("a large revision under many overlapping ranges is collected for a few at a
   expect(watches.flatMap((each) => world.problems(each, world.store.revision))).toEqual([]);
 });
 
+test("only a few of many overlapping ranges are in the middle of a large revision", () => {
+  const world = new World({ eventsMax: 500 });
+  const clients = Array.from({ length: 100 }, () => new Scale());
+  for (const [at, client] of clients.entries()) {
+    world.openFor(client, {
+      selection: { key: key("a"), end: key(`z${at}`) },
+      messageBytes: 5_000,
+    });
+  }
+  world.transact(Array.from({ length: 100 }, (_, at) => ({ name: `k${at}`, value: "v" })));
+  while (world.clock.turn()) {
+    expect(clients.filter(({ count }) => count % 100 > 0).length).toBeLessThanOrEqual(5);
+  }
+  expect(clients.filter(({ count }) => count === 100)).toHaveLength(100);
+});
+
 test("many changes of users check the rights of a watch once, before its next event", () => {
   const world = new World();
   apply(world.store, { type: "format", format: 2 });
