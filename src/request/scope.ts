@@ -269,7 +269,11 @@ export class RequestScope {
   }
 
   #evict(): void {
-    if (!this.#isClosed) this.run(() => this.#handler.abort());
+    try {
+      if (!this.#isClosed) this.#handler.abort();
+    } catch (error) {
+      this.layer.report(error, this.#handler.name);
+    }
     this.close();
     this.#release();
   }

@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { Scheduler } from "../../src/lib/scheduler.ts";
+import { runRequest } from "../../src/request/scope.ts";
 import { ManualClock } from "../watch/world.ts";
 import { openRequest, testLayer } from "./layer.ts";
 
@@ -158,4 +159,23 @@ test("watches and waiters leave room for short requests of their address", () =>
   const { open } = budget();
   while (open().scope.keep(100) !== null);
   expect(open().errors).toEqual([]);
+});
+
+test("a request that can neither fail nor abort is released", () => {
+  const layer = testLayer({ onError() {} });
+  const broken = () => {
+    throw new Error("planted");
+  };
+  const handler = { serve: broken, fail: broken, abort: broken, isExpected: () => false };
+  runRequest(layer, { name: "a test", client: "a", ...handler });
+  expect([layer.errorCount, layer.open.taken]).toEqual([3, 0]);
+});
+
+test("a rejected promise fails its request with INTERNAL, and is counted", async () => {
+  const layer = testLayer({ onError() {} });
+  const { scope, errors } = openRequest(layer);
+  scope.run(() => Promise.reject(new Error("planted")));
+  await settled();
+  expect(errors).toMatchObject([{ code: "INTERNAL", outcome: "unknown" }]);
+  expect(layer.errorCount).toBe(1);
 });

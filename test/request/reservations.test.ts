@@ -1,5 +1,6 @@
 /** What the operations of the service reserve, and what they may not hide. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { CallAccess } from "../../src/etcd/access.ts";
 import { rpcMethodsOf } from "../../src/etcd/call.ts";
 import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Leases } from "../../src/kv/leases.ts";
@@ -7,6 +8,7 @@ import { prefixRange } from "../../src/kv/query.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
+import { Gate } from "../../src/service/gate.ts";
 import { eventually } from "../eventually.ts";
 import { keyFor, Lab, linearizable, putOf } from "../service/lab.ts";
 import { ManualClock } from "../watch/world.ts";
@@ -102,7 +104,9 @@ test("an exception while a backup settles the store stops the node", () => {
 test("a stream keeps the memory for its next large request while it handles one", async () => {
   const handle = vi.fn();
   const served = { method: Watch.method.watch, unary: null, stream: (it) => it.receive(handle) };
-  const access = { isProbe: () => false, admit: () => null, take() {} };
+  const gate = new Gate();
+  gate.serve(service);
+  const access = new CallAccess(gate);
   const method = rpcMethodsOf(new Map([["watch", served]]), { requests: layer, access }).get(
     "watch",
   );

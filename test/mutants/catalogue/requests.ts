@@ -12,7 +12,7 @@ export const requests: readonly Mutation[] = [
         to: "this.#onDone();",
       },
     ],
-    tests: ["test/request/exceptions.test.ts"],
+    tests: ["test/request/memory.test.ts"],
   },
   {
     id: "B8-core-failure-is-hidden",
