@@ -1,5 +1,6 @@
 // Who may import whom. The parser is swc, as dependency-cruiser cannot use TypeScript 7; it also sees
 // the imports that vanish with the types.
+import about from "./package.json" with { type: "json" };
 
 /** Folder → the other folders it may import. Raft and kv never meet: Raft replicates bytes. */
 const allowed = {
@@ -114,10 +115,11 @@ export default {
       to: { path: `${anyPackage}msgpackr/` },
     },
     {
-      name: "no-dev-dependencies-in-src",
+      name: "only-built-in-packages-in-src",
+      comment: "List the package under `builtIn` in package.json, so that its license is shipped.",
       severity: "error",
       from: { path: "^src/" },
-      to: { dependencyTypes: ["npm-dev", "npm-no-pkg", "npm-unknown"] },
+      to: { path: anyPackage, pathNot: `${anyPackage}(${about.builtIn.join("|")})/` },
     },
     {
       name: "every-import-resolves",

@@ -10,7 +10,7 @@ const FOLDER = join(ROOT, "dist-client");
 rmSync(FOLDER, { recursive: true, force: true });
 execFileSync("tsc", ["--project", "tsconfig.client.json"], { cwd: ROOT, stdio: "inherit" });
 
-const { version, license, type, engines, dependencies } = about;
+const { version, license, type, engines, devDependencies: versions } = about;
 const manifest = {
   name: "quorate-client",
   version,
@@ -21,8 +21,8 @@ const manifest = {
   exports: { types: "./index.d.ts", default: "./index.js" },
   // Ranges, so that a program gets fixes, and shares the packages with others.
   dependencies: {
-    "eventsource-parser": `^${dependencies["eventsource-parser"]}`,
-    undici: `^${dependencies.undici}`,
+    "eventsource-parser": `^${versions["eventsource-parser"]}`,
+    undici: `^${versions.undici}`,
   },
 };
 writeFileSync(join(FOLDER, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);

@@ -1,23 +1,15 @@
 /** The licenses of the packages that are built into the program, which must go with it. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import lock from "../package-lock.json" with { type: "json" };
+import { builtInPackages, nameAt } from "./built-in.ts";
 
 const ROOT = join(import.meta.dirname, "..");
 
-interface Locked {
-  readonly dev?: boolean;
-  readonly version?: string;
-  readonly license?: string;
-}
-
 export function packageLicenses(): string {
-  const packages = Object.entries(lock.packages as Readonly<Record<string, Locked>>);
-  return packages
-    .filter(([path, { dev }]) => path !== "" && dev !== true && existsSync(join(ROOT, path)))
+  return builtInPackages()
+    .filter(([path]) => existsSync(join(ROOT, path)))
     .map(([path, { version, license }]) => {
-      const name = path.replace(/^.*node_modules\//, "");
-      return `=== ${name} ${version}: ${license}\n\n${textIn(join(ROOT, path))}`;
+      return `=== ${nameAt(path)} ${version}: ${license}\n\n${textIn(join(ROOT, path))}`;
     })
     .join("\n");
 }

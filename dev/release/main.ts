@@ -7,6 +7,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
+import { builtInPackages, nameAt } from "../built-in.ts";
 import { packageLicenses } from "../licenses.ts";
 import { buildDebian, buildEtcdDebian } from "./debian.ts";
 import { writeEtcdPackage } from "./etcd-package.ts";
@@ -59,12 +60,29 @@ process.stdout.write(run("ls", "-l", RELEASE));
 
 /** The packages in the program, and its Node.js, in the format of CycloneDX. */
 function billOfMaterials(): string {
-  const format = ["--sbom-format=cyclonedx", "--package-lock-only", "--omit=dev"];
+  const format = ["--sbom-format=cyclonedx", "--package-lock-only"];
   const bill = JSON.parse(run("npm", "sbom", ...format)) as {
     serialNumber?: string;
     readonly metadata: { timestamp: string };
-    readonly components: object[];
+    components: { readonly "bom-ref": string; readonly [field: string]: unknown }[];
+    dependencies: { readonly ref: string; readonly dependsOn: readonly string[] }[];
   };
+  const refs = new Set(
+    builtInPackages().map(([path, { version }]) => `${nameAt(path)}@${version}`),
+  );
+  // npm marks them as optional development dependencies, but they are part of the program.
+  bill.components = bill.components
+    .filter((component) => refs.has(component["bom-ref"]))
+    .map((component) => ({ ...component, scope: "required", properties: [] }));
+  const direct = about.builtIn.map((name) => {
+    return `${name}@${about.devDependencies[name as keyof typeof about.devDependencies]}`;
+  });
+  bill.dependencies = [
+    { ref: `${about.name}@${about.version}`, dependsOn: direct },
+    ...bill.dependencies
+      .filter(({ ref }) => refs.has(ref))
+      .map(({ ref, dependsOn }) => ({ ref, dependsOn: dependsOn.filter((on) => refs.has(on)) })),
+  ];
   // These would differ each time.
   delete bill.serialNumber;
   bill.metadata.timestamp = new Date(time * 1_000).toISOString();

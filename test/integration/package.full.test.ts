@@ -93,8 +93,8 @@ describe.skipIf(registryMissing !== null)(
       expect(types).toContain("client/index.d.ts");
       const parts = files.filter((path) => /^lib\/[\w-]+\.js$/.test(path));
       const rest = files.filter((path) => !types.includes(path) && !parts.includes(path));
-      const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "package.json", "quorate.js"];
-      expect(rest.sort()).toEqual([...fixed, "src/client/index.js", "src/main.js"]);
+      const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "etcd.js", "package.json"];
+      expect(rest.sort()).toEqual([...fixed, "quorate.js", "src/client/index.js", "src/main.js"]);
       const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });
       const isOfNode = (name: string) => name.startsWith("node") || name.startsWith(".");
       const names = installed.map(({ name }) => name).filter((name) => !isOfNode(name));
@@ -142,6 +142,54 @@ describe.skipIf(registryMissing !== null)(
         process.kill(-(node.pid ?? 0), "SIGTERM");
         await once(node, "exit");
       }
+    });
+
+    test("packed at the root, it installs no other package", async () => {
+      const cwd = mkdtempSync(join(folder, "root-"));
+      const pack = ["pack", "--ignore-scripts", "--silent", "--pack-destination", cwd];
+      const file = await runIn(ROOT, "npm", ...pack);
+      writeFileSync(join(cwd, "package.json"), "{}");
+      await runIn(cwd, "npm", "install", ...NPM_QUIET, `./${file}`);
+      const installed = readdirSync(join(cwd, "node_modules"));
+      expect(installed.filter((name) => !name.startsWith("."))).toEqual(["quorate"]);
+      expect(await runIn(cwd, "node_modules/.bin/quorate", "--version")).toBe(about.version);
+      const code = 'import("quorate").then((m) => console.log(typeof m.QuorateClient))';
+      expect(await runIn(cwd, "node", "-e", code)).toBe("function");
+      expect(readdirSync(join(cwd, "node_modules/quorate/dist/client"))).toContain("index.d.ts");
+    });
+
+    // The real `prepare` script in a small project: installing all of Quorate's tools takes long.
+    test.for(["10", "11"])("npm %s builds it from git, globally or not", async (version) => {
+      const cwd = mkdtempSync(join(folder, "git-"));
+      const repository = join(cwd, "repository");
+      const project = {
+        "package.json": JSON.stringify({
+          name: "small",
+          version: "1.0.0",
+          bin: { small: "dist/small.js" },
+          files: ["dist"],
+          scripts: { prepare: about.scripts.prepare, build: "node build.cjs" },
+          devDependencies: { picocolors: about.devDependencies.picocolors },
+        }),
+        "build.cjs": `require("picocolors");
+          require("fs").mkdirSync("dist");
+          require("fs").writeFileSync("dist/small.js", "#!/bin/sh\\necho built");`,
+        "dev/prepare.mjs": readFileSync(join(ROOT, "dev", "prepare.mjs")),
+      };
+      mkdirSync(join(repository, "dev"), { recursive: true });
+      for (const [name, text] of Object.entries(project)) {
+        writeFileSync(join(repository, name), text);
+      }
+      await runIn(repository, "npm", "install", ...NPM_QUIET, "--package-lock-only");
+      const commit = "git -c user.name=test -c user.email=test@example.org commit -qm test";
+      await runIn(repository, "sh", "-c", `git init -q && git add . && ${commit}`);
+      writeFileSync(join(cwd, "package.json"), "{}");
+      await runIn(cwd, "npm", "install", ...NPM_QUIET, `npm@${version}`);
+      const install = ["node_modules/.bin/npm", "install", `git+file://${repository}`] as const;
+      await runIn(cwd, ...install, ...NPM_QUIET, "--global", "--prefix", join(cwd, "global"));
+      expect(await runIn(cwd, "global/bin/small")).toBe("built");
+      await runIn(cwd, ...install, ...NPM_QUIET);
+      expect(await runIn(cwd, "node_modules/.bin/small")).toBe("built");
     });
 
     test("the client's own package brings no server", () => {
