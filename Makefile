@@ -19,7 +19,7 @@ MAKEFLAGS += --no-print-directory
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-install: $(stamp) ## Install the pinned dependencies, when they are missing or outdated
+install: $(stamp) ## Install the pinned dependencies if they are missing or outdated
 
 $(stamp): package-lock.json | npm
 	@echo "installing the pinned dependencies…"
@@ -29,20 +29,20 @@ $(stamp): package-lock.json | npm
 npm:
 	@command -v npm >/dev/null || { echo "npm is missing: install Node.js 20 or later"; exit 1; }
 
-run: $(stamp) ## Run three nodes on ports 4001 to 4003, until Ctrl-C; their data stays. CERTS=certs: with TLS
+run: $(stamp) ## Run three nodes on ports 4001 to 4003 until Ctrl-C, keeping their data. For TLS: CERTS=certs
 	@node_modules/.bin/node dev/run.ts $(DIR) $(CLIENT_PORT) $(PEER_PORT) $(CERTS)
 
 kill-leader: $(stamp) ## Kill the leader of `make run` with kill -9
 	@node_modules/.bin/node dev/tell.ts $(DIR) kill-leader
 
 # npm sets NODE to the path of Node.js, which is not the name of a node.
-start: $(stamp) ## Start again what has ended of `make run`, or one node: make start NODE=n1
+start: $(stamp) ## Restart the stopped nodes of `make run`, or one node: make start NODE=n1
 	@node_modules/.bin/node dev/tell.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
 
-add-node: $(stamp) ## Have one node more join the cluster of `make run`
+add-node: $(stamp) ## Add a node to the cluster of `make run`
 	@node_modules/.bin/node dev/tell.ts $(DIR) add-node
 
-remove-node: $(stamp) ## Take a node out of the cluster of `make run`: make remove-node NODE=n3
+remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remove-node NODE=n3
 	@node_modules/.bin/node dev/tell.ts $(DIR) remove-node "$$NODE"
 
 up: docker ## Run three nodes in containers on ports 4001 to 4003
@@ -50,15 +50,15 @@ up: docker ## Run three nodes in containers on ports 4001 to 4003
 	@for _ in $$(seq 120); do curl -fs http://127.0.0.1:$(CLIENT_PORT)/readyz && exit; sleep 0.5; done; \
 	echo "not ready within a minute: see docker ps, and docker logs"; exit 1
 
-down: docker ## End the containers of `make up`; their data stays in volumes
+down: docker ## Stop the containers of `make up`, keeping their volumes
 	$(compose) down
 
-grow: docker ## Have two containers more join those of `make up`, on ports 4004 and 4005
+grow: docker ## Add two containers to the cluster of `make up`, on ports 4004 and 4005
 	$(compose) --file docker-compose.yml --file docker-compose.grow.yml up --build --detach n4 n5
 	@for _ in $$(seq 120); do curl -fs http://127.0.0.1:$$(($(CLIENT_PORT) + 4))/readyz && exit; sleep 0.5; done; \
 	echo "not ready within a minute: see docker ps, and docker logs"; exit 1
 
-shrink: docker ## Take the two of `make grow` out of the cluster, and end them with their data
+shrink: docker ## Remove the two nodes of `make grow`, and delete their data
 	@for node in n4 n5; do \
 	said=$$(curl -sS --fail-with-body -X DELETE \
 	http://127.0.0.1:$(CLIENT_PORT)/v1/cluster/members/$$node 2>&1) && continue; \
@@ -67,9 +67,9 @@ shrink: docker ## Take the two of `make grow` out of the cluster, and end them w
 	@docker volume rm --force quorate_n4 quorate_n5 >/dev/null
 
 docker:
-	@docker info >/dev/null 2>&1 || { echo "no Docker engine answers: install or start one"; exit 1; }
+	@docker info >/dev/null 2>&1 || { echo "cannot reach Docker: install or start it"; exit 1; }
 
-quick: $(stamp) ## Types, lint and unit tests of what has changed: make quick SINCE=main
+quick: $(stamp) ## Check types, lint and unit tests of changed files: make quick SINCE=main
 	@node_modules/.bin/node dev/quick.ts $(SINCE)
 
 check: $(stamp) ## Check format, types, lint and imports, then run `make test`
@@ -85,47 +85,47 @@ test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model che
 	npm run test:full
 
 # Each commit has seeds of its own, so that every run of a new one looks elsewhere.
-sim: $(stamp) ## Simulate clusters in trouble: make sim SECONDS=600 JOBS=2
+sim: $(stamp) ## Simulate clusters with injected faults: make sim SECONDS=600 JOBS=2
 	@node_modules/.bin/node test/sim/main.ts --seconds $(or $(SECONDS),60) --jobs $(or $(JOBS),1) \
 		--base "$(shell git rev-parse --short HEAD 2>/dev/null)-"
 
-fuzz: $(stamp) ## Feed all decoders with damaged bytes: make fuzz SECONDS=60
+fuzz: $(stamp) ## Fuzz all decoders: make fuzz SECONDS=60
 	@node_modules/.bin/node test/fuzz/main.ts --seconds $(or $(SECONDS),60) --seed $(or $(SEED),1) $(if $(ONLY),--target "$(ONLY)")
 
-model: $(stamp) ## Go through all behaviours of small clusters: make model SECONDS=300
+model: $(stamp) ## Model-check small clusters: make model SECONDS=300
 	@node_modules/.bin/node test/model/main.ts --seconds $(or $(SECONDS),300)
 
-mutants: $(stamp) ## Plant bugs and see that the tests find them: make mutants ONLY=E1 JOBS=2
+mutants: $(stamp) ## Run mutation tests: make mutants ONLY=E1 JOBS=2
 	@node_modules/.bin/node test/mutants/main.ts --only "$(ONLY)" --jobs $(or $(JOBS),1) \
 		$(if $(LAYER),--layer $(LAYER)) $(if $(RECORD),--record) $(if $(SECONDS),--seconds $(SECONDS))
 
-chaos: $(stamp) ## Break a cluster of real processes: make chaos SECONDS=600 NODES=5
+chaos: $(stamp) ## Inject faults into a cluster of real processes: make chaos SECONDS=600 NODES=5
 	@node_modules/.bin/node test/chaos/main.ts --seconds $(or $(SECONDS),60) \
 		--nodes $(or $(NODES),3) $(if $(SEED),--seed $(SEED)) $(if $(FILL),--fill)
 
-power: $(stamp) ## Cut the power of real file systems: make power CYCLES=500
+power: $(stamp) ## Simulate power failures on real file systems: make power CYCLES=500
 	@node_modules/.bin/node test/chaos/power-main.ts --cycles $(or $(CYCLES),500) \
 		$(if $(SEED),--seed $(SEED))
 
-bench: $(stamp) ## Measure three nodes beside a bare Fastify
+bench: $(stamp) ## Benchmark three nodes against a bare Fastify server
 	@node_modules/.bin/node bench/main.ts
 
-bench-etcd: $(stamp) ## Measure three nodes beside three of etcd: make bench-etcd ROUNDS=3
+bench-etcd: $(stamp) ## Benchmark three nodes against three etcd nodes: make bench-etcd ROUNDS=3
 	@node_modules/.bin/node bench/etcd/main.ts
 
 bench-scaling: $(stamp) ## Measure how CPU and memory grow from N to 10 N keys, watches, users and more
 	@node_modules/.bin/node bench/scaling.ts
 
-bench-protected: $(stamp) ## Measure what TLS and users cost, here and in etcd
+bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quorate and etcd
 	@node_modules/.bin/node bench/etcd/protected.ts
 
 bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
 	@node_modules/.bin/node bench/capacity/main.ts
 
-screenshots: $(stamp) ## Make the pictures in docs/images anew, with Chromium
+screenshots: $(stamp) ## Regenerate the screenshots in docs/images with Chromium
 	@node_modules/.bin/node dev/screenshots.ts
 
-proto: $(stamp) ## Make the code of src/etcd/proto/*.proto anew
+proto: $(stamp) ## Regenerate the code for src/etcd/proto/*.proto
 	npx --yes --package=@bufbuild/buf@1.76.0 --package=@bufbuild/protoc-gen-es@2.17.0 \
 		buf generate --template src/etcd/proto/buf.gen.yaml
 
@@ -134,10 +134,10 @@ docs/site/node_modules/.package-lock.json: docs/site/package-lock.json | npm
 	@npm ci --prefix docs/site --no-audit --no-fund --loglevel=error
 	@touch $@
 
-site: docs/site/node_modules/.package-lock.json ## Make a searchable site of the documents, in docs/site/dist
+site: docs/site/node_modules/.package-lock.json ## Build the documentation site in docs/site/dist
 	@npm run --silent --prefix docs/site build
 
-site-preview: site ## Serve the site of the documents on port 4173, until Ctrl-C
+site-preview: site ## Serve the documentation site on port 4173 until Ctrl-C
 	@npm run --silent --prefix docs/site preview
 
 format: $(stamp) ## Format the sources in place
@@ -146,9 +146,9 @@ format: $(stamp) ## Format the sources in place
 build: $(stamp) ## Compile to dist/
 	npm run build
 
-release: $(stamp) ## Make all that is published, with checksums, in release/
+release: $(stamp) ## Build all release packages, with checksums, in release/
 	@echo "building all packages, for about a minute…"
 	@PATH="$$PWD/node_modules/.bin:$$PATH" node dev/release/main.ts
 
-clean: ## Remove what builds and tests leave behind
+clean: ## Remove build output and the data of `make run`
 	rm -rf dist dist-client release docs/site/dist coverage .quorate

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 /**
- * Answers each line that comes, with `no: …` where `answer` rejects. Throws where another process
+ * Answers each line that comes, with `error: …` where `answer` rejects. Throws where another process
  * does so already for this folder.
  */
 export async function serveControl(
@@ -13,14 +13,14 @@ export async function serveControl(
   answer: (line: string) => Promise<string>,
 ): Promise<Server> {
   if ((await tell(folder, "hello")) !== null) {
-    throw new Error("it is running already, in another terminal");
+    throw new Error("the cluster is already running in another terminal");
   }
   rmSync(socketIn(folder), { force: true });
   const server = createServer((socket) => {
     socket.on("error", () => socket.destroy()); // Whoever asked has gone.
     createInterface(socket).once("line", (line) => {
       void answer(line)
-        .catch((error: Error) => `no: ${error.message}`)
+        .catch((error: Error) => `error: ${error.message}`)
         .then((said) => socket.end(`${said}\n`));
     });
   });

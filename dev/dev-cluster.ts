@@ -82,10 +82,10 @@ export class DevCluster {
 
   async killLeader(): Promise<string> {
     const leader = await this.leader();
-    if (leader === null) return "no: nobody leads now; try again in a second";
+    if (leader === null) return "error: there is no leader; try again in a second";
     await leader.kill();
     const { name } = leader;
-    return `${name} led, and was killed with kill -9. Bring it back: make start`;
+    return `${name} was the leader, and was killed with kill -9. To restart it: make start`;
   }
 
   /** Without a name, all that have ended. */
@@ -93,30 +93,30 @@ export class DevCluster {
     const named = this.#nodes.get(name);
     if (name !== "" && named === undefined) return this.#noSuchNode();
     const ended = (named === undefined ? this.nodes : [named]).filter((node) => !node.isRunning);
-    if (ended.length === 0) return `no: ${name === "" ? "every node" : name} is running`;
+    if (ended.length === 0) return `error: ${name === "" ? "every node" : name} is running`;
     for (const node of ended) await node.start(this.#membershipOf(node.name));
-    return ended.map((node) => `${node.name} is starting again, with the data it had`).join("\n");
+    return ended.map((node) => `${node.name} is restarting with its data`).join("\n");
   }
 
   #noSuchNode(): string {
-    return `no: NODE must be one of ${[...this.#nodes.keys()].join(", ")}`;
+    return `error: NODE must be one of ${[...this.#nodes.keys()].join(", ")}`;
   }
 
   /** A new node, which joins by itself. */
   async add(): Promise<string> {
     const free = Array.from({ length: NODES_MAX }, (_, at) => `n${at + 1}`);
     const name = free.find((candidate) => !this.#nodes.has(candidate));
-    if (name === undefined) return `no: ${NODES_MAX} nodes are enough for one machine`;
+    if (name === undefined) return `error: make run supports at most ${NODES_MAX} nodes`;
     const node = this.#nodeOf(name);
     await this.#options.certs?.make(name);
     await node.start({ join: this.#urls(), token: await this.#joinToken() });
     this.#nodes.set(name, node);
     if (await this.#hasJoined(node)) {
-      return `${name} joins at ${node.url}: it votes as soon as it has caught up`;
+      return `${name} is joining at ${node.url}: it becomes a voter when it has caught up`;
     }
     this.#nodes.delete(name);
     rmSync(join(this.#options.folder, name), { recursive: true, force: true });
-    return `no: ${name} could not join: see its last line in the terminal of make run`;
+    return `error: ${name} could not join: see its last log line in the terminal of make run`;
   }
 
   /** Undefined: the cluster has no users. */
@@ -142,11 +142,11 @@ export class DevCluster {
     const node = this.#nodes.get(name);
     if (node === undefined) return this.#noSuchNode();
     const complaint = await this.#takeOut(node);
-    if (complaint !== null) return `no: ${complaint}`;
+    if (complaint !== null) return `error: ${complaint}`;
     await node.stop();
     this.#nodes.delete(name);
     rmSync(join(this.#options.folder, name), { recursive: true, force: true });
-    return `${name} is no member any more, and its data is removed`;
+    return `${name} was removed, and its data was deleted`;
   }
 
   /** Asks the others, as some may be joining or gone. Null: it is no member any more. */
@@ -158,7 +158,7 @@ export class DevCluster {
       // One that was asked before may have done it, and not have said so.
       if (response?.ok === true || response?.status === 404) return null;
       const said = (await response?.json()) as { error: string; retryable: boolean } | undefined;
-      complaint = said?.error ?? `${name} does not answer`;
+      complaint = said?.error ?? `${name} does not respond`;
       if (said?.retryable === false) break;
     }
     return complaint;

@@ -122,7 +122,7 @@ async function checkFree(port: number): Promise<void> {
   try {
     await free;
   } catch (cause) {
-    const text = `port ${port} is taken: end what listens there (lsof -i :${port}), or use others`;
+    const text = `port ${port} is in use: stop its process (lsof -i :${port}), or use other ports`;
     throw new Error(`${text}: make run CLIENT_PORT=6001 PEER_PORT=7001`, { cause });
   }
   server.close();

@@ -22,8 +22,8 @@ const cluster = new DevCluster({
   certs: openCerts(),
   print,
   onLost: (name, how) => {
-    if (isReady) print(name, colors.red(`ended: ${how}. Bring it back: make start`));
-    else void end(`${name} could not start: see its last line`);
+    if (isReady) print(name, colors.red(`exited: ${how}. To restart it: make start`));
+    else void end(`${name} could not start: see its last log line`);
   },
 });
 
@@ -50,7 +50,7 @@ function openCerts(): DevCerts | null {
 function readPort(variable: string, text = ""): number {
   const port = Number(text);
   if (Number.isInteger(port) && port > 0 && port <= PORT_MAX) return port;
-  return giveUp(`${variable} is the first of several ports, such as 6001, and not ${text}`);
+  return giveUp(`${variable} must be a port number such as 6001, not ${text}`);
 }
 
 /** Before anything was started. */
@@ -87,9 +87,9 @@ async function ready(): Promise<void> {
   const curl = certs === undefined ? "curl" : `curl ${files}`;
   console.log(
     colors.green(`
-Look at it: ${first?.url}/ui
+Console: ${first?.url}/ui
 
-The cluster is ready; ${leader.name} leads. Its data is in ${folder}. In another terminal:
+The cluster is ready; ${leader.name} is the leader. Its data is in ${folder}. In another terminal:
 
   ${curl} --json '{"value":"hello"}' ${first?.url}/keys/greeting/
   ${curl} ${(second ?? first)?.url}/keys/greeting/
@@ -97,7 +97,7 @@ The cluster is ready; ${leader.name} leads. Its data is in ${folder}. In another
   make start${where}
   make add-node${where}
 
-Ctrl-C here ends it.
+Press Ctrl-C to stop the cluster.
 `),
   );
 }
@@ -115,6 +115,6 @@ async function answer(line: string): Promise<string> {
     case "remove-node":
       return cluster.remove(name);
     default:
-      return `no: nobody knows how to ${line}`;
+      return `error: unknown command ${line}`;
   }
 }

@@ -3,6 +3,6 @@ import { tell } from "./control.ts";
 
 const [folder = "", ...words] = process.argv.slice(2);
 const said = await tell(folder, words.join(" "));
-const nobody = `no make run in ${folder}: start it in another terminal, or name its DIR`;
+const nobody = `no cluster is running in ${folder}: start make run in another terminal, or set DIR`;
 console.log(said ?? nobody);
-process.exitCode = said === null || said.startsWith("no: ") ? 1 : 0;
+process.exitCode = said === null || said.startsWith("error: ") ? 1 : 0;

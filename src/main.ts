@@ -1,127 +1,21 @@
 #!/usr/bin/env node
 /** The program `quorate`: the server (`serve`), and a client for people and scripts. */
-import { CommanderError, InvalidArgumentError } from "commander";
-import about from "../package.json" with { type: "json" };
-import { AdvisingCommand } from "./cli/advising-command.ts";
-import { addBackupCommand } from "./cli/backup-command.ts";
-import { addCertsCommands } from "./cli/certs-command.ts";
-import { addCompletionCommand } from "./cli/completion-command.ts";
-import { addDeleteCommand } from "./cli/delete-command.ts";
-import { CommandError, EXIT, Interrupted } from "./cli/exit.ts";
-import { addExportCommand } from "./cli/export-command.ts";
-import { addImportCommand } from "./cli/import-command.ts";
-import { addKeyCommands } from "./cli/key-commands.ts";
-import { addLeaderCommand } from "./cli/leader-command.ts";
-import { addLeaseCommands } from "./cli/lease-commands.ts";
-import { addListCommand } from "./cli/list-command.ts";
-import { addLockCommand } from "./cli/lock-command.ts";
-import { addManCommand } from "./cli/man-command.ts";
-import { addMemberCommands } from "./cli/member-command.ts";
-import { oneLine } from "./cli/output.ts";
-import { endWithoutOutput, warn } from "./cli/session.ts";
-import { addStatusCommand } from "./cli/status-command.ts";
-import { addTopCommand } from "./cli/top-command.ts";
-import { addTxnCommand } from "./cli/txn-command.ts";
-import { addUserCommands } from "./cli/user-commands.ts";
-import { normalizeVariables, variableWarnings } from "./cli/variables.ts";
-import { addWatchCommand } from "./cli/watch-command.ts";
-import { InputError } from "./lib/node-text.ts";
-import { addEtcdCommand, etcdArguments, runAsEtcd } from "./server/as-etcd/etcd-command.ts";
+import { EXIT } from "./cli/exit.ts";
+import { warn } from "./cli/session.ts";
 import { ensureHeapLimit } from "./server/heap-limit.ts";
-import { addInspectCommand } from "./server/offline/inspect-command.ts";
-import { addRecoverCommand } from "./server/offline/recover-command.ts";
-import { addRestoreCommand } from "./server/offline/restore-command.ts";
-import { addServeCommand } from "./server/serve-command.ts";
+import { runCommandLine } from "./server/program.ts";
 
 // The single executable and the source begin here, not in bin.ts.
 ensureHeapLimit();
 
-const program = new AdvisingCommand("quorate")
-  .description("A linearizable, replicated key-value server, and its client.")
-  .version(about.version)
-  .configureOutput({ writeOut: printHelp, outputError: (text, write) => write(inOneLine(text)) })
-  .showSuggestionAfterError()
-  .exitOverride();
-const commands = [
-  addServeCommand,
-  addEtcdCommand,
-  addKeyCommands,
-  addDeleteCommand,
-  addListCommand,
-  addWatchCommand,
-  addTxnCommand,
-  addLockCommand,
-  addLeaseCommands,
-  addMemberCommands,
-  addLeaderCommand,
-  addUserCommands,
-  addStatusCommand,
-  addTopCommand,
-  addBackupCommand,
-  addExportCommand,
-  addImportCommand,
-  addCertsCommands,
-  addRestoreCommand,
-  addRecoverCommand,
-  addInspectCommand,
-  addCompletionCommand,
-  addManCommand,
-];
-for (const add of commands) add(program);
-
 // If standard error is closed, the exit code still tells what went wrong.
 process.stderr.on("error", () => {});
-normalizeVariables(process.env);
-const warnings = variableWarnings(program, process.env);
-program.hook("preAction", (_program, command) => {
-  // A node writes them to its log, and completion must not print into the line being typed.
-  if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
-});
 process.once("beforeExit", exitUnfinished);
-try {
-  const ofEtcd = etcdArguments(process);
-  await (ofEtcd === null ? program.parseAsync() : runAsEtcd(ofEtcd, program));
-} catch (error) {
-  // A misspelled variable may be the cause.
-  if (error instanceof InputError) warnings.forEach(warn);
-  process.exitCode = exitCodeOf(error);
-}
+await runCommandLine();
 process.off("beforeExit", exitUnfinished);
 
 /** The command waits for something that cannot happen. The single executable would exit with 0. */
 function exitUnfinished(): void {
-  process.exit(fail("the command stopped before it finished; check what it changed", EXIT.unknown));
-}
-
-/** Prints the error in one line, unless commander has printed it. */
-function exitCodeOf(error: unknown): number {
-  if (error instanceof InvalidArgumentError || error instanceof InputError) {
-    return fail(error.message, EXIT.usage);
-  }
-  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
-  // Exits at once: output that nobody reads would keep the process alive.
-  if (error instanceof Interrupted) process.exit(error.exitCode);
-  if (error instanceof CommandError) return fail(error.message, error.exitCode);
-  throw error;
-}
-
-function fail(message: string, exitCode: number): number {
-  warn(message);
-  return exitCode;
-}
-
-/** A reader such as `head` may close the output before it has read all. */
-function printHelp(text: string): void {
-  process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
-  process.stdout.write(text);
-}
-
-/** In the form of the other errors of this program. A bare complaint gets something to do. */
-function inOneLine(text: string): string {
-  const line = text
-    .replace(/^error: /, "quorate: ")
-    .trim()
-    .replaceAll("\n", " ")
-    .replace(/'$/, "'; see --help");
-  return `${oneLine(line)}\n`;
+  warn("the command stopped before it finished; check what it changed");
+  process.exit(EXIT.unknown);
 }

@@ -63,7 +63,8 @@ export class CertsFolder {
   /** Signs a certificate, which replaces the one of that name. Throws CertsError. */
   async certify(subject: Subject): Promise<void> {
     const { name, hosts } = subject;
-    if (name === AUTHORITY) throw new CertsError(`${name} is the name of the authority itself`);
+    if (name === AUTHORITY)
+      throw new CertsError(`${name} is reserved for the certificate authority`);
     const certified = await certify(this.#authority, subject, this.#period());
     const { serials = [], revoked = [] } = this.#issued.get(name) ?? {};
     // Noted first, so that every certificate that ever was can be revoked.
@@ -86,7 +87,7 @@ export class CertsFolder {
   /** Revokes all certificates of the name. Returns the path of the list. Throws CertsError. */
   async revoke(name: string): Promise<string> {
     const known = this.#issued.get(name);
-    if (known === undefined) throw new CertsError(`${this.path} has no certificate of ${name}`);
+    if (known === undefined) throw new CertsError(`${this.path} has no certificate for ${name}`);
     const revoked = [...known.revoked, ...known.serials];
     this.#note(name, { ...known, serials: [], revoked });
     const serials = [...this.#issued.values()].flatMap((each) => each.revoked);
@@ -99,7 +100,7 @@ export class CertsFolder {
     const read = (file: string, kind: PemKind) => {
       const path = this.#at(file);
       if (existsSync(path)) return readPemFile(path, kind);
-      throw new CertsError(`cannot read ${path} (ENOENT): quorate certs create makes it`);
+      throw new CertsError(`cannot read ${path} (ENOENT): run quorate certs create`);
     };
     const certificate = read(`${AUTHORITY}.crt`, "certificate");
     return { certificate, key: read(`${AUTHORITY}.key`, "key") };

@@ -1,5 +1,6 @@
 /** A command that says what to type instead, where its arguments are wrong. */
 import { Command, type ErrorOptions } from "commander";
+import { commandHint, optionHint } from "./hints.ts";
 
 export class AdvisingCommand extends Command {
   override createCommand(name?: string): Command {
@@ -7,7 +8,26 @@ export class AdvisingCommand extends Command {
   }
 
   override error(message: string, options?: ErrorOptions): never {
-    return super.error(`${message}${this.#advice(message, options?.code ?? "")}`, options);
+    const code = options?.code ?? "";
+    const hint = this.#hint(message, code);
+    // A hint replaces the suggestion of a similar name, which is in the second line.
+    const text =
+      hint === undefined
+        ? `${message}${this.#advice(message, code)}`
+        : `${message.split("\n")[0]}; ${hint}`;
+    return super.error(text, options);
+  }
+
+  #hint(message: string, code: string): string | undefined {
+    const names = namesOf(this).slice(1);
+    if (code === "commander.unknownCommand") return commandHint([...names, ...this.args]);
+    if (code !== "commander.unknownOption") return undefined;
+    const [, option = ""] = /'([^'=]*)/.exec(message) ?? [];
+    // Commands that do not connect to a cluster have no equivalent.
+    const isClient = this.commands.length > 0 || hasOption(this, "--endpoints");
+    const isMisplaced = this.commands.some((inner) => hasOption(inner, option));
+    const hint = isClient ? optionHint(names, option) : undefined;
+    return hint ?? (isMisplaced ? "put it after the command" : undefined);
   }
 
   #advice(message: string, code: string): string {
@@ -20,31 +40,24 @@ export class AdvisingCommand extends Command {
         const text = this.args.slice(last).join(" ");
         return isText ? ` Put quotes around the value: "${text}"` : ` Usage: ${this.#usage}`;
       }
-      // As etcdctl has them.
-      case "commander.unknownOption":
-        if (this.#hasInCommands(message)) return "; options come after the command";
-        return message.includes("'--prefix'") ? "; use quorate list <prefix>" : "";
+      // In etcdctl, --prefix takes no value.
       case "commander.optionMissingArgument":
-        return message.includes("--prefix") ? "; put it behind, as in --prefix app/" : "";
+        return message.includes("--prefix") ? "; it takes the prefix, as in --prefix app/" : "";
       default:
         return "";
     }
   }
 
-  /** Whether one of its commands has the option that the message is about. */
-  #hasInCommands(message: string): boolean {
-    const options = this.commands.flatMap((command) => command.options);
-    return options.some(({ long, short }) => {
-      return message.includes(`'${long}'`) || message.includes(`'${short}'`);
-    });
-  }
-
   get #usage(): string {
-    return `${fullName(this)} ${this.usage()}`;
+    return `${namesOf(this).join(" ")} ${this.usage()}`;
   }
 }
 
-function fullName(command: Command): string {
+function hasOption({ options }: Command, flag: string): boolean {
+  return options.some(({ long, short }) => flag === long || flag === short);
+}
+
+function namesOf(command: Command): readonly string[] {
   const { parent } = command;
-  return parent === null ? command.name() : `${fullName(parent)} ${command.name()}`;
+  return [...(parent === null ? [] : namesOf(parent)), command.name()];
 }

@@ -15,8 +15,8 @@ import { MalformedError } from "../lib/bytes.ts";
 import { reason } from "../storage/node-files.ts";
 
 const NOTES = `
-Writes go on meanwhile, and are not in it. What comes is checked before the file has its name, and
---timeout is for it to begin. Make a new cluster of it with quorate restore.
+Writes continue during the backup, and are not included. The data is verified before the file gets
+its name. --timeout limits only the wait for the first byte. To use it, see quorate restore.
 
 Examples:
   quorate backup monday.backup
@@ -26,17 +26,17 @@ ${EXIT_CODES}`;
 export function addBackupCommand(program: Command): void {
   const command = program
     .command("backup")
-    .description("Copy the whole state, as it is at one revision, into a file.")
+    .description("Save a backup of the whole state at one revision.")
     .argument(
       "<file>",
-      "where to; what is there is replaced when the copy is whole; - is standard output",
+      "the output file, replaced only when the backup is complete; - is standard output",
     );
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action((file: string, flags: CommonOptions) => {
       const isStdout = file === "-" || file === "/dev/stdout";
       if (isStdout && process.stdout.isTTY) {
-        const text = "a backup is nothing for a terminal: name a file, or a program behind |";
+        const text = "cannot write a backup to a terminal: specify a file, or use a pipe";
         throw new CommandError(text, EXIT.usage);
       }
       return withSession(flags, "copy", (session) => {
@@ -120,7 +120,7 @@ async function receive(
     return bytes;
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
-    const text = `what ${node} sent is no whole backup (${error.message}): try again`;
+    const text = `the backup from ${node} is incomplete or damaged (${error.message}): try again`;
     throw new CommandError(text, EXIT.failed);
   } finally {
     progress.end();

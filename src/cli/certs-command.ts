@@ -8,12 +8,13 @@ import type { CertsFolder } from "../certs/folder.ts";
 import { InputError } from "../lib/node-text.ts";
 import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import { Output } from "./output.ts";
+import { outputOption } from "./global-options.ts";
+import { Output, type OutputFlags } from "./output.ts";
 import { readMember, wholeNumber } from "./readers.ts";
 import { lockDirectory } from "../storage/node-lock.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
-interface CertsFlags {
+interface CertsFlags extends OutputFlags {
   readonly dir: string;
   readonly days: number;
 }
@@ -30,7 +31,7 @@ const LOCAL_HOSTS = ["localhost", "127.0.0.1"];
 export function addCertsCommands(program: Command): void {
   const certs = program
     .command("certs")
-    .description("Make and renew certificates, where you have no authority of your own.")
+    .description("Create, renew and revoke TLS certificates with a built-in CA.")
     .addHelpText(
       "after",
       `
@@ -40,26 +41,26 @@ Examples:
   quorate certs revoke alice`,
     );
   withFlags(certs.command("create"))
-    .description("Make certificates for nodes (name=host,host…) and for users (name).")
-    .argument("<who...>", "n1=10.0.0.1 is a node with its host, and alice a user", readSubjects)
+    .description("Create certificates for nodes (name=host,host…) and for users (name).")
+    .argument("<who...>", "a node with its hosts (n1=10.0.0.1), or a user (alice)", readSubjects)
     .action((who: readonly Subject[], flags: CertsFlags) => {
       return withFolder(flags, (folder, output) => create(folder, who, output), true);
     });
   withFlags(certs.command("renew"))
-    .description("Make new certificates for the same names and hosts.")
-    .argument("[names...]", "of nodes and users; all by default")
+    .description("Issue new certificates for the same names and hosts.")
+    .argument("[names...]", "node and user names (default: all)")
     .action((names: readonly string[], flags: CertsFlags) => {
       return withFolder(flags, (folder, output) => renew(folder, names, output));
     });
   withFlags(certs.command("revoke"))
-    .description("Write a list by which nodes refuse all certificates of a name.")
-    .argument("<name>", "of a node or a user", readMember)
+    .description("Add all certificates of a node or user to the revocation list.")
+    .argument("<name>", "the name of a node or user", readMember)
     .action((name: string, flags: CertsFlags) => {
       return withFolder(flags, async (folder, output) => {
         const list = await folder.revoke(name);
         const text =
-          `${name} is in ${list}: copy that to every node. One without --client-crl-file and ` +
-          "--peer-crl-file has to be restarted with them";
+          `${name} is revoked in ${list}: copy it to every node. Nodes without --client-crl-file ` +
+          "and --peer-crl-file must be restarted with those flags";
         output.say(text, { list, name });
       });
     });
@@ -67,11 +68,13 @@ Examples:
 
 function withFlags(command: Command): Command {
   return command
-    .option("--dir <path>", "where the files are", "certs")
-    .option("--days <n>", "how long new certificates are valid", wholeNumber(1, DAYS_MAX), DAYS);
+    .option("--dir <path>", "the certificate directory", "certs")
+    .option("--days <n>", "validity of new certificates in days", wholeNumber(1, DAYS_MAX), DAYS)
+    .addOption(outputOption());
 }
 
-async function withFolder({ dir, days }: CertsFlags, work: Work, mayMakeIt = false): Promise<void> {
+async function withFolder(flags: CertsFlags, work: Work, mayMakeIt = false): Promise<void> {
+  const { dir, days, output: format } = flags;
   // Imported here, as other commands start faster without it.
   const folders = await import("../certs/folder.ts");
   try {
@@ -79,7 +82,7 @@ async function withFolder({ dir, days }: CertsFlags, work: Work, mayMakeIt = fal
     // Of two commands at once, one would forget what the other has signed.
     const lock = existsSync(dir) ? await lockDirectory(dir) : null;
     try {
-      await work(new folders.CertsFolder(dir, days), new Output(process.stdout));
+      await work(new folders.CertsFolder(dir, days), new Output(process.stdout, format));
     } finally {
       await lock?.unlock();
     }
@@ -111,13 +114,13 @@ async function create(folder: CertsFolder, who: readonly Subject[], output: Outp
   const known = folder.subjects.map(({ name }) => name);
   const twice = who.find(({ name }) => known.includes(name));
   if (twice !== undefined) {
-    const text = `${twice.name} has a certificate: make a new one with quorate certs renew`;
+    const text = `${twice.name} already has a certificate: use quorate certs renew`;
     throw new CommandError(text, EXIT.no);
   }
   if (!folder.hasAuthority) await folder.makeAuthority();
   for (const subject of who) await folder.certify(subject);
   const files = who.map(({ name }) => join(folder.path, `${name}.crt`));
-  output.say([`made ${files.join(", ")}`, ...nextSteps(folder, who)].join("\n"), { files });
+  output.say([`created ${files.join(", ")}`, ...nextSteps(folder, who)].join("\n"), { files });
 }
 
 /** What to do with the files. */
@@ -129,8 +132,8 @@ function nextSteps({ path, subjects }: CertsFolder, who: readonly Subject[]): re
   if (node !== undefined) {
     const { name } = node;
     steps.push(
-      "\nCopy ca.crt to every node, with its own two files. All URLs begin with https:// from then",
-      `on. Start ${name} with these flags, and the others likewise:`,
+      "\nCopy ca.crt and each node's certificate and key to that node. Use https:// in all URLs.",
+      `Start ${name} with these flags, and the others likewise:`,
       `  --cert-file ${name}.crt --key-file ${name}.key --trusted-ca-file ca.crt \\`,
       `  --peer-cert-file ${name}.crt --peer-key-file ${name}.key --peer-trusted-ca-file ca.crt`,
     );
@@ -139,28 +142,28 @@ function nextSteps({ path, subjects }: CertsFolder, who: readonly Subject[]): re
     const file = join(path, user.name);
     const host = subjects.find(isNode)?.hosts[0] ?? "n1";
     steps.push(
-      `\nThe user ${user.name} asks the cluster so:`,
+      `\nTo connect as ${user.name}:`,
       `  quorate status --endpoints https://${host}:4001 \\`,
       `    --cacert ${join(path, "ca.crt")} --cert ${file}.crt --key ${file}.key`,
     );
   }
   const secret = join(path, "ca.key");
-  return [...steps, `\nKeep ${secret} away from the nodes: it can make any certificate.`];
+  return [...steps, `\nKeep ${secret} off the nodes: it can sign any certificate.`];
 }
 
 async function renew(folder: CertsFolder, names: readonly string[], output: Output): Promise<void> {
   const all = folder.subjects;
   const unknown = names.find((name) => !all.some((subject) => subject.name === name));
   if (unknown !== undefined || all.length === 0) {
-    const whose = unknown === undefined ? "" : ` of ${unknown}`;
+    const whose = unknown === undefined ? "" : ` for ${unknown}`;
     const text = `${folder.path} has no certificate${whose}`;
-    throw new CommandError(`${text}: quorate certs create makes it`, EXIT.no);
+    throw new CommandError(`${text}: run quorate certs create`, EXIT.no);
   }
   const hasNewAuthority = await folder.renewAuthority();
   const wanted = all.filter(({ name }) => names.length === 0 || names.includes(name));
   for (const subject of wanted) await folder.certify(subject);
   const files = wanted.map(({ name }) => join(folder.path, `${name}.crt`));
   if (hasNewAuthority) files.push(join(folder.path, "ca.crt"));
-  const next = "Copy the files over the old ones: nodes notice that by themselves.";
+  const next = "Replace the old files with them: nodes reload certificates automatically.";
   output.say(`renewed ${files.join(", ")}\n${next}`, { files });
 }

@@ -3,6 +3,7 @@
  * shell then asks `quorate complete`, so that it always knows the options of this very version.
  */
 import { Argument, type Command, type Option } from "commander";
+import { globalOptions, subcommand } from "./global-options.ts";
 
 const SCRIPTS = {
   bash: `_quorate() {
@@ -45,8 +46,8 @@ Examples:
 export function addCompletionCommand(program: Command): void {
   program
     .command("completion")
-    .description("Print a script by which a shell completes commands and options.")
-    .addArgument(new Argument("<shell>", "which one").choices(Object.keys(SCRIPTS)))
+    .description("Print a shell completion script.")
+    .addArgument(new Argument("<shell>", "the shell").choices(Object.keys(SCRIPTS)))
     .addHelpText("after", NOTES)
     .action((shell: keyof typeof SCRIPTS) => void process.stdout.write(SCRIPTS[shell]));
   program
@@ -75,7 +76,7 @@ function completions(program: Command, words: readonly string[]): readonly Compl
     open = undefined;
     if (previous !== undefined) continue;
     if (word.startsWith("-"))
-      open = command.options.find(
+      open = optionsOf(command).find(
         (option) => option.required && [option.short, option.long].includes(word),
       );
     else if (inner !== undefined) command = inner;
@@ -91,7 +92,7 @@ function possible(
   const help = command.createHelp();
   if (open !== undefined) return (open.argChoices ?? []).map((word) => ({ word, about: "" }));
   if (current.startsWith("-")) {
-    return help.visibleOptions(command).map(({ long, short, description }) => {
+    return optionsOf(command).map(({ long, short, description }) => {
       return { word: long ?? short ?? "", about: description };
     });
   }
@@ -104,6 +105,9 @@ function possible(
   ];
 }
 
-function subcommand(command: Command, word: string): Command | undefined {
-  return command.commands.find((inner) => inner.name() === word || inner.aliases().includes(word));
+/** Global options may also precede a command. */
+function optionsOf(command: Command): readonly Option[] {
+  const own = command.createHelp().visibleOptions(command);
+  const takesGlobals = command.parent === null || command.commands.length > 0;
+  return takesGlobals ? [...own, ...globalOptions()] : own;
 }

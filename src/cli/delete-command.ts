@@ -16,17 +16,15 @@ export function addDeleteCommand(program: Command): void {
   const command = program
     .command("del")
     .aliases(["rm", "delete"])
-    .description(
-      "Delete a key, or many under one revision. It is no error if there is no such key.",
-    )
+    .description("Delete a key, or many keys atomically. A missing key is not an error.")
     .argument("[key]", undefined, readName)
     .addOption(
-      new Option("--prefix <text>", "all keys that begin with it")
+      new Option("--prefix <text>", "delete all keys with this prefix")
         .argParser(readName)
         .conflicts("all"),
     )
-    .option("--all", "all keys; asks first")
-    .option("--yes", "do not ask");
+    .option("--all", "delete all keys, after confirmation")
+    .option("--yes", "skip the confirmation");
   withExamples(
     command,
     "quorate del greeting",
@@ -35,7 +33,7 @@ export function addDeleteCommand(program: Command): void {
   ).action(async (key: string | undefined, flags: DeleteFlags) => {
     const named = [key, flags.prefix, flags.all].filter((each) => each !== undefined);
     if (named.length !== 1) {
-      throw new CommandError("name one: a key, or --prefix, or --all", EXIT.usage);
+      throw new CommandError("specify exactly one of a key, --prefix and --all", EXIT.usage);
     }
     await withSession(flags, "write", async (session) => {
       if (key !== undefined) return deleteKey(session, key);
@@ -50,28 +48,26 @@ async function deleteKey({ client, output }: Session, key: string): Promise<void
   const { deleted: count, revision } = await client.delete(key);
   const deleted = count > 0;
   const said = deleted ? `${key} is deleted: revision ${revision}` : `there was no key ${key}`;
-  output.say(said, { key, deleted, revision });
+  output.say(said, { key, deleted, revision }, [count]);
 }
 
 async function deletePrefix({ client, output }: Session, prefix: string): Promise<void> {
   const { deleted, revision } = await client.deletePrefix(prefix);
-  output.say(`${counted(deleted, "key")} deleted: revision ${revision}`, {
-    prefix,
-    deleted,
-    revision,
-  });
+  const text = `${counted(deleted, "key")} deleted: revision ${revision}`;
+  output.say(text, { prefix, deleted, revision }, [deleted]);
 }
 
 async function deleteAll({ client, output }: Session): Promise<void> {
   const { deleted, revision } = await client.deleteAll();
-  output.say(`${counted(deleted, "key")} deleted: revision ${revision}`, { deleted, revision });
+  const text = `${counted(deleted, "key")} deleted: revision ${revision}`;
+  output.say(text, { deleted, revision }, [deleted]);
 }
 
 /** Rejects with CommandError unless the user says yes. */
 async function confirm({ client }: Session): Promise<void> {
   if (!process.stdin.isTTY) {
     throw new CommandError(
-      "there is no terminal to ask at: add --yes to delete all keys",
+      "cannot ask for confirmation without a terminal: add --yes to delete all keys",
       EXIT.usage,
     );
   }

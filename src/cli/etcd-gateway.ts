@@ -58,7 +58,7 @@ export class EtcdGateway {
         const response = await this.#send(path, { body, attempt });
         const text = await response.text();
         if (response.ok) return JSON.parse(text) as Answer;
-        problem = `answered ${response.status}: ${text}`;
+        problem = `returned ${response.status}: ${text}`;
         if (response.status < 500) break;
       } catch (error) {
         problem = error instanceof Error ? error.message : String(error);

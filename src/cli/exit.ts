@@ -22,8 +22,8 @@ export const EXIT = {
 
 /** Ends the help of most commands. */
 export const EXIT_CODES = `
-Exit codes: 0 done; 1 not found, or a condition does not hold; 2 wrong usage; 3 certainly not
-done; 4 may have been done.`;
+Exit codes: 0 success; 1 not found, or a condition failed; 2 usage error; 3 failed, not applied;
+4 outcome unknown, may have been applied.`;
 
 /** A command that failed. The message is one line, and says what to do. */
 export class CommandError extends Error {
@@ -42,7 +42,7 @@ export class Interrupted extends Error {
   readonly exitCode: number;
 
   constructor(signal: NodeJS.Signals) {
-    super(`ended by ${signal}`);
+    super(`interrupted by ${signal}`);
     this.exitCode = exitCodeOf(signal);
   }
 }

@@ -5,7 +5,8 @@ import type { QuorateClient } from "../client/index.ts";
 import { endpointOf } from "../client/endpoint.ts";
 import { EtcdGateway, type GatewayKey, type KeysPage, rangeOf } from "./etcd-gateway.ts";
 import { EXIT_CODES, interruptible } from "./exit.ts";
-import { forTerminal, Output, valueData } from "./output.ts";
+import { outputOption } from "./global-options.ts";
+import { cut, type Line, Output, valueData } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { counted } from "./units.ts";
@@ -17,8 +18,8 @@ const PAGE_BYTES = 8 * 1024 * 1024;
 const FIRST_KEY_BYTES = 1024 * 1024;
 
 const NOTES = `
-Each line is a key with its value, as JSON. A key with a time to live or a lease has the time that
-is left, and no lease after an import. For versions, leases and users, use quorate backup.
+Each line is a JSON object with a key and its value. A key with a TTL or a lease is exported with
+its remaining time, without the lease. To keep versions, leases and users, use quorate backup.
 
 Examples:
   quorate export > keys.jsonl
@@ -28,12 +29,12 @@ ${EXIT_CODES}`;
 export function addExportCommand(program: Command): void {
   const command = program
     .command("export")
-    .description("Print keys and values for quorate import, as lines of JSON.")
-    .argument("[prefix]", "only keys that begin with it", "");
-  withCommonOptions(command)
+    .description("Export keys and values as JSON lines, for quorate import.")
+    .argument("[prefix]", "only keys with this prefix", "");
+  withCommonOptions(command, outputOption("json, which quorate import reads"))
     .addHelpText("after", NOTES)
     .action((prefix: string, flags: CommonOptions) => {
-      return withSession(flags, "copy", (session) => {
+      return withSession({ output: "json", ...flags }, "copy", (session) => {
         return interruptible((signal) => exportKeys(session, prefix, signal));
       });
     });
@@ -41,7 +42,7 @@ export function addExportCommand(program: Command): void {
 
 /** Rejects with CommandError, or as the client does. */
 async function exportKeys(
-  { access, client }: Session,
+  { access, client, output: { format } }: Session,
   prefix: string,
   signal: AbortSignal,
 ): Promise<void> {
@@ -54,9 +55,10 @@ async function exportKeys(
   for await (const keys of pages) {
     signal.throwIfAborted();
     if (keys.some(({ lease }) => lease !== undefined)) leases ??= await timesLeft(client);
-    const lines = keys.map((key) => lineOf(key, leases)).join("");
-    // JSON leaves some control characters unescaped.
-    const text = process.stdout.isTTY ? forTerminal(lines) : lines;
+    // One write for each page, to wait for a slow reader.
+    let text = "";
+    const page = { isTTY: process.stdout.isTTY, write: (part: unknown) => (text += String(part)) };
+    new Output(page, format).lines(keys.flatMap((key) => lineOf(key, leases) ?? []));
     await new Promise<void>((resolve) => process.stdout.write(text, () => resolve()));
     count += keys.length;
     // A terminal that shows the keys needs no count between them.
@@ -96,16 +98,20 @@ async function timesLeft(client: QuorateClient): Promise<ReadonlyMap<string, num
   return left;
 }
 
-/** Empty: the lease of the key has ended since. */
+/** Null: the lease of the key has ended since. */
 function lineOf(
   { key, value = "", lease }: GatewayKey,
   leases: ReadonlyMap<string, number> | null,
-): string {
+): Line | null {
   const name = valueData(Buffer.from(key, "base64"));
   const encoding = name.encoding === undefined ? {} : { key_encoding: name.encoding };
-  const line = { key: name.value, ...encoding, ...valueData(Buffer.from(value, "base64")) };
-  if (lease === undefined) return `${JSON.stringify(line)}\n`;
+  const content = valueData(Buffer.from(value, "base64"));
   // Ids are signed in this API.
-  const ttlMs = leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
-  return ttlMs === undefined ? "" : `${JSON.stringify({ ...line, ttl_ms: ttlMs })}\n`;
+  const ttlMs = lease === undefined ? null : leases?.get(String(BigInt.asUintN(64, BigInt(lease))));
+  if (ttlMs === undefined) return null;
+  return {
+    row: { key: name.value, value: cut(content.value), ttl_ms: ttlMs },
+    data: { key: name.value, ...encoding, ...content, ...(ttlMs !== null && { ttl_ms: ttlMs }) },
+    raw: [name.value, content.value],
+  };
 }

@@ -13,7 +13,7 @@ const TOKEN = "QUORATE_TOKEN";
 const USER = "QUORATE_USER";
 
 export function userOption(): Option {
-  const about = `who you are; asks for a password that is left out. ${TOKEN} has a token instead`;
+  const about = `the user; prompts for an omitted password. To use a token, set ${TOKEN}`;
   return new Option("-u, --user <name[:password]>", about).env(USER);
 }
 
@@ -24,7 +24,7 @@ export async function identityOf(
   const token = process.env[TOKEN]?.trim();
   if (user === undefined || user === "") return token ? { token } : {};
   if (token && user === process.env[USER]) {
-    throw new CommandError(`${USER} and ${TOKEN} name two users: unset one of them`, EXIT.usage);
+    throw new CommandError(`${USER} and ${TOKEN} are both set: unset one of them`, EXIT.usage);
   }
   return accountOf(user, passwords);
 }

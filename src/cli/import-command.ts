@@ -21,10 +21,10 @@ interface Format {
 const formats: readonly Format[] = [
   {
     name: "json",
-    description: "Set the keys of a file that quorate export has written.",
+    description: "Import the JSON lines that quorate export writes.",
     notes: `
-Each line is an object with key and value, and may have ttl_ms, or ttl in seconds. Where one is not
-UTF-8, it is in base64, and key_encoding or encoding says so. An array of such objects works too.
+Each line is an object with key, value, and optionally ttl_ms or ttl (seconds). For binary data, set
+key_encoding or encoding to base64. A JSON array of such objects is also accepted.
 
 Examples:
   quorate import json keys.jsonl
@@ -33,7 +33,7 @@ Examples:
   },
   {
     name: "consul",
-    description: "Set the keys of a file that consul kv export has written.",
+    description: "Import the output of consul kv export.",
     notes: `
 Example:
   consul kv export app/ | quorate import consul -`,
@@ -41,9 +41,9 @@ Example:
   },
   {
     name: "redis",
-    description: "Set the strings of a dump of Redis or Valkey, with the time that they have left.",
+    description: "Import the strings of a Redis or Valkey RDB file, with their remaining TTL.",
     notes: `
-Hashes, lists and other kinds are left out, as are all databases but the first.
+Hashes, lists and other types are skipped, as are all databases except database 0.
 
 Example:
   redis-cli --rdb dump.rdb && quorate import redis dump.rdb`,
@@ -53,18 +53,18 @@ Example:
 
 const NOTES = `
 The whole file is checked first: if it is damaged, nothing is written. An entry that cannot be
-imported is reported on standard error and left out. After an interruption, run the command again.
+imported is reported on standard error and skipped. After an interruption, run the command again.
 
-Exit codes: 0 done; 2 wrong usage; 3 the file cannot be read, or the cluster refuses; 4 as 3, and
-the last keys may have been set; 6 done, but some keys are left out.`;
+Exit codes: 0 success; 2 usage error; 3 the file cannot be read, or the cluster rejected a write;
+4 as 3, but the last keys may have been written; 6 finished, but some entries were skipped.`;
 
 export function addImportCommand(program: Command): void {
-  const group = program.command("import").description("Bring keys from files and other systems.");
+  const group = program.command("import").description("Import keys from files or from etcd.");
   for (const { name, description, notes, read } of formats) {
     const command = group
       .command(name)
       .description(description)
-      .argument("<file>", "the file; - is standard input");
+      .argument("<file>", "the input file; - is standard input");
     withCommonOptions(command)
       .addHelpText("after", notes + NOTES)
       .action((file: string, flags: CommonOptions) => {

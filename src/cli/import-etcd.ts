@@ -37,22 +37,18 @@ ${EXIT_CODES}`;
 export function addEtcdImport(group: Command): void {
   const user = new Option(
     "--from-user <name[:password]>",
-    "the user in etcd; asks for a password that is left out",
+    "the etcd user; prompts for an omitted password",
   );
   const command = group
     .command("etcd")
-    .description("Copy keys, leases and users from an etcd, which goes on serving.")
-    .requiredOption(
-      "--from <url,…>",
-      "client URLs of the etcd, with https:// for TLS",
-      readEndpoints,
-    )
+    .description("Copy keys, leases and users from a running etcd cluster.")
+    .requiredOption("--from <url,…>", "etcd's client URLs, with https:// for TLS", readEndpoints)
     .addOption(user.env("QUORATE_FROM_USER"))
-    .option("--from-cacert <file>", "the authority of etcd's certificates (default: --cacert)")
-    .option("--from-cert <file>", "the certificate to show to etcd (default: --cert)")
+    .option("--from-cacert <file>", "CA certificate to verify etcd with (default: --cacert)")
+    .option("--from-cert <file>", "client certificate for etcd (default: --cert)")
     .option("--from-key <file>", "the private key of --from-cert")
-    .option("--prefix <text>", "only keys that begin with it", "")
-    .option("--follow", "copy changes, too, until Ctrl-C")
+    .option("--prefix <text>", "only keys with this prefix", "")
+    .option("--follow", "keep copying changes until Ctrl-C")
     .option("--delete-extra", "delete keys of this cluster that etcd never had");
   withCommonOptions(command)
     .addHelpText("after", NOTES)

@@ -41,7 +41,7 @@ export async function importKeys(
   const { imported, leftOut } = work;
   // A failed export leaves an empty file.
   if (imported + leftOut === 0) session.warn("there are no keys to import");
-  const others = leftOut === 0 ? "" : `; ${leftOut} left out`;
+  const others = leftOut === 0 ? "" : `; ${leftOut} skipped`;
   session.output.say(`${imported} keys imported${others}`, { imported, left_out: leftOut });
   return leftOut === 0 ? EXIT.done : EXIT.partly;
 }
@@ -113,7 +113,7 @@ class Import {
   }
 
   #leaveOut(why: string): void {
-    this.#warn(`left out: ${why}`, ++this.leftOut);
+    this.#warn(`skipped: ${why}`, ++this.leftOut);
   }
 
   /** `count` numbers the warnings of this kind. */

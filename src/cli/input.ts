@@ -27,14 +27,14 @@ export function isStandardInput(file: string): boolean {
 /** Throws CommandError for a directory, which Node.js would read as empty input. */
 export function standardInput(): AsyncIterable<Uint8Array> {
   if (!fstatSync(STDIN).isDirectory()) return process.stdin;
-  throw new CommandError("standard input is a directory: give a file", EXIT.usage);
+  throw new CommandError("standard input is a directory, not a file", EXIT.usage);
 }
 
 /** Throws CommandError if an argument is not UTF-8, as Node.js has replaced its invalid bytes. */
 export function checkArguments(): void {
   const isSuspect = process.argv.some((argument) => argument.includes("\ufffd"));
   if (!isSuspect || !existsSync(COMMAND_LINE) || isUtf8(readFileSync(COMMAND_LINE))) return;
-  const advice = "convert it, or give a binary value on standard input (put <key> -)";
+  const advice = "convert it, or pass a binary value on standard input (put <key> -)";
   throw new CommandError(`an argument is not UTF-8: ${advice}`, EXIT.usage);
 }
 
@@ -83,14 +83,14 @@ export class Passwords {
     else if (this.#hasDataOnStdin) password = await askAtControllingTerminal(what);
     else password = await this.#nextLine();
     if (password !== "") return password;
-    throw new CommandError(`give ${what}: at the terminal, or by standard input`, EXIT.usage);
+    throw new CommandError(`enter ${what} at the terminal or on standard input`, EXIT.usage);
   }
 
   /** As `read`, but asks twice at a terminal, where a typing error cannot be seen. */
   async readNew(what: string): Promise<string> {
     const password = await this.read(what);
-    if (!process.stdin.isTTY || (await this.read("the same again")) === password) return password;
-    throw new CommandError("these were two passwords: try again", EXIT.usage);
+    if (!process.stdin.isTTY || (await this.read("repeat it")) === password) return password;
+    throw new CommandError("the passwords do not match: try again", EXIT.usage);
   }
 
   /** Reads byte by byte, so that the rest is left for a program that the command runs. */

@@ -1,7 +1,7 @@
 /** `quorate get`, `put` and `increment`. */
 import { type Command, Option } from "commander";
 import type { Entry, PutOptions, ReadOptions, Value } from "../client/index.ts";
-import { entryData, oneLine, shownValue, valueData } from "./output.ts";
+import { entryData, entryLine, oneLine, shownValue, valueData } from "./output.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { readAll, standardInput } from "./input.ts";
 import { keyArgument, readTtl, wholeNumber } from "./readers.ts";
@@ -10,7 +10,7 @@ import { type CommonOptions, type Session, withExamples, withSession } from "./s
 interface GetFlags extends CommonOptions {
   readonly revision?: number;
   readonly consistency?: NonNullable<ReadOptions["consistency"]>;
-  readonly raw?: boolean;
+  readonly ttl?: boolean;
 }
 
 interface PutFlags extends CommonOptions, Pick<PutOptions, "lease" | "ifVersion" | "ifRevision"> {
@@ -29,18 +29,22 @@ function addGet(program: Command): void {
     .command("get")
     .description("Print the value of a key.")
     .addArgument(keyArgument())
-    .option("--revision <n>", "the value at this revision of the store", wholeNumber(1))
+    .option("--revision <n>", "read at this revision", wholeNumber(1))
     .addOption(
       new Option(
-        "--consistency <how>",
-        "lease: trusts in clocks; stale: the state of one node, even without a majority",
+        "--consistency <mode>",
+        "lease relies on bounded clock drift; stale reads one node and needs no quorum",
       ).choices(["linearizable", "lease", "stale"]),
     )
-    .option("--raw", "print only the value; in a pipe or file, byte for byte");
+    .option("--ttl", "show the key with its remaining time to live")
+    .addOption(
+      new Option("--raw", "print only the value, byte for byte").implies({ output: "raw" }),
+    );
   withExamples(
     command,
     "quorate get greeting",
     "quorate get greeting --raw > greeting.txt",
+    "quorate get session/7 --ttl",
     "quorate get greeting --consistency stale",
   ).action((key: string, flags: GetFlags) => {
     return withSession(flags, "read", (session) => get(session, key, flags));
@@ -53,11 +57,9 @@ function addPut(program: Command): void {
     .alias("set")
     .description("Set a key.")
     .addArgument(keyArgument())
-    .argument("<value>", "the text to store; - stores standard input")
+    .argument("<value>", "the value; - reads it from standard input")
     .addOption(
-      new Option("--ttl <time>", "how long the key lives, such as 30s")
-        .argParser(readTtl)
-        .conflicts("lease"),
+      new Option("--ttl <time>", "time to live, such as 30s").argParser(readTtl).conflicts("lease"),
     )
     .option("--lease <id>", "attach the key to this lease", wholeNumber(1))
     .option(
@@ -66,7 +68,7 @@ function addPut(program: Command): void {
       wholeNumber(0),
     )
     .option("--if-revision <n>", "only if the key has this mod revision", wholeNumber(1))
-    .option("--prev", "print the previous value, too");
+    .option("--prev", "also print the previous value");
   withExamples(
     command,
     "quorate put greeting hello",
@@ -87,7 +89,7 @@ function addIncrement(program: Command): void {
     .command("increment")
     .description("Add to a counter, which starts at 0.")
     .addArgument(keyArgument())
-    .argument("[by]", "a whole number; 1 by default", wholeNumber(Number.MIN_SAFE_INTEGER));
+    .argument("[by]", "an integer (default: 1)", wholeNumber(Number.MIN_SAFE_INTEGER));
   withExamples(command, "quorate increment visits", "quorate increment stock/apples -5").action(
     (key: string, by: number | undefined, flags: CommonOptions) => {
       return withSession(flags, "write", (session) => increment(session, key, by));
@@ -99,14 +101,15 @@ function addIncrement(program: Command): void {
 async function get(
   { client, output }: Session,
   key: string,
-  { revision, consistency, raw = false }: Omit<GetFlags, keyof CommonOptions>,
+  { revision, consistency, ttl = false }: Omit<GetFlags, keyof CommonOptions>,
 ): Promise<void> {
   const found = await client.get(key, { revision, consistency });
   if (found === null) {
     const when = revision === undefined ? "" : ` at revision ${revision}`;
     throw new CommandError(`there is no key ${key}${when}`, EXIT.no);
   }
-  if (raw) output.value(found.bytes);
+  if (ttl) output.lines([entryLine(found, { ttl })]);
+  else if (output.format === "raw") output.value(found.bytes);
   else output.say(shownValue(found.bytes), entryData(found));
 }
 
@@ -121,23 +124,25 @@ async function put(
   const { version, revision } = result;
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
   const before = previous === true ? (result.previous ?? null) : undefined;
-  output.say(`${key} is set: version ${version}, revision ${revision}${textBefore(before)}`, {
+  const data = {
     key,
     ...valueData(bytes),
     version,
     revision,
     ...(before !== undefined && { prev: before === null ? null : entryData(before) }),
-  });
+  };
+  const text = `${key} is set: version ${version}, revision ${revision}${textBefore(before)}`;
+  output.say(text, data, before ? [revision, shownValue(before.bytes)] : [revision]);
 }
 
 /** Adds to a counter. */
 async function increment({ client, output }: Session, key: string, by?: number): Promise<void> {
   const { value, version, revision } = await client.increment(key, by);
-  output.say(String(value), { key, value, version, revision });
+  output.say(String(value), { key, value, version, revision }, [value]);
 }
 
 /** Null: the key did not exist; undefined: not asked for. */
 function textBefore(before: Entry | null | undefined): string {
   if (before === undefined) return "";
-  return before === null ? "; it was not there" : `; it was ${oneLine(shownValue(before.bytes))}`;
+  return before === null ? "; it did not exist" : `; it was ${oneLine(shownValue(before.bytes))}`;
 }

@@ -33,12 +33,14 @@ async function show({ client, output }: Session): Promise<void> {
   const found = await client.cluster.leader();
   const { leader, clientUrl, term } = found;
   const where = clientUrl === null ? "" : ` at ${clientUrl}`;
-  output.say(`${leader} leads in term ${term}${where}`, dataOf(found));
+  output.say(`${leader} is the leader in term ${term}${where}`, dataOf(found), [found.leader]);
 }
 
 async function transfer({ client, output }: Session, target: string | undefined): Promise<void> {
   const found = await client.cluster.transfer(target);
-  output.say(`${found.leader} leads now, in term ${found.term}`, dataOf(found));
+  output.say(`${found.leader} is now the leader, in term ${found.term}`, dataOf(found), [
+    found.leader,
+  ]);
 }
 
 function dataOf({ leader, clientUrl, term }: LeaderStatus) {

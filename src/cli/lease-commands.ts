@@ -5,14 +5,13 @@ import { interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
 import { readTtl, timeText, wholeNumber } from "./readers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { timeLeft } from "./units.ts";
 
 /** Adds `lease` with its commands. */
 export function addLeaseCommands(program: Command): void {
   const lease = program
     .command("lease")
-    .description(
-      "Grant, renew, revoke and show leases. A key lives as long as the lease it is attached to.",
-    )
+    .description("Manage leases. Keys attached to a lease are deleted when it expires.")
     .addHelpText(
       "after",
       `
@@ -24,7 +23,7 @@ Examples:
   const grantCommand = lease
     .command("grant")
     .description("Grant a new lease.")
-    .addArgument(new Argument("<ttl>", "how long it lives without a renewal").argParser(readTtl));
+    .addArgument(new Argument("<ttl>", "time to live, such as 30s").argParser(readTtl));
   withExamples(grantCommand, "quorate lease grant 30s").action(
     (ttlMs: number, flags: CommonOptions) => {
       return withSession(flags, "write", (session) => grant(session, ttlMs));
@@ -33,17 +32,17 @@ Examples:
   const listCommand = lease
     .command("list")
     .alias("ls")
-    .description("Show all leases; those of single keys with a ttl come last.");
+    .description("List all leases. Those created by put --ttl come last.");
   withExamples(listCommand, "quorate lease list").action((flags: CommonOptions) =>
     withSession(flags, "read", list),
   );
   for (const [name, about, purpose, work] of [
     ["renew", "Restart the time to live of a lease.", "write", renew],
-    ["revoke", "End a lease, and delete its keys.", "write", revoke],
+    ["revoke", "Revoke a lease and delete its keys.", "write", revoke],
     ["get", "Show a lease and its keys.", "read", show],
     ["keep-alive", "Renew a lease until Ctrl-C.", "read", keepAlive],
   ] as const) {
-    const argument = new Argument("<id>", "of the lease").argParser(wholeNumber(1));
+    const argument = new Argument("<id>", "the lease ID").argParser(wholeNumber(1));
     const command = lease.command(name).description(about).addArgument(argument);
     withExamples(command, `quorate lease ${name} 7`).action((id: number, flags: CommonOptions) => {
       return withSession(flags, purpose, (session) => work(session, id));
@@ -54,22 +53,22 @@ Examples:
 /** Prints the id of a new lease. */
 async function grant({ client, output }: Session, ttlMs: number): Promise<void> {
   const lease = await client.leases.grant(ttlMs);
-  const said = `lease ${lease.id} is granted: it ends in ${timeText(lease.ttlMs)} unless renewed`;
-  output.say(said, { id: lease.id, ttl_ms: lease.ttlMs });
+  const said = `lease ${lease.id} is granted: it expires in ${timeText(lease.ttlMs)}`;
+  output.say(said, { id: lease.id, ttl_ms: lease.ttlMs }, [lease.id]);
 }
 
 /** Prints a line for each lease as it comes, as there may be very many. */
 async function list({ client, output }: Session): Promise<void> {
   for await (const state of client.leases.list()) {
-    const left = `${timeText(state.leftMs)} of ${timeText(state.ttlMs)}`;
-    output.say(`lease ${state.id} ends in ${left}`, dataOf(state));
+    const left = `${timeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
+    output.say(`lease ${state.id} expires in ${left}`, dataOf(state));
   }
 }
 
 async function renew({ client, output }: Session, id: number): Promise<void> {
   const lease = await client.leases.find(id);
   const state = await lease.renew();
-  output.say(`lease ${id} is renewed: it ends in ${timeText(state.leftMs)}`, dataOf(state));
+  output.say(`lease ${id} is renewed: it expires in ${timeLeft(state.leftMs)}`, dataOf(state));
 }
 
 async function revoke({ client, output }: Session, id: number): Promise<void> {
@@ -82,7 +81,7 @@ async function revoke({ client, output }: Session, id: number): Promise<void> {
 async function show({ client, output }: Session, id: number): Promise<void> {
   const lease = await client.leases.find(id);
   const { keys, ...state } = await lease.get();
-  const life = `lease ${id} ends in ${timeText(state.leftMs)} of ${timeText(state.ttlMs)}`;
+  const life = `lease ${id} expires in ${timeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
   const lines = [life, ...keys.map((key) => `  ${oneLine(key)}`)];
   output.say(lines.join("\n"), { ...dataOf(state), keys });
 }

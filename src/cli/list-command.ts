@@ -2,7 +2,7 @@
 import { Buffer } from "node:buffer";
 import { type Command, Option } from "commander";
 import type { ListOptions, Page } from "../client/index.ts";
-import { entryData, entryRow, type Line } from "./output.ts";
+import { entryLine, type Line } from "./output.ts";
 import { readName, wholeNumber } from "./readers.ts";
 import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
 
@@ -10,6 +10,7 @@ interface ListFlags extends CommonOptions {
   readonly limit?: number;
   readonly reverse?: boolean;
   readonly keysOnly?: boolean;
+  readonly ttl?: boolean;
   readonly count?: boolean;
   readonly delimiter?: string;
   readonly revision?: number;
@@ -22,21 +23,23 @@ export function addListCommand(program: Command): void {
   const command = program
     .command("list")
     .alias("ls")
-    .description("Show keys and values at one revision, in the order of their bytes.")
-    .argument("[prefix]", "only keys that begin with it")
-    .option("--limit <n>", "at most so many; all by default", wholeNumber(1))
+    .description("List keys and values at one revision, in byte order.")
+    .argument("[prefix]", "only keys with this prefix")
+    .option("--limit <n>", "maximum number of keys (default: all)", wholeNumber(1))
     .option("--reverse", "in descending order")
-    .option("--keys-only", "without values")
+    .option("--keys-only", "omit values")
+    .option("--ttl", "add a column with the remaining time to live")
     .addOption(
-      new Option("--count", "only the number of keys").conflicts([
+      new Option("--count", "print only the number of keys").conflicts([
         "limit",
         "reverse",
         "keysOnly",
+        "ttl",
         "delimiter",
       ]),
     )
     .option("--delimiter <text>", "group keys that have this text after the prefix", readName)
-    .option("--revision <n>", "the state at this revision of the store", wholeNumber(1));
+    .option("--revision <n>", "read at this revision", wholeNumber(1));
   withExamples(
     command,
     "quorate list",
@@ -66,13 +69,13 @@ async function list(
   prefix: string | undefined,
   { limit = Number.POSITIVE_INFINITY, ...flags }: Omit<ListFlags, keyof CommonOptions>,
 ): Promise<void> {
-  const { reverse = false, keysOnly = false, delimiter, revision } = flags;
+  const { reverse = false, keysOnly = false, ttl = false, delimiter, revision } = flags;
   const options: ListOptions = { prefix, reverse, keysOnly, delimiter, revision };
   let cursor: string | undefined;
   let left = limit;
   do {
     const page = await client.list({ ...options, limit: Math.min(left, PAGE_MAX), cursor });
-    const lines = linesOf(page, { keysOnly, reverse });
+    const lines = linesOf(page, { keysOnly, reverse, ttl });
     output.lines(lines);
     left -= lines.length;
     cursor = left > 0 ? (page.cursor ?? undefined) : undefined;
@@ -82,12 +85,11 @@ async function list(
 /** The keys and groups of a page in one order. */
 function linesOf(
   { items, prefixes }: Page,
-  { keysOnly, reverse }: { readonly keysOnly: boolean; readonly reverse: boolean },
+  { reverse, ...shown }: Readonly<Record<"keysOnly" | "reverse" | "ttl", boolean>>,
 ): Line[] {
   const keys = items.map((entry) => ({
     place: Buffer.from(entry.key, entry.keyEncoding),
-    row: entryRow(entry, { keysOnly }),
-    data: entryData(entry, { keysOnly }),
+    ...entryLine(entry, shown),
   }));
   const groups = prefixes.map((prefix) => ({
     place: Buffer.from(prefix),

@@ -18,12 +18,11 @@ const TTL_DEFAULT_MS = 10_000;
 const WAIT_MAX_MS = 60_000;
 
 const NOTES = `
-The program gets these variables, for writes that only the holder of the lock may do (quorate txn
---help shows one):
-  QUORATE_LOCK_TOKEN  greater than that of any earlier holder
+The program gets these variables to guard its writes with (quorate txn --help has an example):
+  QUORATE_LOCK_TOKEN  the fencing token, greater than that of any earlier holder
   QUORATE_LOCK_KEY    the key of the lock; its create_revision is the token
 
-SIGINT, SIGTERM and SIGHUP are passed on to the program, and the lock is released when it ends. If
+SIGINT, SIGTERM and SIGHUP are forwarded to the program. The lock is released when it exits. If
 the lock may be lost, the program gets SIGTERM and, 5 seconds later, SIGKILL.
 
 Examples:
@@ -31,8 +30,8 @@ Examples:
   quorate lock nightly --wait 0s --ttl 1m -- ./backup.sh
   quorate lock list
 
-Exit codes: that of the program (128 + n if signal n ended it; 126 if it cannot be run; 127 if it
-does not exist); 1 the lock is held; 2 wrong usage; 3 the cluster cannot grant it; 5 the lock was
+Exit codes: that of the program (128 + n if signal n killed it; 126 if it cannot be run; 127 if it
+does not exist); 1 the lock is held; 2 usage error; 3 the cluster cannot grant it; 5 the lock was
 lost while the program ran.`;
 
 export function addLockCommand(program: Command): void {
@@ -40,15 +39,15 @@ export function addLockCommand(program: Command): void {
     .command("lock")
     .description("Run a program while holding a lock.")
     .usage("[options] <name> -- <program> [args...]")
-    .addArgument(new Argument("<name>", "of the lock").argParser(readName))
-    .argument("[program...]", "what to run, behind --")
+    .addArgument(new Argument("<name>", "the lock name").argParser(readName))
+    .argument("[program...]", "the program to run, after --")
     .addOption(
       new Option("--ttl <time>", "how long the lock outlives this process if that is killed")
         .default(TTL_DEFAULT_MS, timeText(TTL_DEFAULT_MS))
         .argParser(readTtl),
     )
     .addOption(
-      new Option("--wait <time>", "how long to wait for it: 0s to 1m")
+      new Option("--wait <time>", "how long to wait for the lock: 0s to 1m")
         .default(WAIT_MAX_MS, timeText(WAIT_MAX_MS))
         .argParser(duration({ minMs: 0, maxMs: WAIT_MAX_MS })),
     );
@@ -62,7 +61,7 @@ export function addLockCommand(program: Command): void {
       }
       if (before.length !== 1 || behind.length === 0) {
         const example = `quorate lock ${name} -- make deploy`;
-        throw new CommandError(`name what to run behind --, such as: ${example}`, EXIT.usage);
+        throw new CommandError(`specify the program after --, as in: ${example}`, EXIT.usage);
       }
       return withSession(flags, "read", (session) => {
         return lockAndRun(session, { name, words: behind }, flags);
@@ -113,7 +112,7 @@ async function runHolding(
     lock.throwIfLost();
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    const text = `${error.message}; check what the program has left half done`;
+    const text = `${error.message}; check whether the program left partial work`;
     throw new CommandError(text, EXIT.lockLost);
   }
   return code;
@@ -125,6 +124,6 @@ async function release(lock: Lock, { warn }: Pick<Session, "warn">): Promise<voi
     await lock.release();
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
-    warn(`the lock could not be released, and ends after its --ttl: ${error.message}`);
+    warn(`the lock could not be released, and expires after its --ttl: ${error.message}`);
   }
 }

@@ -22,12 +22,13 @@ function manualPage(program: Command): string {
   return [
     `.TH QUORATE 1 "" "quorate ${program.version()}"`,
     `.SH NAME\nquorate \\- ${escaped(program.description())}`,
-    ".SH SYNOPSIS\n.B quorate\n.I command\n[\\fIoption\\fR ...]",
+    ".SH SYNOPSIS\n.B quorate\n[\\fIcommon option\\fR ...]\n.I command\n[\\fIoption\\fR ...]",
     // Neither hyphens nor spaces are added to what may be copied.
     ".nh\n.ad l",
     ".SH COMMANDS",
     ...commands.map((command) => sectionOf(command, optionsOf(command).filter(isOwn))),
     ".SH COMMON OPTIONS",
+    "Client commands accept these before or after the name of the command.",
     ...common.map(entryOf),
     `.SH EXIT STATUS\n${escaped(EXIT_CODES.replace(/^\s*Exit codes: /, ""))}`,
     "",

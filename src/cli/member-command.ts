@@ -19,7 +19,7 @@ interface Change {
   readonly said: (first: string, second: string) => string;
 }
 
-const NAME = new Argument("<name>", "of the member").argParser(readMember);
+const NAME = new Argument("<name>", "the member name").argParser(readMember);
 const PEER_URL = new Argument("<peer-url>", "the URL where the other nodes reach it").argParser(
   readUrl,
 );
@@ -41,7 +41,7 @@ Examples:
   addMemberAdd(member);
   const listCommand = member
     .command("list")
-    .description("Show all members, and how many log entries each of them lacks.");
+    .description("List the members with their replication lag.");
   withExamples(listCommand, "quorate member list").action((flags: CommonOptions) => {
     return withSession(flags, "read", list);
   });
@@ -51,7 +51,7 @@ Examples:
 const changes: readonly Change[] = [
   {
     name: "remove",
-    about: "Remove a member. Its name can be used again, its data directory cannot.",
+    about: "Remove a member. Its name can be reused, but its data directory cannot.",
     args: [NAME],
     example: "quorate member remove n4",
     work: ({ client }, name) => client.cluster.remove(name),
@@ -59,15 +59,15 @@ const changes: readonly Change[] = [
   },
   {
     name: "promote",
-    about: "Make a learner a voter, if it keeps up.",
+    about: "Promote a learner that has caught up to a voter.",
     args: [NAME],
     example: "quorate member promote n4",
     work: ({ client }, name) => client.cluster.promote(name),
-    said: (name) => `${name} votes`,
+    said: (name) => `${name} is a voter`,
   },
   {
     name: "demote",
-    about: "Make a voter a learner, which has the data but does not vote.",
+    about: "Demote a voter to a learner, which replicates data but does not vote.",
     args: [NAME],
     example: "quorate member demote n4",
     work: ({ client }, name) => client.cluster.demote(name),
@@ -75,7 +75,7 @@ const changes: readonly Change[] = [
   },
   {
     name: "move",
-    about: "Change the URL where the other nodes reach a member.",
+    about: "Change the peer URL of a member.",
     args: [NAME, PEER_URL],
     example: "quorate member move n4 http://10.0.0.14:5001",
     work: ({ client }, name, peerUrl) => client.cluster.change({ move: [{ name, peerUrl }] }),
@@ -83,8 +83,7 @@ const changes: readonly Change[] = [
   },
   {
     name: "replace",
-    about:
-      "Wait until a new member keeps up, then make it a voter and remove the old one, in one step.",
+    about: "Wait for a new member to catch up, then promote it and remove the old one atomically.",
     args: [
       new Argument("<old>", "the member to remove").argParser(readMember),
       new Argument("<new>", "the member that replaces it").argParser(readMember),
@@ -98,10 +97,10 @@ const changes: readonly Change[] = [
 function addMemberAdd(member: Command): void {
   const command = member
     .command("add")
-    .description("Announce a member, which is then started with --join.")
+    .description("Add a member, to be started with quorate serve --join.")
     .addArgument(NAME)
     .addArgument(PEER_URL)
-    .option("--learner", "it stays a learner, and does not become a voter when it has caught up");
+    .option("--learner", "do not promote it automatically when it has caught up");
   withExamples(
     command,
     "quorate member add n4 http://10.0.0.4:5001",
@@ -110,7 +109,7 @@ function addMemberAdd(member: Command): void {
     const role = flags.learner === true ? "learner" : "voter";
     return withSession(flags, "members", async (session) => {
       const status = await session.client.cluster.add({ name, peerUrl, role });
-      return printChange(session, `${name} is announced: start it with --join`, status);
+      return printChange(session, `${name} is added: start it with --join`, status);
     });
   });
 }
@@ -129,7 +128,7 @@ function lineOf(member: Member, leader: string | null): Line {
     role: joining ? "joining" : role,
     leads: isLeader ? "yes" : "no",
     lag,
-    heard: lastContactMs === null ? null : `${span(lastContactMs)} ago`,
+    last_contact: lastContactMs === null ? null : `${span(lastContactMs)} ago`,
     peer_url: peerUrl,
     client_url: clientUrl,
   };

@@ -22,7 +22,7 @@ const CHANGED = new Set(["CONFIG_CHANGE_IN_PROGRESS", "INVALID_REQUEST"]);
 export async function replace(session: Session, replacement: Replacement): Promise<ClusterStatus> {
   const { client, warn } = session;
   if (replacement.oldName === replacement.newName) {
-    const text = "name two members: the one to remove, and the one that replaces it";
+    const text = "the old and the new member must be different";
     throw new CommandError(text, EXIT.usage);
   }
   return interruptible(async (signal) => {
@@ -66,16 +66,16 @@ function nextStep(
     newName,
     `start it with --join, or see quorate member add --help`,
   );
-  memberIn(members, oldName, "look with quorate member list");
+  memberIn(members, oldName, "see quorate member list");
   if (found.role === "voter") return { remove: [oldName] };
   if (found.keepsUp === true) return { promote: [newName], remove: [oldName] };
-  if (found.lag === null) return `waiting for the leader to say how far ${newName} is`;
+  if (found.lag === null) return `waiting for the leader to report the lag of ${newName}`;
   if (found.matched === 0) return `waiting for ${newName} to be started`;
-  return `waiting for ${newName}: it lacks ${found.lag} entries`;
+  return `waiting for ${newName}: it is ${found.lag} entries behind`;
 }
 
 function memberIn(members: readonly Member[], name: string, advice: string): Member {
   const found = members.find((member) => member.name === name);
   if (found !== undefined) return found;
-  throw new CommandError(`${name} is no member: ${advice}`, EXIT.no);
+  throw new CommandError(`${name} is not a member: ${advice}`, EXIT.no);
 }

@@ -1,7 +1,8 @@
-/** What commands print: words at a terminal, and JSON in a pipe. */
+/** What commands print: by default words at a terminal, and JSON in a pipe. */
 import { Buffer } from "node:buffer";
 import { styleText } from "node:util";
 import type { Entry, NamedKey } from "../client/index.ts";
+import { timeLeft } from "./units.ts";
 
 /** A stream such as standard output. */
 export interface Sink {
@@ -14,10 +15,22 @@ export interface Sink {
 /** A row of a table, by the names of its columns. Null is printed as `-`. */
 export type Row = Readonly<Record<string, string | number | null>>;
 
-/** An item of a list: a row at a terminal, and an object in a pipe. */
+/** `table` is for people. `json` is one document per line. `raw` is values, separated by tabs. */
+export const FORMATS = ["table", "json", "raw"] as const;
+export type Format = (typeof FORMATS)[number];
+
+export interface OutputFlags {
+  readonly output?: Format | undefined;
+}
+
+type Data = Readonly<Record<string, unknown>>;
+
+/** An item of a list, in each format. */
 export interface Line {
   readonly row: Row;
-  readonly data: Readonly<Record<string, unknown>>;
+  readonly data: Data;
+  /** By default, the values of `data`. */
+  readonly raw?: readonly unknown[];
 }
 
 /** The colours of this program, by their names in `node:util`. */
@@ -27,24 +40,26 @@ export type Colour = "bold" | "green" | "red" | "yellow";
 const VALUE_CHARS_MAX = 60;
 
 export class Output {
+  readonly format: Format;
   readonly #sink: Sink;
 
-  constructor(sink: Sink) {
+  constructor(sink: Sink, format?: Format) {
     this.#sink = sink;
+    this.format = format ?? (this.isTerminal ? "table" : "json");
   }
 
   get isTerminal(): boolean {
     return this.#sink.isTTY === true;
   }
 
-  /** Prints `text` at a terminal, with control characters escaped, and `data` as JSON in a pipe. */
-  say(text: string, data: Readonly<Record<string, unknown>>): void {
-    this.sayPainted(this.isTerminal ? forTerminal(text) : text, data);
+  /** Prints one result: `text` with control characters escaped, or `data`, or the `raw` values. */
+  say(text: string, data: Data, raw?: readonly unknown[]): void {
+    this.sayPainted(this.format === "table" ? forTerminal(text) : text, data, raw);
   }
 
   /** As `say`, for text with colours from `paint`. The caller escapes the other parts. */
-  sayPainted(text: string, data: Readonly<Record<string, unknown>>): void {
-    this.#sink.write(`${this.isTerminal ? text : JSON.stringify(data)}\n`);
+  sayPainted(text: string, data: Data, raw?: readonly unknown[]): void {
+    this.#sink.write(`${this.format === "table" ? text : this.#forPrograms(data, raw)}\n`);
   }
 
   /** Prints a value alone: as text at a terminal, and byte for byte in a pipe. */
@@ -52,15 +67,15 @@ export class Output {
     this.#sink.write(this.isTerminal ? forTerminal(shownValue(bytes)) : bytes);
   }
 
-  /** Prints a table at a terminal, and a line of JSON for each row in a pipe. */
+  /** Prints a table, or one line for each row. */
   table(rows: readonly Row[]): void {
     this.lines(rows.map((row) => ({ row, data: row })));
   }
 
-  /** The same, if the JSON has more than the table. */
+  /** The same, if the other formats have more than the table. */
   lines(lines: readonly Line[]): void {
-    if (!this.isTerminal) {
-      for (const { data } of lines) this.#sink.write(`${JSON.stringify(data)}\n`);
+    if (this.format !== "table") {
+      for (const { data, raw } of lines) this.sayPainted("", data, raw);
     } else if (lines.length > 0) {
       this.#columns(lines.map(({ row }) => row));
     }
@@ -77,6 +92,12 @@ export class Output {
     return isColourful ? styleText(colour, text, { validateStream: false }) : text;
   }
 
+  #forPrograms(data: Data, raw: readonly unknown[] | undefined): string {
+    if (this.format === "raw") return (raw ?? Object.values(data)).map(rawField).join("\t");
+    // JSON leaves some control characters unescaped.
+    return this.isTerminal ? oneLine(JSON.stringify(data)) : JSON.stringify(data);
+  }
+
   #columns(rows: readonly Row[]): void {
     const names = [...new Set(rows.flatMap((row) => Object.keys(row)))];
     const cells = [
@@ -89,6 +110,13 @@ export class Output {
       this.#sink.write(`${at === 0 ? this.paint("bold", text.trimEnd()) : text.trimEnd()}\n`);
     }
   }
+}
+
+/** Never contains a tab or a line feed. Null is empty, and a list is separated by commas. */
+function rawField(value: unknown): string {
+  if (Array.isArray(value)) return value.map(rawField).join(",");
+  if (value === null || value === undefined) return "";
+  return oneLine(typeof value === "string" ? value : JSON.stringify(value));
 }
 
 /** As `oneLine`, but keeps line feeds and tabs. */
@@ -149,10 +177,19 @@ export function textIn(bytes: Uint8Array): string | null {
   }
 }
 
-/** A key for a table. */
-export function entryRow(entry: Entry, { keysOnly = false } = {}): Row {
-  const { key, version, modRevision: revision } = entry;
-  return keysOnly ? { key } : { key, value: cut(shownValue(entry.bytes)), version, revision };
+/** A key for a list. `ttl` adds the remaining time to live, which JSON always has. */
+export function entryLine(entry: Entry, { keysOnly = false, ttl = false } = {}): Line {
+  const { key, version, modRevision: revision, ttlMs = null } = entry;
+  const value = shownValue(entry.bytes);
+  return {
+    row: {
+      key,
+      ...(!keysOnly && { value: cut(value), version, revision }),
+      ...(ttl && { ttl: ttlMs === null ? null : timeLeft(ttlMs) }),
+    },
+    data: entryData(entry, { keysOnly }),
+    raw: [key, ...(keysOnly ? [] : [value]), ...(ttl ? [ttlMs] : [])],
+  };
 }
 
 export function cut(value: string): string {

@@ -16,7 +16,7 @@ const KINDS: readonly WatchEventKind[] = ["put", "delete", "expire"];
 /** A key, or the name of a lock. */
 export function readName(text: string): string {
   if (text !== "") return text;
-  throw new InvalidArgumentError("It must have at least one character.");
+  throw new InvalidArgumentError("It must not be empty.");
 }
 
 /** The name of a member. */
@@ -50,10 +50,11 @@ export function duration(bounds: {
 }): (text: string) => number {
   return (text) => {
     const ms = Math.ceil(parseDuration(text, "s") ?? Number.NaN);
-    if (Number.isNaN(ms)) throw new InvalidArgumentError("Use a time such as 500ms, 30s or 5m.");
+    if (Number.isNaN(ms))
+      throw new InvalidArgumentError("Use a duration such as 500ms, 30s or 5m.");
     if (ms >= bounds.minMs && ms <= bounds.maxMs) return ms;
     const { minMs, maxMs } = bounds;
-    throw new InvalidArgumentError(`Use a time of ${timeText(minMs)} to ${timeText(maxMs)}.`);
+    throw new InvalidArgumentError(`Use a duration from ${timeText(minMs)} to ${timeText(maxMs)}.`);
   };
 }
 
@@ -77,14 +78,14 @@ export function keyArgument(about?: string): Argument {
 }
 
 export function endpointsOption(): Option {
-  return new Option("-e, --endpoints <url,…>", "the client URLs of nodes to ask, in order")
+  return new Option("-e, --endpoints <url,…>", "client URLs of the nodes, tried in order")
     .env("QUORATE_ENDPOINTS")
     .default(["127.0.0.1:4001"], "127.0.0.1:4001")
     .argParser(readEndpoints);
 }
 
 export function timeoutOption(): Option {
-  return new Option("--timeout <time>", "how long to try, with all retries")
+  return new Option("--timeout <time>", "request timeout, including retries")
     .default(5_000, "5s")
     .argParser(duration({ minMs: 1, maxMs: 300_000 }));
 }

@@ -72,7 +72,7 @@ function endSoon(child: ChildProcess): NodeJS.Timeout {
 
 function cannotRun(name: string, { code, message }: NodeJS.ErrnoException): CommandError {
   if (code === "ENOENT") {
-    return new CommandError(`there is no program ${name}: look at PATH`, EXIT.noProgram);
+    return new CommandError(`${name}: command not found; check PATH`, EXIT.noProgram);
   }
   return new CommandError(`${name} cannot be run: ${message}`, EXIT.cannotRun);
 }

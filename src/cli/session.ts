@@ -1,5 +1,5 @@
 /** Runs a command with a client, and turns its errors into a line of text and an exit code. */
-import type { Command } from "commander";
+import type { Command, Option } from "commander";
 import type { CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import { isForeign } from "../client/tls-problem.ts";
@@ -7,13 +7,13 @@ import type { QuorateClient } from "../client/index.ts";
 import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT, EXIT_CODES } from "./exit.ts";
 import { checkArguments, Passwords } from "./input.ts";
-import { Output, oneLine } from "./output.ts";
-import { endpointsOption, timeoutOption } from "./readers.ts";
-import { type IdentityFlags, identityEnvironment, identityOf, userOption } from "./identity.ts";
-import { readTlsFiles, type TlsFlags, tlsEnvironment, tlsOptions } from "./tls-flags.ts";
+import { Output, type OutputFlags, oneLine } from "./output.ts";
+import { globalOptions } from "./global-options.ts";
+import { type IdentityFlags, identityEnvironment, identityOf } from "./identity.ts";
+import { readTlsFiles, type TlsFlags, tlsEnvironment } from "./tls-flags.ts";
 
 /** The options that all commands have. */
-export interface CommonOptions extends TlsFlags, IdentityFlags {
+export interface CommonOptions extends TlsFlags, IdentityFlags, OutputFlags {
   readonly endpoints: readonly string[];
   readonly timeout: number;
   /** Set by the command: standard input carries its data, so it cannot carry a password. */
@@ -46,40 +46,41 @@ const EXPECTED = new Set([
   "LOCK_HELD",
   "MEMBER_EXISTS",
   "MEMBER_NOT_FOUND",
+  "PERMISSION_NOT_GRANTED",
   "PRECONDITION_FAILED",
+  "ROLE_NOT_GRANTED",
   "VERSION_MISMATCH",
 ]);
 
 /** What the user can do about an error. */
 const ADVICE: Readonly<Record<string, string>> = {
-  UNREACHABLE: "start a node there, or name others with --endpoints",
-  BAD_ANSWER: "look at --endpoints: they must be the client URLs of Quorate nodes",
-  NO_LEADER: "look with quorate status whether a majority of the nodes runs",
-  REVISION_COMPACTED: "ask for a later revision, or for what is there now",
+  UNREACHABLE: "check that a node is running there, or set --endpoints",
+  BAD_ANSWER: "check --endpoints: they must be the client URLs of Quorate nodes",
+  NO_LEADER: "check with quorate status that a majority of the nodes is running",
+  REVISION_COMPACTED: "use a later revision",
   CONFIG_CHANGE_IN_PROGRESS: "wait until it is complete, and try again",
   MEMBER_NOT_FOUND: "quorate member list shows the members",
-  UNSAFE_CHANGE: "look with quorate member list how far the members are",
+  UNSAFE_CHANGE: "quorate member list shows the lag of each member",
   TLS_REQUIRED: "as in --endpoints https://127.0.0.1:4001 --cacert certs/ca.crt",
-  AUTH_REQUIRED: "give --user, QUORATE_TOKEN or --cert",
-  WRONG_PASSWORD: "look at --user",
-  INVALID_TOKEN: "make a new one with quorate token create --raw",
+  AUTH_REQUIRED: "use --user, QUORATE_TOKEN or --cert",
+  WRONG_PASSWORD: "check --user",
+  INVALID_TOKEN: "create a new one with quorate token create --raw",
   LEASE_NOT_FOUND: "grant a new one with quorate lease grant",
-  LOCK_HELD: "wait longer with --wait, or look with quorate lock list who has it",
+  LOCK_HELD: "wait longer with --wait, or find the holder with quorate lock list",
+  PERMISSION_NOT_GRANTED: "quorate role get shows its permissions",
   NOT_A_NUMBER: "set the key to a whole number first",
-  PRECONDITION_FAILED: "read the key again before the next try",
-  VERSION_MISMATCH: "read the key again before the next try",
+  PRECONDITION_FAILED: "read the key again before you retry",
+  VERSION_MISMATCH: "read the key again before you retry",
 };
 /** What the user can do about an unknown outcome. */
 const UNKNOWN: Readonly<Partial<Record<Purpose, string>>> = {
-  write: "the write may have been applied: read the key before you try again",
-  members: "this may be done: look with quorate member list before you try again",
+  write: "the write may have been applied: check the result before you retry",
+  members: "the change may have been applied: check quorate member list before you retry",
 };
 
 /** Adds the options that all commands have. */
-export function withCommonOptions(command: Command): Command {
-  for (const option of [endpointsOption(), userOption(), ...tlsOptions(), timeoutOption()]) {
-    command.addOption(option);
-  }
+export function withCommonOptions(command: Command, output?: Option): Command {
+  for (const option of globalOptions(output)) command.addOption(option);
   return command;
 }
 
@@ -87,6 +88,16 @@ export function withCommonOptions(command: Command): Command {
 export function withExamples(command: Command, ...examples: readonly string[]): Command {
   const lines = examples.map((example) => `  ${example}\n`).join("");
   return withCommonOptions(command).addHelpText("after", `\nExamples:\n${lines}${EXIT_CODES}`);
+}
+
+/** Adds a command to a group such as `user`, with these options and one example. */
+export function addSubcommand(
+  group: Command,
+  usage: string,
+  [about, example]: readonly [about: string, example: string],
+): Command {
+  const command = group.command(usage).description(about);
+  return withExamples(command, `quorate ${group.name()} ${example}`);
 }
 
 /**
@@ -114,7 +125,7 @@ export async function withSession(
     ...tlsEnvironment(flags),
     ...identityEnvironment(flags),
   };
-  const output = new Output(process.stdout);
+  const output = new Output(process.stdout, flags.output);
   try {
     const session = { client, access, environment, output, passwords, warn };
     process.exitCode = (await work(session)) ?? EXIT.done;
@@ -141,7 +152,7 @@ export function withAdvice(error: QuorateError): string {
 function adviceOn({ code, details }: QuorateError): string | undefined {
   if (!("tls" in details)) return ADVICE[code];
   // What else is wrong with TLS already says what to do.
-  return isForeign(details["tls"]) ? "name the right one with --cacert" : undefined;
+  return isForeign(details["tls"]) ? "specify the right CA with --cacert" : undefined;
 }
 
 function exitCodeFor({ code }: QuorateError, isUnknown: boolean): number {

@@ -21,7 +21,7 @@ Examples:
   quorate status
   quorate status --endpoints http://127.0.0.1:4001,http://127.0.0.1:4002
 
-Exit codes: 0 all nodes answer; 6 some do not; 3 none does; 2 wrong usage.`,
+Exit codes: 0 all endpoints respond; 6 some do not; 3 none does; 2 usage error.`,
     )
     .action((flags: CommonOptions) => withSession(flags, "read", status));
 }
@@ -37,7 +37,7 @@ async function status({ client, output, warn }: Session): Promise<number> {
   const silent = all.filter(({ error }) => error !== null).length;
   if (silent === 0) return EXIT.done;
   if (silent < all.length) return EXIT.partly;
-  throw new CommandError("none of the endpoints answers", EXIT.failed);
+  throw new CommandError("no endpoint responded", EXIT.failed);
 }
 
 function rowOf({ endpoint, status: found }: EndpointStatus): Row {

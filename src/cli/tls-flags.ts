@@ -21,9 +21,9 @@ const VARIABLES = {
 
 export function tlsOptions(): readonly Option[] {
   return [
-    new Option("--cacert <file>", "the authority of the nodes' certificates, for https"),
-    new Option("--cert <file>", "the certificate to show to nodes"),
-    new Option("--key <file>", "the private key of --cert"),
+    new Option("--cacert <file>", "CA certificate to verify the nodes with"),
+    new Option("--cert <file>", "client certificate"),
+    new Option("--key <file>", "private key of --cert"),
   ].map((option) => option.env(VARIABLES[option.name() as keyof typeof VARIABLES]));
 }
 
@@ -38,7 +38,7 @@ export function readTlsFiles({ cacert, cert, key }: TlsFlags): TlsOptions {
     secureContextOf(options);
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    throw new CommandError(`look at --cacert, --cert and --key: ${error.message}`, EXIT.usage);
+    throw new CommandError(`check --cacert, --cert and --key: ${error.message}`, EXIT.usage);
   }
   return options;
 }

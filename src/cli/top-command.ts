@@ -25,19 +25,19 @@ const CTRL_C = "\u0003";
 export function addTopCommand(program: Command): void {
   const command = program
     .command("top")
-    .description("Show the whole cluster, redrawn each second.");
+    .description("Show a live view of the cluster, updated every second.");
   withCommonOptions(command)
     .addHelpText(
       "after",
       `
-It ends with q. When the node that it asks ends, it asks another one. In a pipe it prints one
-document of JSON, and ends.
+Press q to quit. If its node fails, it switches to another one. In a pipe, or with --output json or
+raw, it prints the state once and exits.
 
 Examples:
   quorate top
   quorate top | jq .health
 
-Exit codes: 0 done; 3 no node answers; 2 wrong usage.`,
+Exit codes: 0 success; 3 no node responds; 2 usage error.`,
     )
     .action((flags: CommonOptions) => withSession(flags, "read", top));
 }
@@ -48,8 +48,9 @@ async function top({ access, output }: Session): Promise<void> {
   const overviews = new OverviewReader(caller);
   try {
     const first = await overviews.read();
-    if (output.isTerminal) await interruptible((signal) => show(first, overviews, signal));
-    else output.say("", { ...first });
+    if (output.format !== "table") output.say("", { ...first }, [first.health.state]);
+    else if (output.isTerminal) await interruptible((signal) => show(first, overviews, signal));
+    else printOverview(first, output, ROWS_DEFAULT);
   } finally {
     await caller.close();
   }
@@ -113,7 +114,10 @@ async function redraw(overviews: OverviewReader, signal: AbortSignal): Promise<v
   } catch (error) {
     if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
     draw((output) => {
-      output.sayPainted(`${output.paint("red", "NO NODE ANSWERS")}  ${oneLine(error.message)}`, {});
+      output.sayPainted(
+        `${output.paint("red", "NO NODE RESPONDS")}  ${oneLine(error.message)}`,
+        {},
+      );
     });
   }
 }

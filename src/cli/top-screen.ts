@@ -63,9 +63,9 @@ export function printOverview(found: Overview, output: Output, rows: number): vo
   const { health, cluster, rates, store, members, events } = found;
   const [word, colour] = STATES[health.state];
   const print = (text: string) => output.say(text, {});
-  const since = cluster.leader_for_ms === null ? "" : ` since ${span(cluster.leader_for_ms)}`;
-  const leader = cluster.leader === null ? "nobody leads" : `${cluster.leader} leads${since}`;
-  const p99 = rates.p99_ms === null ? "" : `   99 of 100 within ${rates.p99_ms} ms`;
+  const since = cluster.leader_for_ms === null ? "" : ` for ${span(cluster.leader_for_ms)}`;
+  const leader = cluster.leader === null ? "no leader" : `leader ${cluster.leader}${since}`;
+  const p99 = rates.p99_ms === null ? "" : `   p99 ${rates.p99_ms} ms`;
   output.sayPainted(`${output.paint(colour, word)}  ${oneLine(health.text)}`, {});
   print(`term ${cluster.term}, ${leader}`);
   print(
@@ -82,15 +82,15 @@ export function printOverview(found: Overview, output: Output, rows: number): vo
   for (const { time, text } of events.slice(0, room)) {
     print(`${new Date(time).toTimeString().slice(0, 8)}  ${oneLine(text)}`);
   }
-  print(`\nfrom ${found.answered_by}; q ends`);
+  print(`\nfrom ${found.answered_by}${output.isTerminal ? "; press q to quit" : ""}`);
 }
 
 function rowOf(member: MemberOverview): Row {
   const { heard_ms: heard, writes_per_s: writes, reads_per_s: reads } = member;
   return {
     node: member.name,
-    role: member.reachable ? member.role : "silent",
-    heard: heard === null ? null : `${span(heard)} ago`,
+    role: member.reachable ? member.role : "unreachable",
+    contact: heard === null ? null : `${span(heard)} ago`,
     lag: member.lag,
     fsync: milliseconds(member.fsync_ms),
     loop: milliseconds(member.loop_delay_ms),

@@ -14,8 +14,8 @@ interface TxnFlags extends CommonOptions {
 const STATUS_BAD_REQUEST = 400;
 
 const NOTES = `
-The transaction is JSON as for POST /v1/txn: if every compare holds, all of "success" is done, and
-else all of "failure", under one revision. A compare names one of version, mod_revision,
+The transaction is JSON, as for POST /v1/txn. If every comparison holds, the "success" operations
+run atomically, otherwise the "failure" operations. A comparison uses one of version, mod_revision,
 create_revision, lease, value and exists; an operation is one of put, get, delete, delete_prefix and
 increment.
 
@@ -29,14 +29,14 @@ Examples:
    "success": [{"put": {"key": "deployed", "value": "v2"}}]}
   END'
 
-Exit codes: 0 the compares held; 1 they did not; 2 wrong usage; 3 certainly not done; 4 may have
-been done.`;
+Exit codes: 0 the comparisons held; 1 they did not; 2 usage error; 3 failed, not applied; 4 outcome
+unknown, may have been applied.`;
 
 export function addTxnCommand(program: Command): void {
   const command = program
     .command("txn")
-    .description("Do several things at once, all or nothing; JSON from standard input.")
-    .option("--file <path>", "read the transaction from there instead; - is standard input");
+    .description("Run an atomic transaction, read as JSON from standard input.")
+    .option("--file <path>", "read the transaction from this file; - is standard input");
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action(async (flags: TxnFlags) => {
@@ -66,12 +66,12 @@ async function txn(
   const call = { kind: "write", method: "POST", path: "/v1/txn", headers, body } as const;
   try {
     const result = await caller.call<{ readonly succeeded: boolean }>(call);
-    output.say(JSON.stringify(result, null, 2), result);
+    output.say(JSON.stringify(result, null, 2), result, [result.succeeded]);
     return result.succeeded ? EXIT.done : EXIT.no;
   } catch (error) {
     if (!(error instanceof QuorateError) || error.status !== STATUS_BAD_REQUEST) throw error;
     const where = file === "-" ? "standard input" : file;
-    const text = `${where} has no valid transaction: ${error.message}`;
+    const text = `${where} is not a valid transaction: ${error.message}`;
     throw new CommandError(`${text}; quorate txn --help shows an example`, EXIT.usage);
   } finally {
     await caller.close();

@@ -12,6 +12,17 @@ export function span(ms: number): string {
   return `${Math.floor(ms / size)} ${unit}`;
 }
 
+/** A remaining time, rounded up to whole seconds: `1h2m3s`. */
+export function timeLeft(ms: number): string {
+  let rest = Math.ceil(ms / 1_000) * 1_000;
+  let text = "";
+  for (const [unit, size] of UNITS) {
+    if (rest >= size) text += `${Math.floor(rest / size)}${unit.charAt(0)}`;
+    rest %= size;
+  }
+  return text || "0s";
+}
+
 /** `1 key`, or `2 keys`. */
 export function counted(count: number, one: string, several = `${one}s`): string {
   return `${count} ${count === 1 ? one : several}`;

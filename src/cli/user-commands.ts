@@ -1,10 +1,9 @@
-/** `quorate auth …`, `user …`, `role …` and `token …`: who may do what. */
-import { type Command, InvalidArgumentError } from "commander";
-import type { Permission, Role, Token } from "../client/index.ts";
+/** `quorate user …` and `role …` */
+import { Argument, type Command, InvalidArgumentError, Option } from "commander";
+import type { Permission, PermissionRange, Role, User } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
-import type { Line } from "./output.ts";
-import { readName, readTtl, timeText } from "./readers.ts";
-import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { readName } from "./readers.ts";
+import { addSubcommand, type CommonOptions, type Session, withSession } from "./session.ts";
 
 interface UserFlags extends CommonOptions {
   readonly password?: true;
@@ -18,175 +17,151 @@ interface RoleFlags extends CommonOptions {
   readonly operator?: true;
 }
 
-interface TokenFlags extends CommonOptions {
-  readonly for?: string;
-  readonly purpose?: string;
-  readonly ttl?: number;
-  readonly raw?: true;
+interface RangeFlags extends CommonOptions {
+  readonly exact?: true;
+  readonly end?: string;
 }
 
-/** Adds the commands. */
 export function addUserCommands(program: Command): void {
-  const group = (name: string, about: string) => program.command(name).description(about);
-  addAuth(group("auth", "Enable or disable authentication, and show who you are."));
-  addUsers(group("user", "Make, change and show users. Passwords are asked for."));
-  addRoles(group("role", "Say what users may do: the rights of a role are theirs."));
-  addTokens(group("token", "Make and revoke tokens, by which programs are users."));
-}
-
-/** A command with the options that all have, and an example. */
-function add(
-  parent: Command,
-  usage: string,
-  [about, example]: readonly [about: string, example: string],
-): Command {
-  const command = parent.command(usage).description(about);
-  return withExamples(command, `quorate ${parent.name()} ${example}`);
-}
-
-function addAuth(auth: Command): void {
-  const about = "From now on, every request needs a user. Makes root, and asks for its password.";
-  add(auth, "enable", [about, "enable"]).action((flags: CommonOptions) => {
-    return withSession(flags, "write", async ({ client, output, passwords }) => {
-      await client.users.enable(await passwords.readNew("a new password for root"));
-      const next = "make others with quorate role set and quorate user set";
-      output.say(`every request needs a user now; root may do everything: ${next}`, {
-        enabled: true,
-      });
-    });
-  });
-  add(auth, "disable", ["Let everybody do everything again.", "disable"]).action(
-    (flags: CommonOptions) => {
-      return withSession(flags, "write", async ({ client, output }) => {
-        await client.users.disable();
-        output.say("everybody may do everything now", { enabled: false });
-      });
-    },
-  );
-  add(auth, "status", ["Show whether users are needed, and who you are.", "status"]).action(
-    (flags: CommonOptions) => {
-      return withSession(flags, "read", async ({ client, output }) => {
-        const { enabled, user } = await client.users.status();
-        const needed = enabled ? "every request needs a user" : "everybody may do everything";
-        output.say(user === null ? needed : `${needed}; you are ${user}`, { enabled, user });
-      });
-    },
-  );
+  addUsers(program.command("user").description("Manage users and their roles."));
+  addRoles(program.command("role").description("Manage roles and their permissions."));
 }
 
 function addUsers(users: Command): void {
-  add(users, "set <name>", ["Make a user, or change it.", "set ann --password --role app"])
-    .option("--password", "ask for a new password")
-    .option(
-      "--role <name>",
-      "a role of the user, instead of those before; may be repeated",
-      several,
-    )
+  addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
+    .option("--password", "prompt for a new password")
+    .option("--role <name>", "replace the user's roles; may be repeated", several)
     .action((name: string, { password, role: roles, ...flags }: UserFlags) => {
-      return withSession(flags, "write", async ({ client, output, passwords, warn }) => {
+      return withSession(flags, "write", async (session) => {
+        const { client, passwords, warn } = session;
         commaWarnings("--role", roles).forEach(warn);
         const given = password ? await passwords.readNew(`a new password for ${name}`) : undefined;
-        const user = await client.users.put(readName(name), { password: given, roles });
-        output.say(`${name} has ${wordsFor(user.roles, "role")}`, { ...user });
+        printUser(session, await client.users.put(readName(name), { password: given, roles }));
       });
     });
-  addList(users, "Show all users.", async ({ client }) => {
-    const all = await client.users.list();
-    return all.map((user) => {
-      return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
+  addSubcommand(users, "get <name>", ["Show a user.", "get ann"]).action(
+    (name: string, flags: CommonOptions) => {
+      return withSession(flags, "read", async (session) => {
+        printUser(session, (await session.client.users.get(readName(name))) ?? none("user", name));
+      });
+    },
+  );
+  addSubcommand(users, "list", ["List all users.", "list"]).action((flags: CommonOptions) => {
+    return withSession(flags, "read", async ({ client, output }) => {
+      const lines = (await client.users.list()).map((user) => {
+        return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
+      });
+      output.lines(lines);
     });
   });
-  addDelete(users, "user", ({ client }, name) => client.users.delete(name));
+  for (const [verb, about, method] of [
+    ["grant", "Add one role to a user.", "grantRole"],
+    ["revoke", "Remove one role from a user.", "revokeRole"],
+  ] as const) {
+    addSubcommand(users, `${verb} <name> <role>`, [about, `${verb} ann app`]).action(
+      (name: string, role: string, flags: CommonOptions) => {
+        return withSession(flags, "write", async (session) => {
+          printUser(session, await session.client.users[method](readName(name), readName(role)));
+        });
+      },
+    );
+  }
+  addDelete(users, "ann", ({ client }, name) => client.users.delete(name));
 }
 
 function addRoles(roles: Command): void {
-  const rights = "all keys that begin with this; may be repeated";
-  add(roles, "set <name>", ["Make a role, or replace its rights.", "set app --read-write app/"])
-    .option("--read <prefix>", `its users may read ${rights}`, several)
-    .option("--write <prefix>", `its users may write ${rights}`, several)
-    .option("--read-write <prefix>", `its users may do both with ${rights}`, several)
-    .option(
-      "--operator",
-      "its users may change members and leadership, compact, and save snapshots",
-    )
+  addRoleSet(roles);
+  addSubcommand(roles, "get <name>", ["Show a role.", "get app"]).action(
+    (name: string, flags: CommonOptions) => {
+      return withSession(flags, "read", async (session) => {
+        const role = await session.client.users.getRole(readName(name));
+        printRole(session, role ?? none("role", name));
+      });
+    },
+  );
+  addSubcommand(roles, "list", ["List all roles.", "list"]).action((flags: CommonOptions) => {
+    return withSession(flags, "read", async ({ client, output }) => {
+      const lines = (await client.users.roles()).map((role) => {
+        const row = { name: role.name, rights: rightsOf(role) };
+        return { row, data: { ...role }, raw: Object.values(row) };
+      });
+      output.lines(lines);
+    });
+  });
+  addPermissionChanges(roles);
+  addDelete(roles, "app", ({ client }, name) => client.users.deleteRole(name));
+}
+
+function addRoleSet(roles: Command): void {
+  const keys = "keys with this prefix; may be repeated";
+  const about = "Create a role, or replace all its permissions.";
+  addSubcommand(roles, "set <name>", [about, "set app --read-write app/"])
+    .option("--read <prefix>", `allow reading ${keys}`, several)
+    .option("--write <prefix>", `allow writing ${keys}`, several)
+    .option("--read-write <prefix>", `allow reading and writing ${keys}`, several)
+    .option("--operator", "allow changing members and leadership, compacting, and snapshots")
     .action((name: string, { read, write, readWrite, operator, ...flags }: RoleFlags) => {
       if (!read && !write && !readWrite && !operator) {
-        const text = "give it rights: --read, --write, --read-write or --operator";
+        const text = "specify --read, --write, --read-write or --operator";
         throw new CommandError(text, EXIT.usage);
       }
-      return withSession(flags, "write", async ({ client, output, warn }) => {
-        commaWarnings("--read", read).forEach(warn);
-        commaWarnings("--write", write).forEach(warn);
-        commaWarnings("--read-write", readWrite).forEach(warn);
+      return withSession(flags, "write", async (session) => {
+        commaWarnings("--read", read).forEach(session.warn);
+        commaWarnings("--write", write).forEach(session.warn);
+        commaWarnings("--read-write", readWrite).forEach(session.warn);
         const given = { read, write, readwrite: readWrite };
         const permissions = Object.entries(given).flatMap(([right, prefixes = []]) => {
           return prefixes.map((prefix) => ({ right, prefix }) as Permission);
         });
         const wanted = { name: readName(name), permissions, operator: operator === true };
-        const role = await client.users.putRole(wanted);
-        output.say(`${name}: ${rightsOf(role)}`, { ...role });
+        printRole(session, await session.client.users.putRole(wanted));
       });
     });
-  addList(roles, "Show all roles.", async ({ client }) => {
-    const all = await client.users.roles();
-    return all.map((role) => {
-      return { row: { name: role.name, rights: rightsOf(role) }, data: { ...role } };
-    });
-  });
-  addDelete(roles, "role", ({ client }, name) => client.users.deleteRole(name));
 }
 
-function addTokens(tokens: Command): void {
-  add(tokens, "create", ["Make a token. It is shown once.", "create --for ci --purpose deploy"])
-    .option("--for <user>", "whose token it is; you, unless it is given", readName)
-    .option("--purpose <text>", "to know it by in the list")
-    .option("--ttl <time>", "how long it lives (default: 90d)", readTtl)
-    .option("--raw", "print only the token, also in a pipe")
-    .action(({ for: user, purpose, ttl: ttlMs, raw, ...flags }: TokenFlags) => {
-      return withSession(flags, "write", async ({ client, output }) => {
-        const { token, ...made } = await client.users.createToken({ user, purpose, ttlMs });
-        if (raw) output.raw(Buffer.from(`${token}\n`));
-        else output.say(token, { token, ...dataOf(made) });
-      });
-    });
-  addList(tokens, "Show your tokens; root sees all.", async ({ client }) => {
-    const all = await client.users.tokens();
-    return all.map((token) => {
-      const { id, user, purpose, expiresInMs } = token;
-      const ends = timeText(Math.ceil(expiresInMs / 60_000) * 60_000);
-      return { row: { id, user, purpose, ends }, data: dataOf(token) };
+function addPermissionChanges(roles: Command): void {
+  const grants = "Add one permission to a role. It replaces an existing one for the same keys.";
+  const grant = addSubcommand(roles, "grant <name>", [grants, "grant app read shared/"]);
+  grant.addArgument(
+    new Argument("<right>", "what to allow").choices(["read", "write", "readwrite"]),
+  );
+  withRange(grant).action((...given: [string, Permission["right"], string, RangeFlags]) => {
+    const [name, right, prefix, flags] = given;
+    const permission = { right, ...rangeOf(prefix, flags) };
+    return withSession(flags, "write", async (session) => {
+      printRole(session, await session.client.users.grantPermission(readName(name), permission));
     });
   });
-  add(tokens, "revoke <id>", ["End a token at once.", "revoke 3q2-7wAAbcde"]).action(
-    (id: string, flags: CommonOptions) => {
-      return withSession(flags, "write", async ({ client, output }) => {
-        await client.users.revokeToken(readName(id));
-        output.say(`${id} is revoked`, { id });
+  const revokes = "Remove one permission from a role.";
+  withRange(addSubcommand(roles, "revoke <name>", [revokes, "revoke app shared/"])).action(
+    (name: string, prefix: string, flags: RangeFlags) => {
+      const range = rangeOf(prefix, flags);
+      return withSession(flags, "write", async (session) => {
+        printRole(session, await session.client.users.revokePermission(readName(name), range));
       });
     },
   );
 }
 
-function dataOf({ id, user, purpose, expiresInMs }: Token) {
-  return { id, user, purpose, expires_in_ms: expiresInMs };
+function withRange(command: Command): Command {
+  return command
+    .argument("<prefix>", "the key prefix; '' selects all keys")
+    .addOption(new Option("--exact", "select this one key, not a prefix").conflicts("end"))
+    .option("--end <key>", "select the range from <prefix> up to, but not including, this key");
 }
 
-function addList(
-  parent: Command,
-  about: string,
-  read: (session: Session) => Promise<readonly Line[]>,
-): void {
-  add(parent, "list", [about, "list"]).action((flags: CommonOptions) => {
-    return withSession(flags, "read", async (session) => session.output.lines(await read(session)));
-  });
+function rangeOf(prefix: string, { exact, end }: RangeFlags): PermissionRange {
+  if (exact) return { key: readName(prefix) };
+  if (end === undefined) return { prefix };
+  return { start: prefix, end: end === "" ? undefined : end };
 }
 
 function addDelete(
   parent: Command,
-  what: string,
+  example: string,
   remove: (session: Session, name: string) => Promise<void>,
 ): void {
-  add(parent, "delete <name>", [`Delete a ${what}.`, "delete ann"])
+  addSubcommand(parent, "delete <name>", [`Delete a ${parent.name()}.`, `delete ${example}`])
     .aliases(["rm", "del"])
     .action((name: string, flags: CommonOptions) => {
       return withSession(flags, "write", async (session) => {
@@ -196,8 +171,12 @@ function addDelete(
     });
 }
 
+function none(kind: "user" | "role", name: string): never {
+  throw new CommandError(`there is no ${kind} ${name}; see quorate ${kind} list`, EXIT.no);
+}
+
 function several(text: string, before: readonly string[] = []): readonly string[] {
-  if (before.length >= 1_000) throw new InvalidArgumentError("There are at most 1,000.");
+  if (before.length >= 1_000) throw new InvalidArgumentError("At most 1,000 are allowed.");
   return [...before, text];
 }
 
@@ -210,9 +189,18 @@ function commaWarnings(flag: string, values: readonly string[] = []): string[] {
     );
 }
 
-function wordsFor(names: readonly string[], what: string): string {
-  if (names.length === 0) return `no ${what} yet, and so may do nothing: give it one by --${what}`;
-  return `the ${what}${names.length > 1 ? "s" : ""} ${names.join(", ")}`;
+function printUser({ output }: Session, user: User): void {
+  const { name, roles } = user;
+  const text =
+    roles.length === 0
+      ? "no role, and therefore no access: add one with quorate user grant"
+      : `the role${roles.length > 1 ? "s" : ""} ${roles.join(", ")}`;
+  output.say(`${name} has ${text}`, { ...user });
+}
+
+function printRole({ output }: Session, role: Role): void {
+  const rights = rightsOf(role);
+  output.say(`${role.name}: ${rights}`, { ...role }, [role.name, rights]);
 }
 
 function rightsOf({ permissions, operator }: Role): string {
@@ -222,5 +210,5 @@ function rightsOf({ permissions, operator }: Role): string {
     return `${right} ${range.start} to ${range.end ?? "the last key"}`;
   });
   const all = operator ? [...rights, "operate the cluster"] : rights;
-  return all.length === 0 ? "no rights" : all.join(", ");
+  return all.length === 0 ? "no permissions" : all.join(", ");
 }

@@ -43,19 +43,17 @@ const COLOURS: Readonly<Record<WatchEventKind, Colour>> = {
   expire: "yellow",
 };
 
-const RESET =
-  "changes were missed, as the cluster was restored or has compacted them: " +
-  "the keys that exist now follow";
+const RESET = "changes were missed because of a restore or a compaction: listing the current keys";
 
 const NOTES = `
-It runs until Ctrl-C, even if nodes fail, and shows each change once. A program behind -- is run for
-one change after the other, with these variables:
+The watch runs until Ctrl-C, survives node failures, and shows each change once. A program after --
+runs once for each change, in order, with these variables:
   QUORATE_EVENT     put, delete or expire
   QUORATE_KEY       the key
-  QUORATE_VALUE     the new value, if there is one that fits into a variable as text
-  QUORATE_REVISION  of the change
-If the program fails, the watch ends with its exit code, and says how to resume: with --since, or
-with --initial again if it had not shown all keys that existed first.
+  QUORATE_VALUE     the new value, if it is text of at most 100,000 bytes
+  QUORATE_REVISION  the revision of the change
+If the program fails, the watch exits with the same code and prints how to resume: with --since, or
+with --initial if it had not yet processed all existing keys.
 
 Examples:
   quorate watch greeting
@@ -67,15 +65,15 @@ ${EXIT_CODES}`;
 export function addWatchCommand(program: Command): void {
   const command = program
     .command("watch")
-    .description("Show changes as they happen.")
+    .description("Watch a key or a prefix for changes.")
     .usage("[options] <key | --prefix text> [-- program args...]")
     .addArgument(new Argument("[key]").argParser(readName))
-    .argument("[program...]", "run for each change, behind --")
-    .option("--prefix <text>", "all keys that begin with it; '' stands for all keys")
-    .option("--since <revision>", "start with the changes after it", wholeNumber(0))
-    .addOption(new Option("--initial", "start with the keys that exist").conflicts("since"))
-    .option("--events <kind,…>", "only these of put, delete and expire", readKinds)
-    .option("--prev", "show the previous values, too");
+    .argument("[program...]", "a program to run for each change, after --")
+    .option("--prefix <text>", "watch all keys with this prefix; '' selects all keys")
+    .option("--since <revision>", "start with the changes after this revision", wholeNumber(0))
+    .addOption(new Option("--initial", "start with the existing keys").conflicts("since"))
+    .option("--events <kind,…>", "only these event types: put, delete, expire", readKinds)
+    .option("--prev", "also show previous values");
   withCommonOptions(command)
     .addHelpText("after", NOTES)
     .action((_key: unknown, _words: unknown, flags: WatchFlags) => {
@@ -109,7 +107,7 @@ async function watch(
       const again = isInitial
         ? "start again with --initial"
         : `resume with --since ${event.revision - 1}`;
-      throw new CommandError(`the program ended with ${code} for ${event.key}: ${again}`, code);
+      throw new CommandError(`the program exited with ${code} for ${event.key}: ${again}`, code);
     }
   }
 }
@@ -119,10 +117,10 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
   const { prefix, since, initial, events, prev: previous } = flags;
   const [key, ...rest] = before;
   if (rest.length > 0) {
-    throw new CommandError("put the program to run behind --", EXIT.usage);
+    throw new CommandError("specify the program after --", EXIT.usage);
   }
   if ((key === undefined) === (prefix === undefined)) {
-    throw new CommandError("name one: a key, or --prefix", EXIT.usage);
+    throw new CommandError("specify either a key or --prefix", EXIT.usage);
   }
   if (initial === true && events !== undefined && !events.includes("put")) {
     throw new CommandError("--initial shows keys as put events: add put to --events", EXIT.usage);
@@ -133,8 +131,11 @@ function optionsFrom(before: readonly string[], flags: WatchFlags): WatchOptions
 /** Leaves out `progress`, which only says from where a watch can be resumed. */
 function print(event: WatchEvent, output: Output, { previous = false }: WatchOptions): void {
   if ("key" in event) {
-    output.sayPainted(textOf(event, { output, previous }), dataOf(event, previous));
-  } else if (event.type !== "progress" && !output.isTerminal) {
+    const values = [event.type === "put" ? event : null, ...(previous ? [event.previous] : [])];
+    const texts = values.map((entry) => entry && shownValue(entry.bytes));
+    const raw = [event.revision, event.type, event.key, ...texts];
+    output.sayPainted(textOf(event, { output, previous }), dataOf(event, previous), raw);
+  } else if (event.type !== "progress" && output.format === "json") {
     output.say("", { event: event.type, revision: event.revision });
   }
 }
@@ -146,7 +147,7 @@ function textOf(
   const { type, key, revision } = event;
   const value = event.type === "put" ? `  ${cut(shownValue(event.bytes))}` : "";
   const before = event.previous && cut(shownValue(event.previous.bytes));
-  const was = `it was ${before ?? "not there"}`;
+  const was = `it was ${before ?? "absent"}`;
   const at = String(revision).padStart(REVISION_WIDTH);
   const kind = output.paint(COLOURS[type], type.padEnd(EVENT_WIDTH));
   return `${at}  ${kind}  ${oneLine(`${key}${value}`)}${previous ? oneLine(`  (${was})`) : ""}`;

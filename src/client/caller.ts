@@ -81,7 +81,7 @@ export class Caller {
       const endpoint = endpointOf(url, this.#identity);
       return { ...endpoint, headers: { ...extra, ...endpoint.headers } };
     });
-    if (endpoints.length === 0) throw new TypeError("name at least one endpoint");
+    if (endpoints.length === 0) throw new TypeError("at least one endpoint is required");
     this.#timeoutMs = checkedTimeout(timeoutMs);
     this.#http = new HttpClient(tls);
   }
@@ -167,7 +167,7 @@ export class Caller {
 
   get #current(): Endpoint {
     const endpoint = this.#endpoints[this.#turn % this.#endpoints.length];
-    if (endpoint === undefined) throw new TypeError("name at least one endpoint");
+    if (endpoint === undefined) throw new TypeError("at least one endpoint is required");
     return endpoint;
   }
 
@@ -290,7 +290,7 @@ function jsonIn<Body>({ status, body }: HttpResponse): Body {
 
 function noAnswer({ url }: Endpoint): QuorateError {
   const facts = { code: "NO_ANSWER", outcome: "unknown", retryable: true } as const;
-  return new QuorateError(`${url}: no answer in time`, facts);
+  return new QuorateError(`${url}: the request timed out`, facts);
 }
 
 function closed(outcome: Outcome): QuorateError {

@@ -40,11 +40,17 @@ import {
   type PutResult,
   type ReadOptions,
 } from "./single-keys.ts";
-import { type EndpointStatus, type NodeStatus, statusOf, statusOfAll } from "./status.ts";
+import {
+  type EndpointStatus,
+  type NodeStatus,
+  camelCased,
+  statusOf,
+  statusOfAll,
+} from "./status.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import { runTxn, type Txn, type TxnResult } from "./txn.ts";
 import { Users } from "./users.ts";
-import type { Entry, Value } from "./values.ts";
+import { type Entry, type Value, wholeNumber } from "./values.ts";
 import { watch, type WatchOptions } from "./watch.ts";
 import type { WatchEvent } from "./watch-stream.ts";
 
@@ -70,6 +76,13 @@ export interface Backup {
    * with an error if the connection breaks.
    */
   readonly bytes: AsyncIterableIterator<Uint8Array>;
+}
+
+export interface CompactResult {
+  /** The oldest revision that can still be read. */
+  readonly compactRevision: number;
+  /** The current revision of the store. */
+  readonly revision: number;
 }
 
 const TIMEOUT_DEFAULT_MS = 5_000;
@@ -226,6 +239,13 @@ export class QuorateClient {
     await chunks.next(); // A generator that has not started would not close the connection.
     await chunks.return();
     throw badAnswer(200);
+  }
+
+  /** Discards the history before a revision. Rejects with REVISION_COMPACTED if that is gone. */
+  async compact(revision: number, options: CallOptions = {}): Promise<CompactResult> {
+    const json = { revision: wholeNumber("revision", revision, 1) };
+    const call = { kind: "write", method: "POST", path: "/v1/admin/compact", json } as const;
+    return camelCased(await this.#caller.call<object>(call, options)) as CompactResult;
   }
 
   /** The status of each endpoint, or the reason why it has not answered. */

@@ -21,7 +21,7 @@ export interface Identity {
 export function endpointOf(text: string, identity: Identity = {}): Endpoint {
   const url = URL.parse(text);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") {
-    throw new TypeError(`an endpoint is a URL such as http://127.0.0.1:4001, not ${text}`);
+    throw new TypeError(`an endpoint must be a URL such as http://127.0.0.1:4001, not ${text}`);
   }
   const { origin, pathname } = url;
   const path = pathname.replace(/\/+$/, "");

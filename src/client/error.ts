@@ -70,7 +70,7 @@ export function errorIn(status: number, body: string): QuorateError {
 /** For an answer that is not from a Quorate node. */
 export function badAnswer(status: number, cause?: unknown): QuorateError {
   const facts = { code: "BAD_ANSWER", outcome: "unknown", retryable: false } as const;
-  const message = `an answer of status ${status} that is not from a Quorate node`;
+  const message = `the response (status ${status}) is not from a Quorate node`;
   return new QuorateError(message, { ...facts, status, cause });
 }
 

@@ -1,7 +1,7 @@
 /** The package `quorate`: the client. */
 import "./node-version.ts"; // First, since the other modules need a Node.js that is new enough.
 export type { CallOptions } from "./caller.ts";
-export { type Backup, type ClientOptions, QuorateClient } from "./client.ts";
+export { type Backup, type ClientOptions, type CompactResult, QuorateClient } from "./client.ts";
 export type {
   Cluster,
   ClusterStatus,
@@ -43,6 +43,7 @@ export type {
   AuthStatus,
   NewToken,
   Permission,
+  PermissionRange,
   Role,
   Token,
   User,

@@ -135,7 +135,7 @@ function readRange(caller: Caller, options: CountOptions, more: Parameters): Pro
   const given = { prefix, start, end, delimiter: more["delimiter"] };
   for (const [name, text] of Object.entries(given)) if (text !== undefined) textOf(name, text);
   if (prefix !== undefined && (start !== undefined || end !== undefined)) {
-    throw new TypeError("give a prefix, or start and end");
+    throw new TypeError("prefix cannot be combined with start or end");
   }
   const since = wholeNumber("since", options.since);
   const query = queryOf({ ...readQuery(options), prefix, start, end, since, ...more });

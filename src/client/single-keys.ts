@@ -130,7 +130,7 @@ export async function putJson(
   options: PutOptions,
 ): Promise<PutResult> {
   const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new TypeError(`JSON has no ${typeof value}`);
+  if (text === undefined) throw new TypeError(`a value of type ${typeof value} is not valid JSON`);
   return putKey(caller, { key, value: text }, options);
 }
 
@@ -180,7 +180,7 @@ export async function deleteMany(
   prefix: string | null,
   options: CallOptions,
 ): Promise<DeleteResult> {
-  if (prefix === "") throw new TypeError("an empty prefix stands for all keys: use deleteAll");
+  if (prefix === "") throw new TypeError("an empty prefix matches all keys: use deleteAll");
   const range = prefix === null ? { all: true } : { prefix: textOf("prefix", prefix) };
   const path = `/v1/kv${queryOf(range)}`;
   const call = { kind: "write", method: "DELETE", path } as const;
@@ -206,7 +206,7 @@ export async function incrementKey(
 /** `LifeOptions` as the HTTP API has them. Throws TypeError if more than one is given. */
 export function lifeOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
-  if (given.length > 1) throw new TypeError("give one of ttlMs, keepTtl and lease");
+  if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
   const ttl = keepTtl === true ? "keep" : secondsOf("ttlMs", ttlMs);
   return { ttl, lease: wholeNumber("lease", lease, 1) };
 }

@@ -18,10 +18,10 @@ export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | 
   // OpenSSL would take the name of a file for an empty list of authorities.
   const named = given.find(([, pem]) => !pem?.includes("-----BEGIN "));
   if (named !== undefined) {
-    throw new TypeError(`${named[0]} is no PEM text: give the content of the file, not its name`);
+    throw new TypeError(`${named[0]} is not PEM: pass the content of the file, not its path`);
   }
   if ((cert === undefined) !== (key === undefined)) {
-    throw new TypeError("a certificate needs its private key, and a key its certificate");
+    throw new TypeError("cert and key must be specified together");
   }
   try {
     // An intermediate authority is trusted without its root, as by clients in Go.
@@ -31,7 +31,7 @@ export function secureContextOf({ ca, cert, key }: TlsOptions): SecureContext | 
     const isOther = code === "ERR_OSSL_X509_KEY_VALUES_MISMATCH";
     const problem = isOther
       ? "the private key does not belong to the certificate"
-      : `the authority, the certificate or the key is no PEM text (${message})`;
+      : `the CA, the certificate or the key is not valid PEM (${message})`;
     throw new TypeError(problem, { cause });
   }
 }

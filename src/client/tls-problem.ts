@@ -2,11 +2,11 @@
 
 const PROBLEMS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: "has expired: renew it",
-  CERT_NOT_YET_VALID: "is not valid yet: look at the clocks of both machines",
+  CERT_NOT_YET_VALID: "is not valid yet: check the clocks of both machines",
   CERT_REVOKED: "was revoked",
-  CRL_HAS_EXPIRED: "cannot be checked, as the revocation list has expired: renew that",
-  UNABLE_TO_GET_CRL: "cannot be checked, as there is no revocation list of its authority",
-  INVALID_PURPOSE: "is for another purpose: look at its extended key usage",
+  CRL_HAS_EXPIRED: "cannot be checked because the revocation list has expired: renew the list",
+  UNABLE_TO_GET_CRL: "cannot be checked because there is no revocation list for its CA",
+  INVALID_PURPOSE: "is for another purpose: check its extended key usage",
 };
 /** The certificate leads to no authority that is trusted. */
 const FOREIGN = new Set([
@@ -33,17 +33,17 @@ export function isPlainAnswer({ code = "" }: NodeJS.ErrnoException): boolean {
 
 /** What is wrong with a certificate, by the code of OpenSSL. */
 export function certificateProblem(code: string): string {
-  if (FOREIGN.has(code)) return "was signed by another authority than those that are trusted here";
+  if (FOREIGN.has(code)) return "was signed by an untrusted CA";
   return PROBLEMS[code] ?? `cannot be verified (${code})`;
 }
 
 /** Why a connection was given up before any request was sent; null: for no reason of TLS. */
 export function tlsProblem(error: Error): string | null {
   const { code = "" } = error as NodeJS.ErrnoException;
-  if (isPlainAnswer(error)) return "the server there speaks no TLS: use http://";
+  if (isPlainAnswer(error)) return "the server does not use TLS: use http://";
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID") {
     const { host = "this name" } = error as { readonly host?: string };
-    return `the server's certificate is not for ${host}: use a name that is in it`;
+    return `the server's certificate is not valid for ${host}: use a name that it lists`;
   }
   const isKnown = FOREIGN.has(code) || code in PROBLEMS;
   return isKnown ? `the server's certificate ${certificateProblem(code)}` : null;

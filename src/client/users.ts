@@ -1,15 +1,17 @@
 /** Users, roles and tokens of a cluster. */
 import type { Caller, CallOptions } from "./caller.ts";
+import { QuorateError } from "./error.ts";
 import type { HttpRequest } from "./http-client.ts";
 import { camelCased } from "./status.ts";
 import { keyOf } from "./values.ts";
 
-/** A right to one key, to all keys with a prefix, or to those from `start` on and before `end`. */
-export type Permission = { readonly right: "read" | "write" | "readwrite" } & (
+/** One key, all keys with a prefix, or the keys from `start` up to, but not including, `end`. */
+export type PermissionRange =
   | { readonly key: string }
   | { readonly prefix: string }
-  | { readonly start: string; readonly end?: string | undefined }
-);
+  | { readonly start: string; readonly end?: string | undefined };
+
+export type Permission = { readonly right: "read" | "write" | "readwrite" } & PermissionRange;
 
 export interface Role {
   readonly name: string;
@@ -78,6 +80,23 @@ export class Users {
     return (await this.#caller.call<{ users: User[] }>(call, options)).users;
   }
 
+  /** Null: there is no such user. */
+  get(name: string, options: CallOptions = {}): Promise<User | null> {
+    return this.#find("users", name, options);
+  }
+
+  /** Adds one role to a user, and keeps its other roles. */
+  async grantRole(name: string, role: string, options: CallOptions = {}): Promise<User> {
+    const json = { grant: role };
+    return this.#change({ method: "PATCH", path: pathOf("users", name), json }, options);
+  }
+
+  /** Removes one role from a user. Rejects with ROLE_NOT_GRANTED if the user does not have it. */
+  async revokeRole(name: string, role: string, options: CallOptions = {}): Promise<User> {
+    const json = { revoke: role };
+    return this.#change({ method: "PATCH", path: pathOf("users", name), json }, options);
+  }
+
   /** Makes a user, or changes what is given. */
   put(
     name: string,
@@ -98,6 +117,27 @@ export class Users {
   async roles(options: CallOptions = {}): Promise<readonly Role[]> {
     const call = { kind: "read", method: "GET", path: "/v1/roles" } as const;
     return (await this.#caller.call<{ roles: Role[] }>(call, options)).roles;
+  }
+
+  /** Null: there is no such role. */
+  getRole(name: string, options: CallOptions = {}): Promise<Role | null> {
+    return this.#find("roles", name, options);
+  }
+
+  /** Adds one permission to a role. It replaces an existing one for the same keys. */
+  async grantPermission(role: string, grant: Permission, options: CallOptions = {}): Promise<Role> {
+    return this.#change({ method: "PATCH", path: pathOf("roles", role), json: { grant } }, options);
+  }
+
+  /** Removes the permission for exactly these keys, or rejects with PERMISSION_NOT_GRANTED. */
+  async revokePermission(
+    role: string,
+    range: PermissionRange,
+    options: CallOptions = {},
+  ): Promise<Role> {
+    // The range may be a permission from `getRole`.
+    const json = { revoke: { ...range, right: undefined } };
+    return this.#change({ method: "PATCH", path: pathOf("roles", role), json }, options);
   }
 
   /** Makes a role, or replaces all that its users may do. */
@@ -131,6 +171,17 @@ export class Users {
 
   async revokeToken(id: string, options: CallOptions = {}): Promise<void> {
     await this.#change({ method: "DELETE", path: pathOf("tokens", id) }, options);
+  }
+
+  async #find<Body>(kind: "users" | "roles", name: string, options: CallOptions) {
+    const call = { kind: "read", method: "GET", path: pathOf(kind, name) } as const;
+    try {
+      return await this.#caller.call<Body>(call, options);
+    } catch (error) {
+      const missing = kind === "users" ? "USER_NOT_FOUND" : "ROLE_NOT_FOUND";
+      if (error instanceof QuorateError && error.code === missing) return null;
+      throw error;
+    }
   }
 
   #change<Body>(change: HttpRequest, options: CallOptions): Promise<Body> {

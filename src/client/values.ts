@@ -26,9 +26,9 @@ export interface Entry extends NamedKey, Metadata {
   readonly value: string;
   /** The exact value. Both are empty if only keys were asked for. */
   readonly bytes: Uint8Array;
-  /** The lease that the key is attached to. Only `get` returns it. */
+  /** The lease that the key is attached to. */
   readonly lease?: number;
-  /** How much longer the key lives, in milliseconds. Only `get` returns it. */
+  /** How much longer the key lives, in milliseconds. */
   readonly ttlMs?: number;
 }
 
@@ -127,12 +127,12 @@ export function secondsOf(name: string, ms: number | undefined): number | undefi
 /** Throws TypeError unless it is a text that UTF-8 can hold. */
 export function textOf(name: string, value: unknown): string {
   if (typeof value === "string" && value.isWellFormed()) return value;
-  throw new TypeError(`${name} must be a text without half surrogate pairs`);
+  throw new TypeError(`${name} must be a string without unpaired surrogates`);
 }
 
 /** The same, and not empty: a key, or the name of a lock. */
 export function keyOf(name: string, value: unknown): string {
   const text = textOf(name, value);
   if (text !== "") return text;
-  throw new TypeError(`${name} must have at least one character`);
+  throw new TypeError(`${name} must not be empty`);
 }

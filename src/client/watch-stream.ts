@@ -133,7 +133,7 @@ function fieldsIn(data: string): Readonly<Record<string, unknown>> {
 /** The reason why a node ends a stream. Except after a compaction, the watch can be resumed. */
 function endIn({ code, ...details }: Readonly<Record<string, unknown>>): QuorateError {
   const isCompacted = code === "REVISION_COMPACTED";
-  return new QuorateError(`${String(code)}: the node has ended the watch`, {
+  return new QuorateError(`${String(code)}: the node closed the watch`, {
     code: String(code),
     outcome: "not_applied",
     retryable: !isCompacted,

@@ -218,17 +218,17 @@ function pathOf({ key, prefix, events, previous }: WatchOptions, since: number):
 
 function checkOptions({ key, prefix, since, initial, events }: WatchOptions): void {
   if ((key === undefined) === (prefix === undefined)) {
-    throw new TypeError("watch a key, or a prefix, where the empty one stands for all keys");
+    throw new TypeError("specify either key or prefix; an empty prefix matches all keys");
   }
   if (key !== undefined) keyOf("key", key);
   if (prefix !== undefined) textOf("prefix", prefix);
   wholeNumber("since", since);
   if (initial === true && since !== undefined) {
-    throw new TypeError("initial starts with the keys that exist: leave since out");
+    throw new TypeError("initial cannot be combined with since");
   }
   if (events === undefined) return;
   if (events.length === 0 || !events.every((kind) => KINDS.includes(kind))) {
-    throw new TypeError("events are put, delete and expire");
+    throw new TypeError("events must list one or more of put, delete and expire");
   }
   if (initial === true && !events.includes("put")) {
     throw new TypeError("initial sends keys as put events: add put to events");

@@ -41,11 +41,16 @@ export function machineBytes(): number {
   return container > 0 ? Math.min(container, totalmem()) : totalmem();
 }
 
+/** Of the global options, these commands have only --output, which may precede them. */
+function commandIn(args: readonly string[]): string | undefined {
+  return args.find((arg) => !/^(-o.*|--output(=.*)?|table|json|raw)$/.test(arg));
+}
+
 /** The environment for the new process; null: the present one is to stay. */
 export function environmentFor(launch: Launch): Launch["env"] | null {
   const { names, args, execArgv, env } = launch;
   const isEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
-  if (!isEtcd && !COMMANDS.has(args[0] ?? "")) return null;
+  if (!isEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
   const options = env["NODE_OPTIONS"] ?? "";
   if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return null;
   if (launch.heapLimitBytes >= launch.machineBytes) return null;

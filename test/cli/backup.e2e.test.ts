@@ -20,7 +20,7 @@ beforeAll(async () => {
 afterAll(() => site.end());
 
 async function put(key: string, value: string): Promise<number> {
-  return Number(printed(await site.run(["put", key, value]))["revision"]);
+  return Number(printed(await site.call(["put", key, value]))["revision"]);
 }
 
 describe("backup", () => {
@@ -88,7 +88,7 @@ describe("backup", () => {
     const nobody = await quorate(["backup", file, "--endpoints", NOBODY]);
     expect(nobody.code).toBe(3);
     expect(nobody.stderr).toMatch(
-      /^quorate: .*start a node there, or name others with --endpoints/,
+      /^quorate: .*check that a node is running there, or set --endpoints/,
     );
     expect(readFileSync(file, "utf8")).toBe("the old one");
     expect(readdirSync(folder)).toEqual(["b"]);
@@ -123,7 +123,9 @@ describe("backup", () => {
     });
     const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
     const { code, stderr } = await quorate(["backup", join(folder, "b"), "--endpoints", url]);
-    expect(stderr).toMatch(/^quorate: what n1 sent is no whole backup \(.+\): try again\n$/);
+    expect(stderr).toMatch(
+      /^quorate: the backup from n1 is incomplete or damaged \(.+\): try again\n$/,
+    );
     expect(code).toBe(3);
     expect(readdirSync(folder)).toEqual([]);
   });
@@ -188,7 +190,9 @@ describe("restore and recover", () => {
 
   test("recover does nothing without its flag, and says what would be lost", async () => {
     const { code, stderr } = await quorate(["recover", "--data-dir", "/nowhere"]);
-    expect(stderr).toMatch(/^quorate: a recovery loses every write .* add --i-accept-data-loss\n$/);
+    expect(stderr).toMatch(
+      /^quorate: recovery loses every acknowledged write .* add --i-accept-data-loss\n$/,
+    );
     expect(code).toBe(2);
   });
 });

@@ -9,6 +9,7 @@ import { afterAll, expect, test } from "vitest";
 import { CertsFolder } from "../../src/certs/folder.ts";
 import { revokedBy } from "../../src/certs/revoked.ts";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
+import { inProcess } from "./in-process.ts";
 import { printed, quorate } from "./run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-certs-"));
@@ -56,7 +57,7 @@ test("one command makes all that a cluster of three needs", async () => {
 });
 
 test("who gets a certificate later is told the address of a node, too", async () => {
-  const { stdout } = await quorate(["certs", "create", "bob", "--dir", dir], { terminal: true });
+  const { stdout } = await inProcess(["certs", "create", "bob", "--dir", dir], { terminal: true });
   expect(stdout).toContain("quorate status --endpoints https://10.0.0.1:4001 ");
 });
 
@@ -146,18 +147,14 @@ test("mistakes are told in one line", async () => {
   const file = join(folder, "file");
   writeFileSync(file, "");
   const told = [
-    [
-      await certs("create", "n2"),
-      1,
-      /n2 has a certificate: make a new one with quorate certs renew/,
-    ],
-    [await certs("create", "ca"), 3, /ca is the name of the authority itself/],
+    [await certs("create", "n2"), 1, /n2 already has a certificate: use quorate certs renew/],
+    [await certs("create", "ca"), 3, /ca is reserved for the certificate authority/],
     [await certs("create", "n5=10.0.0.5:4001"), 2, /without ports/],
     [await certs("create", "bea", "--days", "999999999"), 2, /whole number from 1 to 36525/],
-    [await certs("revoke", "nobody"), 3, /has no certificate of nobody/],
-    [await certs("revoke", "constructor"), 3, /has no certificate of constructor/],
-    [await quorate(["certs", "renew", "--dir", join(folder, "none")]), 1, /quorate certs create/],
-    [await quorate(["certs", "create", "a", "--dir", file]), 3, /file cannot be used/],
+    [await certs("revoke", "nobody"), 3, /has no certificate for nobody/],
+    [await certs("revoke", "constructor"), 3, /has no certificate for constructor/],
+    [await inProcess(["certs", "renew", "--dir", join(folder, "none")]), 1, /quorate certs create/],
+    [await inProcess(["certs", "create", "a", "--dir", file]), 3, /file cannot be used/],
   ] as const;
   for (const [{ code, stderr }, expected, line] of told) {
     expect([code, stderr]).toEqual([expected, expect.stringMatching(line)]);

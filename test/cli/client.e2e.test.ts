@@ -14,30 +14,30 @@ beforeAll(async () => {
 afterAll(() => site.end());
 
 test("put, get and del, as JSON in a pipe", async () => {
-  const set = printed(await site.run(["put", "color", "blue"]));
+  const set = printed(await site.call(["put", "color", "blue"]));
   expect(set).toMatchObject({ key: "color", value: "blue", version: 1 });
-  expect(printed(await site.run(["get", "color"]))).toEqual(set);
-  const again = printed(await site.run(["put", "color", "green"]));
+  expect(printed(await site.call(["get", "color"]))).toEqual(set);
+  const again = printed(await site.call(["put", "color", "green"]));
   expect(again).toMatchObject({ version: 2, revision: Number(set["revision"]) + 1 });
-  const past = await site.run(["get", "color", "--revision", String(set["revision"])]);
+  const past = await site.call(["get", "color", "--revision", String(set["revision"])]);
   expect(printed(past)).toEqual(set);
-  expect(printed(await site.run(["del", "color"]))).toEqual({
+  expect(printed(await site.call(["del", "color"]))).toEqual({
     key: "color",
     deleted: true,
     revision: Number(set["revision"]) + 2,
   });
-  expect(printed(await site.run(["del", "color"]))).toMatchObject({ deleted: false });
+  expect(printed(await site.call(["del", "color"]))).toMatchObject({ deleted: false });
 });
 
 test("set, ls, rm and delete are what others call put, list and del", async () => {
-  const set = printed(await site.run(["set", "alias", "a"]));
-  expect(printed(await site.run(["ls", "alias"]))).toEqual(set);
-  expect(printed(await site.run(["rm", "alias"]))).toMatchObject({ deleted: true });
-  expect(printed(await site.run(["delete", "alias"]))).toMatchObject({ deleted: false });
+  const set = printed(await site.call(["set", "alias", "a"]));
+  expect(printed(await site.call(["ls", "alias"]))).toEqual(set);
+  expect(printed(await site.call(["rm", "alias"]))).toMatchObject({ deleted: true });
+  expect(printed(await site.call(["delete", "alias"]))).toMatchObject({ deleted: false });
 });
 
 test("a key that is not there: exit code 1", async () => {
-  const { code, stdout, stderr } = await site.run(["get", "nothing"]);
+  const { code, stdout, stderr } = await site.call(["get", "nothing"]);
   expect({ code, stdout, stderr }).toEqual({
     code: 1,
     stdout: "",
@@ -48,62 +48,69 @@ test("a key that is not there: exit code 1", async () => {
 test.each(["..", "a/../b", "/", "a b", "schön/€", "%2F", "?strict", "-", "__proto__"])(
   "%j is a key like any other",
   async (key) => {
-    expect(printed(await site.run(["put", "--", key, `value of ${key}`]))).toMatchObject({ key });
-    expect(printed(await site.run(["get", "--", key]))["value"]).toBe(`value of ${key}`);
+    expect(printed(await site.call(["put", "--", key, `value of ${key}`]))).toMatchObject({ key });
+    expect(printed(await site.call(["get", "--", key]))["value"]).toBe(`value of ${key}`);
   },
 );
 
 describe("put", () => {
   test("a value from standard input", async () => {
     const input = "line 1\nline 2\n";
-    expect(printed(await site.run(["put", "notes", "-"], { input }))["value"]).toBe(input);
-    expect(printed(await site.run(["get", "notes"]))["value"]).toBe(input);
-    const { stdout } = await site.run(["get", "notes", "--raw"]);
+    expect(printed(await site.call(["put", "notes", "-"], { input }))["value"]).toBe(input);
+    expect(printed(await site.call(["get", "notes"]))["value"]).toBe(input);
+    const { stdout } = await site.call(["get", "notes", "--raw"]);
     expect(stdout).toBe(input);
   });
 
   test("bytes that are no text are told in base64, and nothing is lost", async () => {
     const input = new Uint8Array([0xff, 0, 0xfe]);
     const told = { value: Buffer.from(input).toString("base64"), encoding: "base64" };
-    expect(printed(await site.run(["put", "bytes", "-"], { input }))).toMatchObject(told);
-    expect(printed(await site.run(["get", "bytes"]))).toMatchObject(told);
+    expect(printed(await site.call(["put", "bytes", "-"], { input }))).toMatchObject(told);
+    expect(printed(await site.call(["get", "bytes"]))).toMatchObject(told);
   });
 
   test("section 3: a condition that does not hold: exit code 1, and nothing changes", async () => {
-    const { revision } = printed(await site.run(["put", "kept", "1", "--if-version", "0"]));
+    const { revision } = printed(await site.call(["put", "kept", "1", "--if-version", "0"]));
     const before = Number(revision) - 1;
-    const taken = await site.run(["put", "kept", "2", "--if-version", "0"]);
+    const taken = await site.call(["put", "kept", "2", "--if-version", "0"]);
     expect(taken).toMatchObject({ code: 1, stdout: "" });
     expect(taken.stderr).toMatch(/^quorate: VERSION_MISMATCH: .*; read the key again.*\n$/);
-    const stale = await site.run(["put", "kept", "2", "--if-revision", String(before)]);
+    const stale = await site.call(["put", "kept", "2", "--if-revision", String(before)]);
     expect(stale).toMatchObject({ code: 1, stdout: "" });
     expect(stale.stderr).toContain("PRECONDITION_FAILED");
-    expect(printed(await site.run(["get", "kept"]))).toMatchObject({ value: "1" });
-    const fresh = await site.run(["put", "kept", "2", "--if-revision", String(revision), "--prev"]);
+    expect(printed(await site.call(["get", "kept"]))).toMatchObject({ value: "1" });
+    const fresh = await site.call([
+      "put",
+      "kept",
+      "2",
+      "--if-revision",
+      String(revision),
+      "--prev",
+    ]);
     expect(printed(fresh)).toMatchObject({ version: 2, prev: { value: "1", revision } });
   });
 
   test("section 6: a time to live", async () => {
-    await site.run(["put", "short", "v", "--ttl", "1m"]);
-    const { ttl_ms: left } = printed(await site.run(["get", "short"]));
+    await site.call(["put", "short", "v", "--ttl", "1m"]);
+    const { ttl_ms: left } = printed(await site.call(["get", "short"]));
     expect(left).toBeGreaterThan(30_000);
     expect(left).toBeLessThanOrEqual(60_000);
   });
 
   test("what the server refuses is said in its words", async () => {
-    const { code, stderr } = await site.run(["put", "k", "x".repeat(100_000)]);
+    const { code, stderr } = await site.call(["put", "k", "x".repeat(100_000)]);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
-    const large = await site.run(["put", "k", "-"], { input: "x".repeat(2_000_000) });
+    const large = await site.call(["put", "k", "-"], { input: "x".repeat(2_000_000) });
     expect(large.stderr).toContain("VALUE_TOO_LARGE");
     expect(large.code).toBe(3);
   });
 });
 
 test("increment counts, down too, and only numbers", async () => {
-  expect(printed(await site.run(["increment", "n"]))).toMatchObject({ key: "n", value: 1 });
-  expect(printed(await site.run(["increment", "n", "-5"]))).toMatchObject({ value: -4 });
-  await site.run(["put", "n", "x"]);
-  const refused = await site.run(["increment", "n"]);
+  expect(printed(await site.call(["increment", "n"]))).toMatchObject({ key: "n", value: 1 });
+  expect(printed(await site.call(["increment", "n", "-5"]))).toMatchObject({ value: -4 });
+  await site.call(["put", "n", "x"]);
+  const refused = await site.call(["increment", "n"]);
   expect(refused.stderr).toContain("set the key to a whole number first");
   expect(refused.code).toBe(3);
 });
@@ -161,7 +168,7 @@ test.skipIf(process.platform !== "linux")(
       /^quorate: standard output cannot be written: ENOSPC[^;]*; the write may have been .*\n$/,
     );
     expect(write.code).toBe(4);
-    expect(printed(await site.run(["get", "untold"]))).toMatchObject({ value: "v" });
+    expect(printed(await site.call(["get", "untold"]))).toMatchObject({ value: "v" });
     const read = await onFullDisk("get", "untold");
     expect(read.stderr).toMatch(/^quorate: standard output cannot be written: ENOSPC[^;]*\n$/);
     expect(read.code).toBe(3);
@@ -170,21 +177,21 @@ test.skipIf(process.platform !== "linux")(
 
 describe("del", () => {
   test("all keys of a prefix, under one revision", async () => {
-    for (const key of ["gone/a", "gone/b", "gonf"]) await site.run(["put", key, "v"]);
-    const result = printed(await site.run(["del", "--prefix", "gone/"]));
+    for (const key of ["gone/a", "gone/b", "gonf"]) await site.call(["put", key, "v"]);
+    const result = printed(await site.call(["del", "--prefix", "gone/"]));
     expect(result).toMatchObject({ prefix: "gone/", deleted: 2 });
-    expect((await site.run(["get", "gonf"])).code).toBe(0);
+    expect((await site.call(["get", "gonf"])).code).toBe(0);
   });
 
   test("every key only where somebody says yes", async () => {
-    const refused = await site.run(["del", "--all"]);
+    const refused = await site.call(["del", "--all"]);
     expect(refused.stderr).toBe(
-      "quorate: there is no terminal to ask at: add --yes to delete all keys\n",
+      "quorate: cannot ask for confirmation without a terminal: add --yes to delete all keys\n",
     );
     expect(refused.code).toBe(2);
-    const { count } = printed(await site.run(["list", "--count"]));
+    const { count } = printed(await site.call(["list", "--count"]));
     expect(count).toBeGreaterThan(0);
-    const { deleted } = printed(await site.run(["del", "--all", "--yes"]));
+    const { deleted } = printed(await site.call(["del", "--all", "--yes"]));
     expect(deleted).toBe(count);
   });
 });
@@ -198,7 +205,7 @@ test("status, a row for each endpoint, and why one does not answer", async () =>
   expect(alive).toMatchObject({ endpoint: url, name: "n1", role: "leader", leader: "n1" });
   expect(dead).toMatchObject({ endpoint: NOBODY, role: null });
   expect(stderr).toMatch(
-    /^quorate: http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED.*; start a node there, .*\n$/,
+    /^quorate: http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED.*; check that a node is running there, .*\n$/,
   );
   expect(code).toBe(6);
   expect((await quorate(["status", "-e", url])).code).toBe(0);

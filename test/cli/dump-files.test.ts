@@ -45,10 +45,10 @@ test.each([
   [line(',"ttl":"1m"'), "a=1 60000"],
   [line(',"ttl_ms":"500"'), "a=1 500"],
   [line(',"ttl":true'), 'left out: line 1: "ttl" must be a number of seconds'],
-  [line(',"ttl":1,"ttl_ms":5'), 'left out: line 1: give either "ttl" or "ttl_ms"'],
+  [line(',"ttl":1,"ttl_ms":5'), 'left out: line 1: specify either "ttl" or "ttl_ms"'],
   [line(',"flags":0'), 'left out: line 1: the field "flags" is unknown'],
   [line(',"version":1,"lease":7'), 'a=1 line 1: the key is imported without its "lease"'],
-  ['{"key":"port","value":8080}', 'left out: line 1: "value" must be a text'],
+  ['{"key":"port","value":8080}', 'left out: line 1: "value" must be a string'],
   [`\n[${line("")},{"key":"b","value":"2"}]`, "b=2"],
   ['\n[{"key":"[,\\"","value":"\\\\"},\n\n {"key":"b",\n"value":2}]', "entry 2 (line 4): "],
   ['{"key":"a","value":"\\ud800"}', '"value" has an unpaired surrogate'],
@@ -86,7 +86,7 @@ test.each([
 
 test("a dump is checked against its checksum, unless that is 0", async () => {
   const dump = Buffer.from(REDIS_ARRAY, "base64");
-  await expect(found(keysOfRedis, dump.subarray(0, -1))).rejects.toThrow("it ends too early");
+  await expect(found(keysOfRedis, dump.subarray(0, -1))).rejects.toThrow("it is truncated");
   dump.write("j", dump.indexOf("hello"));
   await expect(found(keysOfRedis, dump)).rejects.toThrow("its checksum is wrong");
   expect(await found(keysOfRedis, dump.fill(0, dump.length - 8))).toContain("greeting=jello");

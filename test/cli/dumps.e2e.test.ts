@@ -29,23 +29,23 @@ beforeAll(async () => {
 });
 afterAll(() => site.end());
 
-const value = async (key: string) => printed(await site.run(["get", key]))["value"];
+const value = async (key: string) => printed(await site.call(["get", key]))["value"];
 
 /** Imports a text or bytes from standard input. */
 const importOf = (format: string, input: string | Uint8Array) => {
-  return site.run(["import", format, "-"], { input });
+  return site.call(["import", format, "-"], { input });
 };
 
 test("what is exported can be imported, also what is not UTF-8 and what ends", async () => {
   // Some readers of lines take the second character for the end of one.
   const lines = "three\n\u2028lines";
-  await site.run(["put", "out/text", lines]);
-  await site.run(["put", "out/raw", "-"], { input: Buffer.of(0xff, 0) });
-  await site.run(["put", "out/ends", "x", "--ttl", "1h"]);
+  await site.call(["put", "out/text", lines]);
+  await site.call(["put", "out/raw", "-"], { input: Buffer.of(0xff, 0) });
+  await site.call(["put", "out/ends", "x", "--ttl", "1h"]);
   const odd = JSON.stringify({ key: "b3V0/w==", key_encoding: "base64", value: "odd" });
   expect(await importOf("json", odd)).toMatchObject({ code: 0 });
   const file = join(temporaryFolder(), "keys.jsonl");
-  const exported = await site.run(["export", "out"]);
+  const exported = await site.call(["export", "out"]);
   writeFileSync(file, exported.stdout);
   const expected = [
     { key: "out/ends", value: "x", ttl_ms: expect.closeTo(3_600_000, -5) as number },
@@ -54,11 +54,14 @@ test("what is exported can be imported, also what is not UTF-8 and what ends", a
     { key: "b3V0/w==", key_encoding: "base64", value: "odd" },
   ];
   expect(documents(exported)).toEqual(expected);
-  await site.run(["del", "--prefix", "out"]);
+  await site.call(["del", "--prefix", "out"]);
   for (const _again of [1, 2]) {
-    expect(printed(await site.run(["import", "json", file]))).toEqual({ imported: 4, left_out: 0 });
+    expect(printed(await site.call(["import", "json", file]))).toEqual({
+      imported: 4,
+      left_out: 0,
+    });
   }
-  expect(documents(await site.run(["export", "out"]))).toEqual(expected);
+  expect(documents(await site.call(["export", "out"]))).toEqual(expected);
 });
 
 test("a key with a lease has the time that is left, however large the id", async () => {
@@ -68,7 +71,7 @@ test("a key with a lease has the time that is left, however large the id", async
   };
   expect(await post("/v3/lease/grant", { ID: lease, TTL: 3_600 })).toMatchObject({ status: 200 });
   expect(await post("/v1/kv/leased", { value: "x", lease })).toMatchObject({ status: 201 });
-  expect(documents(await site.run(["export", "leased"]))).toEqual([
+  expect(documents(await site.call(["export", "leased"]))).toEqual([
     { key: "leased", value: "x", ttl_ms: expect.closeTo(3_600_000, -5) as number },
   ]);
 });
@@ -88,13 +91,13 @@ test("a line for each mistake, and the rest is there", async () => {
   ];
   const { code, stdout, stderr } = await importOf("json", lines.join("\n"));
   expect(stderr.trimEnd().split("\n")).toEqual([
-    "quorate: left out: line 2: this is not valid JSON: write each object on one line",
-    'quorate: left out: line 4: "key" must be a text, or base64 with key_encoding',
-    'quorate: left out: line 5: "value" must be a text, or base64 with encoding',
-    'quorate: left out: line 6: "value" is not valid base64',
-    'quorate: left out: line 7: "ttl_ms" must be a number of milliseconds',
-    expect.stringMatching(/^quorate: left out: bad\/longlong.* a key has at most 4096 bytes/),
-    expect.stringMatching(/^quorate: left out: bad\/large: .*1572864/),
+    "quorate: skipped: line 2: this is not valid JSON: write each object on one line",
+    'quorate: skipped: line 4: "key" must be a string, or base64 with key_encoding',
+    'quorate: skipped: line 5: "value" must be a string, or base64 with encoding',
+    'quorate: skipped: line 6: "value" is not valid base64',
+    'quorate: skipped: line 7: "ttl_ms" must be a number of milliseconds',
+    expect.stringMatching(/^quorate: skipped: bad\/longlong.* a key has at most 4096 bytes/),
+    expect.stringMatching(/^quorate: skipped: bad\/large: .*1572864/),
   ]);
   expect({ code, said: JSON.parse(stdout) }).toEqual({
     code: 6,
@@ -108,10 +111,10 @@ test("many keys come in the same order, and a terminal shows how many", async ()
     return JSON.stringify({ key: `many/${String(at).padStart(4, "0")}`, value: "v".repeat(at) });
   });
   const input = lines.join("\n");
-  const { stdout } = await site.run(["import", "json", "-"], { input, terminal: true });
+  const { stdout } = await site.call(["import", "json", "-"], { input, terminal: true });
   expect(stdout).toMatch(/^\r\S+\d keys/);
   expect(stdout).toMatch(/2500 keys imported\n$/);
-  expect((await site.run(["export", "many/"])).stdout).toBe(`${input}\n`);
+  expect((await site.call(["export", "many/"])).stdout).toBe(`${input}\n`);
   const env = { NODE_OPTIONS: "--import=data:text/javascript,process.stderr.isTTY=true" };
   const exported = (terminal: boolean) => site.run(["export", "many/"], { env, terminal });
   expect((await exported(false)).stderr).toContain(" keys");
@@ -141,20 +144,20 @@ test("what Consul exports", async () => {
   const { code, stderr } = await importOf("consul", "{}");
   expect({ code, stderr }).toEqual({
     code: 3,
-    stderr: "quorate: this is not what consul kv export writes\n",
+    stderr: "quorate: the input is not a Consul KV export\n",
   });
 });
 
 test("the strings of a dump of Redis", async () => {
   const { code, stdout, stderr } = await importOf("redis", REDIS);
   expect(stderr.trimEnd().split("\n").toSorted()).toEqual([
-    "quorate: left out: hash is a hash",
-    "quorate: left out: large is a hash",
-    "quorate: left out: list is a list",
-    "quorate: left out: other is in database 3",
-    "quorate: left out: set is a set",
-    "quorate: left out: sorted is a sorted set",
-    "quorate: left out: stream is a stream",
+    "quorate: skipped: hash is a hash",
+    "quorate: skipped: large is a hash",
+    "quorate: skipped: list is a list",
+    "quorate: skipped: other is in database 3",
+    "quorate: skipped: set is a set",
+    "quorate: skipped: sorted is a sorted set",
+    "quorate: skipped: stream is a stream",
   ]);
   expect({ code, said: JSON.parse(stdout) }).toEqual({
     code: 6,
@@ -164,25 +167,25 @@ test("the strings of a dump of Redis", async () => {
   const found = await Promise.all(keys.map(value));
   const packed = "abc".repeat(100) + "q".repeat(400);
   expect(found).toEqual(["hello", "-5", "-3000", "1000000", "12345678901", packed]);
-  const session = printed(await site.run(["get", "session"]));
+  const session = printed(await site.call(["get", "session"]));
   // It ends in the year 2100, and was saved with a key that has ended since.
   expect(Date.now() + Number(session["ttl_ms"])).toBeCloseTo(4_102_444_800_000, -5);
-  expect(await site.run(["get", "old"])).toMatchObject({ code: 1 });
-  expect((await site.run(["get", "raw", "--raw"])).stdout).toBe("\ufffd\ufffd");
+  expect(await site.call(["get", "old"])).toMatchObject({ code: 1 });
+  expect((await site.call(["get", "raw", "--raw"])).stdout).toBe("\ufffd\ufffd");
 });
 
 test("a dump of Redis that is cut off, or none, is a line", async () => {
   const cut = await importOf("redis", REDIS.subarray(0, 300));
   const none = await importOf("redis", "hello, world");
-  const lost = await site.run(["import", "redis", "/nowhere.rdb"]);
+  const lost = await site.call(["import", "redis", "/nowhere.rdb"]);
   // The key `a`, with a compressed byte that is to become 2^52 of them.
   const bomb = await importOf(
     "redis",
     Buffer.from("REDIS0014\0\x01a\xc3\x01\x81\0\x10\0\0\0\0\0\0\0\0", "latin1"),
   );
   expect([cut, none, lost, bomb].map(({ code }) => code)).toEqual([3, 3, 3, 3]);
-  expect(bomb.stderr).toMatch(/cannot be read: a compressed string is too short\n$/);
-  expect(cut.stderr).toMatch(/quorate: this dump of Redis cannot be read: it ends too early\n$/);
-  expect(none.stderr).toBe("quorate: this dump of Redis cannot be read: it is no RDB file\n");
+  expect(bomb.stderr).toMatch(/Redis dump: a compressed string is too short\n$/);
+  expect(cut.stderr).toMatch(/quorate: cannot read the Redis dump: it is truncated\n$/);
+  expect(none.stderr).toBe("quorate: cannot read the Redis dump: it is not an RDB file\n");
   expect(lost.stderr).toMatch(/^quorate: cannot read \/nowhere.rdb: ENOENT/);
 });

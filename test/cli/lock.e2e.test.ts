@@ -25,7 +25,7 @@ afterAll(async () => {
 
 /** How many hold or want the lock. */
 async function countOf(name: string): Promise<unknown> {
-  return printed(await site.run(["list", `locks/${name}/`, "--count"]))["count"];
+  return printed(await site.call(["list", `locks/${name}/`, "--count"]))["count"];
 }
 
 describe("lock", () => {
@@ -62,7 +62,7 @@ describe("lock", () => {
   test("a program that is not there, or is none", async () => {
     const missing = await site.run(["lock", "l3", "--", "no-such-program"]);
     expect(missing).toMatchObject({ code: 127 });
-    expect(missing.stderr).toBe("quorate: there is no program no-such-program: look at PATH\n");
+    expect(missing.stderr).toBe("quorate: no-such-program: command not found; check PATH\n");
     expect(await site.run(["lock", "l3", "--", folder])).toMatchObject({ code: 126 });
     expect(await countOf("l3")).toBe(0);
   });
@@ -110,10 +110,10 @@ describe("lock", () => {
     const flags = ["--ttl", "2s"];
     const running = site.start(["lock", "l7", ...flags, "--", "sh", "-c", script]);
     await running.printed("on\n");
-    await site.run(["del", "--prefix", "locks/l7/"]);
+    await site.call(["del", "--prefix", "locks/l7/"]);
     const { code, stdout, stderr } = await running.ended;
     expect(stdout).toBe("on\ntold\n");
-    expect(stderr).toMatch(/^quorate: the lock "l7" may be lost: .*left half done\n$/);
+    expect(stderr).toMatch(/^quorate: the lock "l7" may be lost: .*left partial work\n$/);
     expect(code).toBe(5);
   });
 
@@ -145,7 +145,7 @@ describe("lock", () => {
     standStill(500);
     expect(await ended).toMatchObject({
       exitCode: 5,
-      message: expect.stringMatching(/may be lost: .*half done$/) as string,
+      message: expect.stringMatching(/may be lost: .*partial work$/) as string,
     });
     socket.destroy();
     server.close();
@@ -156,7 +156,7 @@ describe("lock", () => {
     const flags = ["--ttl", "1s"];
     const running = site.start(["lock", "l8", ...flags, "--", "sh", "-c", script]);
     await running.printed("on\n");
-    await site.run(["del", "--prefix", "locks/l8/"]);
+    await site.call(["del", "--prefix", "locks/l8/"]);
     expect((await running.ended).code).toBe(5);
   });
 
@@ -171,40 +171,40 @@ describe("lock", () => {
 
 describe("lease", () => {
   test("a key lives as long as its lease", async () => {
-    const granted = printed(await site.run(["lease", "grant", "1m"]));
+    const granted = printed(await site.call(["lease", "grant", "1m"]));
     const id = String(granted["id"]);
     expect(granted).toMatchObject({ ttl_ms: 60_000 });
-    await site.run(["put", "leased", "v", "--lease", id]);
-    expect(printed(await site.run(["get", "leased"]))).toMatchObject({ lease: granted["id"] });
+    await site.call(["put", "leased", "v", "--lease", id]);
+    expect(printed(await site.call(["get", "leased"]))).toMatchObject({ lease: granted["id"] });
     const shown = printed(await site.run(["lease", "get", id]));
     expect(shown).toMatchObject({ id: granted["id"], ttl_ms: 60_000, keys: ["leased"] });
     expect(shown["left_ms"]).toBeLessThan(60_000);
-    const renewed = printed(await site.run(["lease", "renew", id]));
+    const renewed = printed(await site.call(["lease", "renew", id]));
     expect(renewed["left_ms"]).toBeGreaterThan(Number(shown["left_ms"]));
-    const revoked = printed(await site.run(["lease", "revoke", id]));
+    const revoked = printed(await site.call(["lease", "revoke", id]));
     expect(revoked).toMatchObject({ id: granted["id"], deleted: 1 });
-    expect((await site.run(["get", "leased"])).code).toBe(1);
+    expect((await site.call(["get", "leased"])).code).toBe(1);
   });
 
   test.each(["renew", "revoke", "get", "keep-alive"])("%s of none: exit code 1", async (name) => {
-    const { code, stdout, stderr } = await site.run(["lease", name, "999999"]);
+    const { code, stdout, stderr } = await site.call(["lease", name, "999999"]);
     expect(stderr).toMatch(/^quorate: LEASE_NOT_FOUND: .*grant a new one.*\n$/);
     expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
   });
 
   test("keep-alive renews until Ctrl-C, and says when it is over", async () => {
-    const { id } = printed(await site.run(["lease", "grant", "5s"]));
+    const { id } = printed(await site.call(["lease", "grant", "5s"]));
     const running = site.start(["lease", "keep-alive", String(id)]);
     await running.printed("ttl_ms");
     const begun = performance.now();
     await until("it has outlived its time", () => performance.now() - begun > 5_500);
-    expect((await site.run(["lease", "get", String(id)])).code).toBe(0);
+    expect((await site.call(["lease", "get", String(id)])).code).toBe(0);
     running.signal("SIGINT");
     expect(await running.ended).toMatchObject({ code: 130, stderr: "" });
-    const again = printed(await site.run(["lease", "grant", "30s"]));
+    const again = printed(await site.call(["lease", "grant", "30s"]));
     const other = site.start(["lease", "keep-alive", String(again["id"])]);
     await other.printed("ttl_ms");
-    await site.run(["lease", "revoke", String(again["id"])]);
+    await site.call(["lease", "revoke", String(again["id"])]);
     const { code, stderr } = await other.ended;
     expect(stderr).toContain("LEASE_NOT_FOUND");
     expect(code).toBe(1);

@@ -13,18 +13,18 @@ beforeAll(async () => {
   const success = ["a", "b/1", "b/2", "c"].map((name) => ({
     put: { key: `many/${name}`, value: name },
   }));
-  printed(await site.run(["txn"], { input: JSON.stringify({ success }) }));
+  printed(await site.call(["txn"], { input: JSON.stringify({ success }) }));
 });
 afterAll(() => site.end());
 
 async function listed(...args: string[]): Promise<unknown[]> {
-  const found = documents(await site.run(["list", ...args]));
+  const found = documents(await site.call(["list", ...args]));
   return found.map(({ key, prefix }) => key ?? prefix);
 }
 
 describe("list", () => {
   test("a line of JSON for each key, in order", async () => {
-    const [first, ...others] = documents(await site.run(["list", "many/"]));
+    const [first, ...others] = documents(await site.call(["list", "many/"]));
     expect(first).toMatchObject({ key: "many/a", value: "a", version: 1 });
     expect(others).toHaveLength(3);
   });
@@ -35,7 +35,7 @@ describe("list", () => {
     const grouped = ["many/a", "many/b/", "many/c"];
     expect(await listed("many/", "--delimiter", "/")).toEqual(grouped);
     expect(await listed("many/", "--delimiter", "/", "--reverse")).toEqual(grouped.toReversed());
-    const [only] = documents(await site.run(["list", "many/a", "--keys-only"]));
+    const [only] = documents(await site.call(["list", "many/a", "--keys-only"]));
     expect(only).not.toHaveProperty("value");
   });
 
@@ -52,12 +52,12 @@ describe("list", () => {
     const names = Array.from({ length: 1_100 }, (_, at) => `page/${String(at).padStart(4, "0")}`);
     expect(all).toEqual(names);
     expect(await listed("page/", "--limit", "1050")).toEqual(all.slice(0, 1_050));
-    expect(printed(await site.run(["list", "page/", "--count"]))).toEqual({ count: 1_100 });
+    expect(printed(await site.call(["list", "page/", "--count"]))).toEqual({ count: 1_100 });
   });
 
   test("as it was at a revision", async () => {
-    const { revision } = printed(await site.run(["put", "past/a", "1"]));
-    await site.run(["put", "past/b", "2"]);
+    const { revision } = printed(await site.call(["put", "past/a", "1"]));
+    await site.call(["put", "past/b", "2"]);
     expect(await listed("past/", "--revision", String(revision))).toEqual(["past/a"]);
   });
 
@@ -72,8 +72,8 @@ describe("txn", () => {
   test("what looks like a property within a text is none", async () => {
     const value = '"success": [\\",": {}';
     const input = JSON.stringify({ success: [{ put: { key: 'txn/:"', value } }] });
-    expect(printed(await site.run(["txn"], { input }))).toMatchObject({ succeeded: true });
-    expect(printed(await site.run(["get", 'txn/:"']))).toMatchObject({ value });
+    expect(printed(await site.call(["txn"], { input }))).toMatchObject({ succeeded: true });
+    expect(printed(await site.call(["get", 'txn/:"']))).toMatchObject({ value });
   });
 
   const swap = {
@@ -96,7 +96,7 @@ describe("txn", () => {
 
   test("all or nothing, as POST /v1/txn has it; exit code 1 where it did not hold", async () => {
     const input = JSON.stringify(swap);
-    const done = printed(await site.run(["txn"], { input }));
+    const done = printed(await site.call(["txn"], { input }));
     expect(done).toMatchObject({
       succeeded: true,
       results: [
@@ -110,11 +110,11 @@ describe("txn", () => {
         { delete: { deleted: 0 } },
       ],
     });
-    const bytes = printed(await site.run(["get", "txn/a"]));
+    const bytes = printed(await site.call(["get", "txn/a"]));
     expect(bytes).toMatchObject({ value: "/w==", encoding: "base64" });
     expect(bytes["ttl_ms"]).toBeGreaterThan(0);
     const failing = { ...swap, compare: [{ key: "many/a", version: 1 }] };
-    const { code, stdout } = await site.run(["txn"], { input: JSON.stringify(failing) });
+    const { code, stdout } = await site.call(["txn"], { input: JSON.stringify(failing) });
     expect(code).toBe(1);
     expect(JSON.parse(stdout)).toMatchObject({
       succeeded: false,
@@ -126,7 +126,7 @@ describe("txn", () => {
     const text = '{"success":[{"put":{"key":"a","value":"?"}}]}';
     const input = Buffer.from(text);
     input[text.indexOf("?")] = 0xff;
-    const { code, stdout, stderr } = await site.run(["txn"], { input });
+    const { code, stdout, stderr } = await site.call(["txn"], { input });
     expect(stderr).toContain("standard input is not UTF-8 (line 1)");
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   });
@@ -135,9 +135,9 @@ describe("txn", () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-txn-"));
     const file = join(folder, "txn.json");
     writeFileSync(file, '{"success":[{"put":{"key":"filed","value":"1"}}]}');
-    expect(printed(await site.run(["txn", "--file", file]))).toMatchObject({ succeeded: true });
+    expect(printed(await site.call(["txn", "--file", file]))).toMatchObject({ succeeded: true });
     rmSync(folder, { recursive: true });
-    const { code, stderr } = await site.run(["txn", "--file", file]);
+    const { code, stderr } = await site.call(["txn", "--file", file]);
     expect(stderr).toContain(`cannot read --file ${file}: ENOENT`);
     expect(code).toBe(2);
   });
@@ -152,8 +152,8 @@ describe("txn", () => {
     ['{"success":[{"put":{"key":"a","value":"YQ","encoding":"base64"}}]}', "is not base64"],
     ['{"compare":[{"key":"a"}]}', "exactly one of version"],
   ])("%s is no transaction, and is refused", async (input, expected) => {
-    const { code, stdout, stderr } = await site.run(["txn"], { input });
-    expect(stderr).toMatch(/^quorate: standard input has no valid transaction: .*\n$/);
+    const { code, stdout, stderr } = await site.call(["txn"], { input });
+    expect(stderr).toMatch(/^quorate: standard input is not a valid transaction: .*\n$/);
     expect(stderr).toContain(expected);
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
   });

@@ -1,6 +1,7 @@
 /** What the tests of the commands have in common: a real cluster, and commands that are told it. */
 import { onTestFinished } from "vitest";
 import { Cluster, type ClusterOptions } from "../integration/cluster.ts";
+import { inProcess } from "./in-process.ts";
 import { type Given, quorate, type Result, Running } from "./run.ts";
 
 export const NOBODY = "http://127.0.0.1:1";
@@ -24,6 +25,11 @@ export class Site {
   /** Runs a command to its end. */
   run(args: readonly string[], given: Given = {}): Promise<Result> {
     return quorate(args, { ...given, env: { QUORATE_ENDPOINTS: this.endpoints, ...given.env } });
+  }
+
+  /** The same without a process: see `inProcess`. */
+  call(args: readonly string[], given: Given = {}): Promise<Result> {
+    return inProcess(args, { ...given, env: { QUORATE_ENDPOINTS: this.endpoints, ...given.env } });
   }
 
   /** Starts a command, to end with the test. */

@@ -13,15 +13,15 @@ afterAll(() => site.end());
 
 /** What a command shows at a terminal. */
 async function shown(...args: string[]): Promise<string> {
-  const { stdout, stderr } = await site.run(args, { terminal: true });
+  const { stdout, stderr } = await site.call(args, { terminal: true });
   expect(stderr).toBe("");
   return stdout;
 }
 
 test("words for every command", async () => {
-  const { revision } = printed(await site.run(["put", "t/first", "1"]));
+  const { revision } = printed(await site.call(["put", "t/first", "1"]));
   const next = Number(revision) + 1;
-  const set = `t/a is set: version 1, revision ${next}; it was not there\n`;
+  const set = `t/a is set: version 1, revision ${next}; it did not exist\n`;
   expect(await shown("put", "t/a", "blue", "--prev")).toBe(set);
   const again = `t/a is set: version 2, revision ${next + 1}; it was blue\n`;
   expect(await shown("put", "t/a", "line 1\nline 2", "--prev")).toBe(again);
@@ -48,23 +48,22 @@ test("words for every command", async () => {
 
 test("words for leases and transactions", async () => {
   const granted = await shown("lease", "grant", "90s");
-  const [, id = ""] =
-    /^lease (\d+) is granted: it ends in 90s unless renewed\n$/.exec(granted) ?? [];
-  await site.run(["put", "t/leased", "v", "--lease", id]);
+  const [, id = ""] = /^lease (\d+) is granted: it expires in 90s\n$/.exec(granted) ?? [];
+  await site.call(["put", "t/leased", "v", "--lease", id]);
   expect(await shown("lease", "get", id)).toMatch(
-    /^lease \d+ ends in \S+ of 90s\n {2}t\/leased\n$/,
+    /^lease \d+ expires in \S+ \(TTL 90s\)\n {2}t\/leased\n$/,
   );
-  expect(await shown("lease", "renew", id)).toMatch(/^lease \d+ is renewed: it ends in \S+\n$/);
+  expect(await shown("lease", "renew", id)).toMatch(/^lease \d+ is renewed: it expires in \S+\n$/);
   expect(await shown("lease", "revoke", id)).toBe(`lease ${id} is revoked; keys deleted: 1\n`);
-  const { stdout } = await site.run(["txn"], { input: "{}", terminal: true });
+  const { stdout } = await site.call(["txn"], { input: "{}", terminal: true });
   expect(stdout).toMatch(/^\{\n {2}"succeeded": true,\n/);
 });
 
 test("what others have written cannot control the terminal", async () => {
   const strange = "t/\u001b]0;title\u0007";
   const escaped = "t/\\u001b]0;title\\u0007";
-  const { id } = printed(await site.run(["lease", "grant", "90s"]));
-  await site.run(["put", strange, strange, "--lease", String(id)]);
+  const { id } = printed(await site.call(["lease", "grant", "90s"]));
+  await site.call(["put", strange, strange, "--lease", String(id)]);
   expect(await shown("lease", "get", String(id))).toContain(`\n  ${escaped}\n`);
   expect(await shown("put", strange, "", "--prev")).toContain(`; it was ${escaped}\n`);
   const holder = site.start(["lock", strange, "--", "sh", "-c", "echo held; exec sleep 60"]);
@@ -75,15 +74,15 @@ test("what others have written cannot control the terminal", async () => {
 });
 
 test("a line for each change", async () => {
-  const { revision } = printed(await site.run(["put", "t/w", "\u001b[2J"]));
-  await site.run(["del", "t/w"]);
+  const { revision } = printed(await site.call(["put", "t/w", "\u001b[2J"]));
+  await site.call(["del", "t/w"]);
   const since = ["--since", String(Number(revision) - 1)];
   const running = site.start(["watch", "t/w", ...since, "--prev"], { terminal: true });
   await running.printed("delete");
   running.signal("SIGINT");
   const { stdout } = await running.ended;
   const [put = "", gone = ""] = stdout.split("\n").map((line) => line.trim());
-  expect(put).toBe(`${String(revision)}  put     t/w  \\u001b[2J  (it was not there)`);
+  expect(put).toBe(`${String(revision)}  put     t/w  \\u001b[2J  (it was absent)`);
   expect(gone).toBe(`${Number(revision) + 1}  delete  t/w  (it was \\u001b[2J)`);
 });
 

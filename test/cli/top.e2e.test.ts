@@ -65,13 +65,13 @@ test("says first whether all is well, then who does what, then what happened", (
   printOverview(overview, new Output({ isTTY: true, write }), 16);
   expect(text).toBe(`\
 DEGRADED  1 of 2 vote, none may fail; n2 is silent
-term 7, n1 leads since 3 d
-writes 401/s   reads 2.6/s   events 0/s   99 of 100 within 3.1 ms
+term 7, leader n1 for 3 d
+writes 401/s   reads 2.6/s   events 0/s   p99 3.1 ms
 217 keys at revision 812, 41 leases, 12 watches
 
-NODE  ROLE    HEARD      LAG  FSYNC   LOOP    MEMORY  DISK    WRITES/S  READS/S  VERSION
-n1    leader  -          0    0.3 ms  1.2 ms  150 MB  1.2 MB  401       2.6      0.1.0
-n2    silent  1 min ago  12   -       -       -       -       -         -        -
+NODE  ROLE         CONTACT    LAG  FSYNC   LOOP    MEMORY  DISK    WRITES/S  READS/S  VERSION
+n1    leader       -          0    0.3 ms  1.2 ms  150 MB  1.2 MB  401       2.6      0.1.0
+n2    unreachable  1 min ago  12   -       -       -       -       -         -        -
 
 09:59:50  event 0\\n
 09:59:49  event 1\\n
@@ -79,7 +79,7 @@ n2    silent  1 min ago  12   -       -       -       -       -         -       
 09:59:47  event 3\\n
 09:59:46  event 4\\n
 
-from n1; q ends
+from n1; press q to quit
 `);
 });
 

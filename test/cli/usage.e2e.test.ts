@@ -1,6 +1,7 @@
 /** What the command line says to those who use it wrongly, and to those who ask. */
 import { expect, test } from "vitest";
-import { quorate, Running } from "./run.ts";
+import { inProcess } from "./in-process.ts";
+import { Running } from "./run.ts";
 
 const NOBODY = "http://127.0.0.1:1";
 const NOBODY_ELSE = "http://127.0.0.1:2";
@@ -17,42 +18,42 @@ test.each([
   [["put", "a"], "missing required argument 'value'"],
   [
     ["get", "a", "--endpoints", "4001"],
-    "An endpoint is a URL such as http://127.0.0.1:4001, not 4001.",
+    "An endpoint must be a URL such as http://127.0.0.1:4001, not 4001.",
   ],
-  [["get", ""], "It must have at least one character."],
-  [["get", "a", "--timeout", "5x"], "Use a time such as 500ms, 30s or 5m."],
-  [["get", "a", "--timeout", "1h"], "Use a time of 1ms to 5m."],
+  [["get", ""], "It must not be empty."],
+  [["get", "a", "--timeout", "5x"], "Use a duration such as 500ms, 30s or 5m."],
+  [["get", "a", "--timeout", "1h"], "Use a duration from 1ms to 5m."],
   [["get", "a", "--revision", "-1"], "Use a whole number from 1."],
   [["get", "a", "--consistency", "weak"], "Allowed choices are linearizable, lease, stale."],
   [["member", "add", "n4"], "missing required argument 'peer-url'"],
   [["member", "add", "n4", "10.0.0.4"], "Use a URL such as http://10.0.0.4:5001."],
   [["member", "remove", "n 4"], "Use 1-128 characters of A-Z a-z 0-9 . _ -"],
-  [["member", "replace", "n1", "n1"], "name two members: the one to remove, and the"],
+  [["member", "replace", "n1", "n1"], "the old and the new member must be different"],
   [["member", "lsit"], "unknown command 'lsit' (Did you mean list?)"],
   [["leader", "transfer", ""], "Use 1-128 characters of A-Z a-z 0-9 . _ -"],
-  [["put", "a", "1", "--ttl", "1ms"], "Use a time of 100ms to 36600d."],
+  [["put", "a", "1", "--ttl", "1ms"], "Use a duration from 100ms to 36600d."],
   [["put", "a", "1", "--ttl", "1s", "--lease", "1"], "cannot be used with option '--lease <id>'"],
   [["put", "a", "1", "--if-version", "1.5"], "Use a whole number from 0."],
   [["put", "a", "1", "--if-revision", "0"], "Use a whole number from 1."],
   [["increment", "a", "1e3"], "Use a whole number."],
   [["increment", "a", "9007199254740992"], "Use a whole number."],
-  [["del"], "name one: a key, or --prefix, or --all"],
-  [["del", "a", "--prefix", "b"], "name one: a key, or --prefix, or --all"],
+  [["del"], "specify exactly one of a key, --prefix and --all"],
+  [["del", "a", "--prefix", "b"], "specify exactly one of a key, --prefix and --all"],
   [["del", "--prefix", "b", "--all"], "cannot be used with option '--all'"],
-  [["del", "--prefix", ""], "It must have at least one character."],
+  [["del", "--prefix", ""], "It must not be empty."],
   [["list", "--limit", "0"], "Use a whole number from 1."],
   [["list", "--count", "--limit", "1"], "cannot be used with option '--limit <n>'"],
-  [["watch"], "name one: a key, or --prefix"],
-  [["watch", "a", "--prefix", "b"], "name one: a key, or --prefix"],
-  [["watch", "a", "ls"], "put the program to run behind --"],
+  [["watch"], "specify either a key or --prefix"],
+  [["watch", "a", "--prefix", "b"], "specify either a key or --prefix"],
+  [["watch", "a", "ls"], "specify the program after --"],
   [["watch", "a", "--since", "1", "--initial"], "cannot be used with option '--since <revision>'"],
   [["watch", "a", "--events", "put,set"], "Use put, delete and expire"],
   [["watch", "a", "--initial", "--events", "delete"], "add put to --events"],
-  [["lock", "a"], "name what to run behind --, such as: quorate lock a -- make deploy"],
-  [["lock", "a", "ls"], "name what to run behind --"],
-  [["lock", "", "--", "ls"], "It must have at least one character."],
-  [["lock", "a", "--wait", "2m", "--", "ls"], "Use a time of 0s to 1m."],
-  [["lock", "a", "--ttl", "soon", "--", "ls"], "Use a time such as 500ms, 30s or 5m."],
+  [["lock", "a"], "specify the program after --, as in: quorate lock a -- make deploy"],
+  [["lock", "a", "ls"], "specify the program after --"],
+  [["lock", "", "--", "ls"], "It must not be empty."],
+  [["lock", "a", "--wait", "2m", "--", "ls"], "Use a duration from 0s to 1m."],
+  [["lock", "a", "--ttl", "soon", "--", "ls"], "Use a duration such as 500ms, 30s or 5m."],
   [["lease", "grant"], "missing required argument 'ttl'"],
   [["lease", "renew", "x"], "Use a whole number from 1."],
   [["lease", "grnat"], "unknown command 'grnat' (Did you mean grant?)"],
@@ -66,7 +67,7 @@ test.each([
   [["inspect", "n1", "--from", "0"], "Use a whole number from 1."],
   [["txn", "--file", "/nowhere.json"], "cannot read --file /nowhere.json"],
 ])("%j is wrong usage", async (args, expected) => {
-  const { code, stdout, stderr } = await quorate(args);
+  const { code, stdout, stderr } = await inProcess(args);
   expect(stderr).toContain(expected);
   expect(stderr).toMatch(/^quorate: /);
   expect(stdout).toBe("");
@@ -74,7 +75,7 @@ test.each([
 });
 
 test("what is wrong is said in one line, with what may have been meant", async () => {
-  const { stderr } = await quorate(["serve", "--electoin-ms", "500"]);
+  const { stderr } = await inProcess(["serve", "--electoin-ms", "500"]);
   expect(stderr).toBe("quorate: unknown option '--electoin-ms' (Did you mean --election-ms?)\n");
 });
 
@@ -83,29 +84,26 @@ test.each([
   [["get", "a", "b"], "but got 2: a, b. Usage: quorate get [options] <key>"],
   [["lease", "grant"], "'ttl'; usage: quorate lease grant [options] <ttl>"],
   [["get", "--prefix", "app/"], "unknown option '--prefix'; use quorate list <prefix>"],
-  [["--user", "ann", "get", "a"], "unknown option '--user'; options come after the command"],
-  [["role", "set", "app"], "give it rights: --read, --write, --read-write or --operator"],
-  [["watch", "app/", "--prefix"], "argument missing; put it behind, as in --prefix app/"],
+  [["role", "set", "app"], "specify --read, --write, --read-write or --operator"],
+  [["watch", "app/", "--prefix"], "argument missing; it takes the prefix, as in --prefix app/"],
 ])("%j is told what to type instead", async (args, advice) => {
-  expect((await quorate(args)).stderr.endsWith(`${advice}\n`)).toBe(true);
+  expect((await inProcess(args)).stderr.endsWith(`${advice}\n`)).toBe(true);
 });
 
 test("where nothing like it exists, --help is named", async () => {
-  const { stderr } = await quorate(["import", "keys.jsonl"]);
+  const { stderr } = await inProcess(["import", "keys.jsonl"]);
   expect(stderr).toBe("quorate: unknown command 'keys.jsonl'; see --help\n");
 });
 
 test("two users in the environment are one too many", async () => {
   const env = { QUORATE_USER: "ann:secret", QUORATE_TOKEN: "quorate_x" };
-  const { code, stderr } = await quorate(["get", "a"], { env });
-  expect(stderr).toBe(
-    "quorate: QUORATE_USER and QUORATE_TOKEN name two users: unset one of them\n",
-  );
+  const { code, stderr } = await inProcess(["get", "a"], { env });
+  expect(stderr).toBe("quorate: QUORATE_USER and QUORATE_TOKEN are both set: unset one of them\n");
   expect(code).toBe(2);
 });
 
 test("a wrong environment variable is named", async () => {
-  const { code, stderr } = await quorate(["serve"], { env: { QUORATE_ELECTION_MS: "1" } });
+  const { code, stderr } = await inProcess(["serve"], { env: { QUORATE_ELECTION_MS: "1" } });
   expect(stderr).toMatch(/^quorate: QUORATE_ELECTION_MS cannot be "1"/);
   expect(code).toBe(2);
 });
@@ -122,7 +120,7 @@ test.each(
     [...words, "--help"],
   ]),
 )("%j explains", async (args) => {
-  const { code, stdout, stderr } = await quorate(args);
+  const { code, stdout, stderr } = await inProcess(args);
   expect(stdout).toContain("Usage: quorate");
   if (args.length > 1) expect(stdout).toContain("Examples:");
   if (args[0] === "watch" || args[0] === "lock") expect(stdout).toContain(" -- ");
@@ -139,7 +137,7 @@ test.each([["serve", "--help"], ["--version"]])(
 );
 
 test("the help of serve names every setting, its variable and its default", async () => {
-  const { stdout } = await quorate(["serve", "--help"]);
+  const { stdout } = await inProcess(["serve", "--help"]);
   const words = stdout.replace(/\s+/g, " ");
   expect(words).toContain("--client-listen <host:port,…>");
   expect(words).toContain("(default: 127.0.0.1:4001, env: QUORATE_CLIENT_LISTEN)");
@@ -156,9 +154,9 @@ test.each([
   ["lease", "grant", "10s"],
 ])("%s fails with 3 where nobody listens: certainly nothing was done", async (...args) => {
   const env = { QUORATE_ENDPOINTS: `${NOBODY},${NOBODY_ELSE}` };
-  const { code, stdout, stderr } = await quorate(args, { env });
+  const { code, stdout, stderr } = await inProcess(args, { env });
   expect(stderr.match(/ECONNREFUSED/g)).toHaveLength(2);
-  expect(stderr).toMatch(/; start a node there, or name others with --endpoints\n$/);
+  expect(stderr).toMatch(/; check that a node is running there, or set --endpoints\n$/);
   expect(stdout).toBe("");
   expect(code).toBe(3);
 });

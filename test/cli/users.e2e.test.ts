@@ -12,11 +12,11 @@ test("users, roles and tokens say who may do what", async () => {
 
   expect(await site.run(["auth", "enable"])).toMatchObject({ code: 2, stdout: "" });
   const enabled = await site.run(["auth", "enable"], { input: "first\n", terminal: true });
-  expect(enabled.stdout).toMatch(/^every request needs a user now; root may do everything: make/);
-  const refused = await site.run(["get", "a"]);
+  expect(enabled.stdout).toMatch(/^authentication is enabled, and root has full access: add/);
+  const refused = await site.call(["get", "a"]);
   expect(refused).toMatchObject({ code: 3, stdout: "" });
   expect(refused.stderr).toMatch(
-    /^quorate: AUTH_REQUIRED: .*; give --user, QUORATE_TOKEN or --cert/,
+    /^quorate: AUTH_REQUIRED: .*; use --user, QUORATE_TOKEN or --cert/,
   );
   expect(printed(await site.run(["auth", "status"], root))).toEqual({
     enabled: true,
@@ -24,7 +24,7 @@ test("users, roles and tokens say who may do what", async () => {
   });
 
   const rights = ["--read-write", "app/", "--read", "shared/"];
-  const role = await site.run(["role", "set", "app", ...rights], { ...root, terminal: true });
+  const role = await site.call(["role", "set", "app", ...rights], { ...root, terminal: true });
   expect(role.stdout).toBe("app: readwrite app/*, read shared/*\n");
   const user = ["user", "set", "ann", "--password", "--role", "app"];
   expect(printed(await site.run(user, { ...root, input: "second\n" }))).toEqual({
@@ -32,7 +32,7 @@ test("users, roles and tokens say who may do what", async () => {
     roles: ["app"],
     password: true,
   });
-  expect((await site.run(["put", "app/a", "1"], ann)).code).toBe(0);
+  expect((await site.call(["put", "app/a", "1"], ann)).code).toBe(0);
   const watch = site.start(["watch", "--prefix", "app/", "--initial"], ann);
   await until("ann sees her own keys", () => watch.stdout.includes("app/a"));
   const txn = JSON.stringify({ success: [{ put: { key: "app/b", value: "2" } }] });
@@ -48,24 +48,24 @@ test("users, roles and tokens say who may do what", async () => {
     "root",
   ]);
 
-  const made = printed(await site.run(["token", "create", "--purpose", "deploy"], ann));
+  const made = printed(await site.call(["token", "create", "--purpose", "deploy"], ann));
   const program = { env: { QUORATE_TOKEN: String(made["token"]) } };
   expect(printed(await site.run(["auth", "status"], program))).toMatchObject({ user: "ann" });
-  expect(documents(await site.run(["token", "list"], ann))).toMatchObject([
+  expect(documents(await site.call(["token", "list"], ann))).toMatchObject([
     { id: made["id"], user: "ann", purpose: "deploy" },
   ]);
-  const mistaken = await site.run(["token", "revoke", String(made["token"])], ann);
+  const mistaken = await site.call(["token", "revoke", String(made["token"])], ann);
   expect(mistaken.stderr).toContain("take an id from the list of tokens");
-  expect((await site.run(["token", "revoke", String(made["id"])], ann)).code).toBe(0);
-  expect(await site.run(["get", "app/a"], program)).toEqual({
+  expect((await site.call(["token", "revoke", String(made["id"])], ann)).code).toBe(0);
+  expect(await site.call(["get", "app/a"], program)).toEqual({
     code: 3,
     stdout: "",
     stderr: expect.stringContaining("INVALID_TOKEN") as string,
   });
 
-  expect((await site.run(["token", "create", "--raw"], ann)).stdout).toMatch(/^quorate_[\w-]+\n$/);
+  expect((await site.call(["token", "create", "--raw"], ann)).stdout).toMatch(/^quorate_[\w-]+\n$/);
   expect((await site.run(["user", "delete", "ann"], root)).code).toBe(0);
-  expect((await site.run(["get", "app/a"], ann)).stderr).toContain("WRONG_PASSWORD");
+  expect((await site.call(["get", "app/a"], ann)).stderr).toContain("WRONG_PASSWORD");
   expect((await site.run(["auth", "disable"], root)).code).toBe(0);
-  expect((await site.run(["get", "app/a"])).stdout).toContain("1");
+  expect((await site.call(["get", "app/a"])).stdout).toContain("1");
 });

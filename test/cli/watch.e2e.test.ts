@@ -11,7 +11,7 @@ afterAll(() => site.end());
 
 /** Sets a key, and says at which revision. */
 async function put(key: string, value: string, ...flags: string[]): Promise<number> {
-  return Number(printed(await site.run(["put", key, value, ...flags]))["revision"]);
+  return Number(printed(await site.call(["put", key, value, ...flags]))["revision"]);
 }
 
 function lines(text: string): Record<string, unknown>[] {
@@ -24,7 +24,7 @@ test("what is there first, then every change, until Ctrl-C: exit code 130", asyn
   const running = site.start(["watch", "--prefix", "w1/", "--initial", "--prev"]);
   await running.printed("synced");
   const next = await put("w1/a", "2");
-  await site.run(["del", "w1/a"]);
+  await site.call(["del", "w1/a"]);
   await running.printed("delete");
   running.signal("SIGINT");
   const { code, stdout, stderr } = await running.ended;
@@ -40,7 +40,7 @@ test("what is there first, then every change, until Ctrl-C: exit code 130", asyn
 });
 
 test("a signal ends it although nobody reads its output any more", async () => {
-  await site.run(["put", "w0", "-"], { input: "x".repeat(900_000) });
+  await site.call(["put", "w0", "-"], { input: "x".repeat(900_000) });
   const running = site.start(["watch", "w0", "--initial"]);
   await running.stopReading();
   running.signal("SIGTERM");
@@ -62,7 +62,7 @@ test("one key, some kinds of events, and what came after a revision", async () =
 test("a program for each change, in order, with the change in its environment", async () => {
   const since = (await put("w3/a", "1")) - 1;
   const second = await put("w3/b", "x\ny");
-  await site.run(["del", "w3/a"]);
+  await site.call(["del", "w3/a"]);
   const script = 'echo "$QUORATE_EVENT $QUORATE_KEY=${QUORATE_VALUE-none} $QUORATE_REVISION"';
   const flags = ["--prefix", "w3/", "--since", String(since)];
   const running = site.start(["watch", ...flags, "--", "sh", "-c", script]);
@@ -88,7 +88,7 @@ test("a program that fails ends it with its exit code, and it says how to go on"
   expect(await site.run(flags)).toEqual({
     code: 7,
     stdout: "",
-    stderr: `quorate: the program ended with 7 for w5: resume with --since ${revision - 1}\n`,
+    stderr: `quorate: the program exited with 7 for w5: resume with --since ${revision - 1}\n`,
   });
 });
 
@@ -99,7 +99,7 @@ test("one that fails for a key that was there first has to be begun again", asyn
   // Keys come in their own order: b is older than a, and was not told yet.
   const first = await site.run([...flags, "exit 7"]);
   expect(first).toMatchObject({ code: 7 });
-  const said = "quorate: the program ended with 7 for w10/a: start again with --initial\n";
+  const said = "quorate: the program exited with 7 for w10/a: start again with --initial\n";
   expect(first.stderr).toBe(said);
   const script = 'test "$QUORATE_VALUE" = 1 && echo "$QUORATE_KEY"';
   const running = site.start([...flags, script]);
@@ -107,14 +107,14 @@ test("one that fails for a key that was there first has to be begun again", asyn
   await put("w10/b", "2");
   const { code, stderr } = await running.ended;
   expect(stderr).toBe(
-    `quorate: the program ended with 1 for w10/b: resume with --since ${revision}\n`,
+    `quorate: the program exited with 1 for w10/b: resume with --since ${revision}\n`,
   );
   expect(code).toBe(1);
 });
 
 test("a value that no environment can hold is left out, and that is said", async () => {
   const input = "x".repeat(200_000);
-  const { revision } = printed(await site.run(["put", "w6", "-"], { input }));
+  const { revision } = printed(await site.call(["put", "w6", "-"], { input }));
   const script = 'echo "${QUORATE_VALUE-none}"; exit 1';
   const flags = ["watch", "w6", "--since", String(Number(revision) - 1), "--", "sh", "-c"];
   const { stdout, stderr } = await site.run([...flags, script]);

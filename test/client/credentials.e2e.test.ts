@@ -59,5 +59,5 @@ test("a header that HTTP cannot have is refused at once", () => {
 
 test("the name of a file in place of its content is told", () => {
   const endpoints = ["https://localhost:1"];
-  expect(() => clientOf({ endpoints, ca: "certs/ca.crt" })).toThrow(/^ca is no PEM text: give/);
+  expect(() => clientOf({ endpoints, ca: "certs/ca.crt" })).toThrow(/^ca is not PEM: pass/);
 });

@@ -186,7 +186,7 @@ describe("a client behind a proxy with a path and a password", () => {
 
   test.each([
     ["http://%:b@a", "a % that must be written as %25"],
-    ["ftp://a", "an endpoint is a URL such as http://127.0.0.1:4001"],
+    ["ftp://a", "an endpoint must be a URL such as http://127.0.0.1:4001"],
   ])("%s is no endpoint", (endpoint, why) => {
     const make = () => new QuorateClient({ endpoints: [endpoint] });
     expect(make).toThrow(TypeError);

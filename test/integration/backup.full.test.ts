@@ -152,9 +152,7 @@ test("a damaged backup is refused, and makes nothing", async () => {
   writeFileSync(file, bytes);
   const dataDir = join(cluster.folder, "new");
   const { code, stderr } = await quorate(["restore", file, "--data-dir", dataDir]);
-  expect(stderr).toMatch(
-    /^quorate: .*backup is damaged, or no whole backup .*take another backup\n$/,
-  );
+  expect(stderr).toMatch(/^quorate: .*backup is damaged or incomplete .*take another backup\n$/);
   expect(code).toBe(3);
   expect(existsSync(dataDir)).toBe(false);
 });
@@ -168,7 +166,7 @@ test("one survivor of three becomes a cluster of one, that the others cannot dis
   await Promise.all(cluster.members.map((member) => member.kill()));
   const flags = ["--name", survivor.name, "--data-dir", survivor.dataDir];
   const recovered = await quorate(["recover", ...flags, LOSS]);
-  expect(recovered.stderr).toContain("LOST: whatever was acknowledged after entry");
+  expect(recovered.stderr).toContain("LOST: all writes acknowledged after entry");
   expect(recovered.code).toBe(0);
 
   // With the old list it does not start; without one it knows by itself who decides.

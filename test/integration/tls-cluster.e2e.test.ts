@@ -124,12 +124,8 @@ test("each mistake of a client is told in one line", async () => {
   const mistakes: readonly [string, readonly string[], RegExp][] = [
     [https.replace("localhost", "127.0.0.1"), alice, /certificate is not for 127\.0\.0\.1: use/],
     [https.replace("https", "http"), [], /TLS_REQUIRED: this port requires TLS: use https:/],
-    [`https://localhost:${plainPort}`, alice, /the server there speaks no TLS: use http:/],
-    [
-      https,
-      [],
-      /was signed by another authority than those that are trusted here; name .* --cacert$/,
-    ],
+    [`https://localhost:${plainPort}`, alice, /the server does not use TLS: use http:/],
+    [https, [], /was signed by an untrusted CA; name .* --cacert$/],
     [https, alice.slice(0, 2), /CERTIFICATE_REFUSED: this port requires a client certificate/],
     [https, alice.slice(0, 4), /--cert needs its private key: add --key/],
     [

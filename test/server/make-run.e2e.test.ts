@@ -29,20 +29,18 @@ describe.skipIf(toolMissing !== null)(
       for (const name of ["n1", "n2", "n3"]) expect(running.output).toContain(`\n${name} | `);
 
       const [, killed] =
-        /^(n\d) led, and was killed/.exec(await make(running, "kill-leader")) ?? [];
+        /^(n\d) was the leader, and was killed/.exec(await make(running, "kill-leader")) ?? [];
       if (killed === undefined) throw new Error("nobody was killed");
       expect(running.nodes()).toHaveLength(2);
-      expect(await make(running, "start", "NODE=n9")).toBe("no: NODE must be one of n1, n2, n3");
+      expect(await make(running, "start", "NODE=n9")).toBe("error: NODE must be one of n1, n2, n3");
       vi.stubEnv("NODE", "n9");
-      expect(await make(running, "start")).toMatch(/^no: NODE must be/);
+      expect(await make(running, "start")).toMatch(/^error: NODE must be/);
       vi.stubEnv("NODE", process.execPath);
       // It is a word for this program, and nothing to the shell.
-      expect(await make(running, "start", "NODE=n1;kill $$$$ 'x'")).toMatch(/^no: NODE must be/);
-      expect(await make(running, "start")).toBe(
-        `${killed} is starting again, with the data it had`,
-      );
-      expect(await make(running, "start")).toBe("no: every node is running");
-      expect(await make(running, "start", `NODE=${killed}`)).toBe(`no: ${killed} is running`);
+      expect(await make(running, "start", "NODE=n1;kill $$$$ 'x'")).toMatch(/^error: NODE must be/);
+      expect(await make(running, "start")).toBe(`${killed} is restarting with its data`);
+      expect(await make(running, "start")).toBe("error: every node is running");
+      expect(await make(running, "start", `NODE=${killed}`)).toBe(`error: ${killed} is running`);
       const url = `http://127.0.0.1:${running.clientPort + Number(killed.slice(1)) - 1}/readyz`;
       await until("it is ready", async () => (await fetch(url).catch(() => null))?.ok === true);
     });
@@ -59,7 +57,7 @@ describe.skipIf(toolMissing !== null)(
       const { stderr } = await run("make", ["run", ...running.variables], { cwd: ROOT }).catch(
         (error: { stderr: string }) => error,
       );
-      expect(stderr).toContain("make run: it is running already, in another terminal");
+      expect(stderr).toContain("make run: the cluster is already running in another terminal");
       expect(running.nodes()).toHaveLength(3);
     });
 
@@ -70,7 +68,8 @@ describe.skipIf(toolMissing !== null)(
       expect(running.output.match(/INFO: stopped/g)).toHaveLength(3);
       expect(running.output, "lines that hide what happens").not.toMatch(/state=|--data-dir/);
       expect(await make(running, "kill-leader")).toBe(
-        `no make run in ${running.folder}: start it in another terminal, or name its DIR`,
+        `no cluster is running in ${running.folder}: ` +
+          "start make run in another terminal, or set DIR",
       );
     });
 
@@ -91,7 +90,7 @@ describe.skipIf(toolMissing !== null)(
       process.kill(pid, "SIGSTOP");
       const said = await make(running, "remove-node", "NODE=n3");
       process.kill(pid, "SIGCONT");
-      expect(said).toBe("n3 is no member any more, and its data is removed");
+      expect(said).toBe("n3 was removed, and its data was deleted");
     });
 
     test("even kill -9 leaves no node behind", async () => {
@@ -106,7 +105,7 @@ describe.skipIf(toolMissing !== null)(
       const other = await MakeRun.start({ folder: running.folder });
       expect(await other.exited).toBe(2);
       expect(other.output).toContain("belongs to node n2, not to n1");
-      expect(other.output).toMatch(/make run: n\d could not start: see its last line/);
+      expect(other.output).toMatch(/make run: n\d could not start: see its last log line/);
       expect(other.nodes()).toEqual([]);
     });
   },
@@ -129,7 +128,7 @@ test.skipIf(toolMissing !== null)("what is no port is one clear line", async () 
   const { stderr } = await run("make", ["run", "CLIENT_PORT=abc"], { cwd: ROOT }).catch(
     (error: { stderr: string }) => error,
   );
-  expect(stderr).toContain("make run: CLIENT_PORT is the first of several ports, such as 6001");
+  expect(stderr).toContain("make run: CLIENT_PORT must be a port number such as 6001");
 });
 
 test.skipIf(toolMissing !== null)("a port taken by something else", async () => {

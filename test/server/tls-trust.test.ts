@@ -114,7 +114,7 @@ test("an intermediate authority is trusted without its root and its siblings", a
   const { ask } = await clientPortWith({ "trusted-ca-file": ours.pem + ofServers.pem });
   expect(await ask(ann)).toBe("ann");
   expect(await ask({ cert: ann.pem, key: ann.key })).toBe("ann");
-  expect(await ask(bob)).toContain("signed by another authority");
+  expect(await ask(bob)).toContain("signed by an untrusted CA");
   expect(await ask(web)).toContain("the client's certificate");
 });
 
@@ -148,7 +148,7 @@ test.each([
 test("a certificate can admit a client without making it a user", async () => {
   const { ask } = await clientPortWith({ "client-cert-users": "false" });
   expect(await ask(ann)).toBe("anonymous");
-  expect(await ask(bob)).toContain("signed by another authority");
+  expect(await ask(bob)).toContain("signed by an untrusted CA");
 });
 
 test("an authority without --client-cert-auth gets a warning", async () => {

@@ -208,7 +208,7 @@ export class SimServices {
           this.settles(() => reject(new PeerCallError(peer, text, { sent }))),
         );
       if (!network.isConnected(peer)) return events.after(1, fail("no connection", false));
-      events.after(timeoutMs, fail("no answer in time", true));
+      events.after(timeoutMs, fail("the request timed out", true));
       const answer = (reply: Reply) =>
         network.deliver(
           peer,

@@ -14,7 +14,7 @@ export async function* keysOfConsul(
 ): AsyncGenerator<Found> {
   const text = decodeText(await buffer(bytes), source);
   const entries = parseJson(text, source);
-  if (!Array.isArray(entries)) throw new InputError("this is not what consul kv export writes");
+  if (!Array.isArray(entries)) throw new InputError("the input is not a Consul KV export");
   const lines = linesOfEntries(text);
   for (const [at, entry] of (entries as readonly unknown[]).entries()) {
     // The HTTP API capitalizes the names, and has null for an empty value.

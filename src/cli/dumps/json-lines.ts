@@ -64,7 +64,7 @@ function located(place: string, found: FoundKey | string): Found {
 /** The key, or what is wrong with the entry. */
 function keyOf(entry: unknown): FoundKey | string {
   if (typeof entry !== "object" || entry === null || Array.isArray(entry)) {
-    return "this is no JSON object";
+    return "this is not a JSON object";
   }
   const json = entry as Fields;
   const unknown = Object.keys(json).find((name) => !FIELDS.has(name));
@@ -82,7 +82,7 @@ function keyOf(entry: unknown): FoundKey | string {
 
 /** The time to live in milliseconds, null for none, or what is wrong with it. */
 function ttlOf({ ttl = null, ttl_ms: ttlMs = null }: Fields): number | string | null {
-  if (ttl !== null && ttlMs !== null) return 'give either "ttl" or "ttl_ms"';
+  if (ttl !== null && ttlMs !== null) return 'specify either "ttl" or "ttl_ms"';
   if (ttlMs !== null) return timeIn(ttlMs, "ms") ?? '"ttl_ms" must be a number of milliseconds';
   return ttl === null ? null : (timeIn(ttl, "s") ?? '"ttl" must be a number of seconds');
 }
@@ -106,7 +106,7 @@ function keyOfLine(line: string): FoundKey | string {
 function flawOf(json: Fields, field: string, encodingField: string): string {
   const { [field]: text, [encodingField]: encoding = "utf8" } = json;
   if (typeof text !== "string" || text === "") {
-    return `"${field}" must be a text, or base64 with ${encodingField}`;
+    return `"${field}" must be a string, or base64 with ${encodingField}`;
   }
   if (encoding === "utf8") return `"${field}" has an unpaired surrogate, which UTF-8 cannot store`;
   if (encoding === "base64") return `"${field}" is not valid base64`;

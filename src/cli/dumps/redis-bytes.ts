@@ -45,7 +45,7 @@ export class RedisBytes {
   async number(): Promise<number> {
     const first = await this.byte();
     const length = await this.#numberAfter(first);
-    if (length === null) throw new MalformedError("a string is where a number should be");
+    if (length === null) throw new MalformedError("found a string where a number was expected");
     return length;
   }
 
@@ -80,7 +80,7 @@ export class RedisBytes {
     const pieces: Uint8Array[] = [this.#rest];
     for (let have = this.#rest.length; have < length; ) {
       const next = await this.#source.next();
-      if (next.done === true) throw new MalformedError("it ends too early");
+      if (next.done === true) throw new MalformedError("it is truncated");
       pieces.push(next.value);
       have += next.value.length;
     }

@@ -63,14 +63,14 @@ export async function* keysOfRedis(bytes: AsyncIterable<Uint8Array>): AsyncGener
     yield* keysIn(new RedisBytes(bytes));
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
-    throw new InputError(`this dump of Redis cannot be read: ${error.message}`);
+    throw new InputError(`cannot read the Redis dump: ${error.message}`);
   }
 }
 
 async function* keysIn(dump: RedisBytes): AsyncGenerator<Found> {
   const magic = await dump.take(9);
   const [, version] = /^(?:REDIS|VALKEY)(\d+)$/.exec(magic.toString("latin1")) ?? [];
-  if (version === undefined) throw new MalformedError("it is no RDB file");
+  if (version === undefined) throw new MalformedError("it is not an RDB file");
   let database = 0;
   let endsAt: number | null = null;
   for (;;) {

@@ -41,7 +41,7 @@ export async function readBackup(from: string, options: ReadOptions = {}): Promi
       throw new StartError(`cannot read ${file}: ${reason(cause)}`, { cause });
     }
     throw new StartError(
-      `${file} is damaged, or no whole backup (${cause.message}): nothing was made; ` +
+      `${file} is damaged or incomplete (${cause.message}): nothing was restored; ` +
         "take another backup",
       { cause },
     );
@@ -77,7 +77,7 @@ async function peek(stream: Readable): Promise<{ start: Buffer; pieces: AsyncIte
 
 async function open(from: string): Promise<Source> {
   if (from === "-" && !existsSync(from)) {
-    if (process.stdin.isTTY) throw new StartError("standard input is a terminal: name a file");
+    if (process.stdin.isTTY) throw new StartError("standard input is a terminal: specify a file");
     return { file: "standard input", bytes: process.stdin };
   }
   const isPlace = isS3(from) || statSync(from).isDirectory();
@@ -92,14 +92,14 @@ async function open(from: string): Promise<Source> {
   if (newest.at > Date.now() + CLOCKS_DIFFER_MS) {
     throw new StartError(
       `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
-        "newest: name the backup to restore",
+        "newest: specify the backup to restore",
     );
   }
   const clusters = Map.groupBy(stored, clusterOf);
   if (clusters.size > 1) {
     const names = [...clusters.values()].map((each) => newestOf(each)?.name);
     throw new StartError(
-      `${from} has backups of ${clusters.size} clusters: name one, such as the newest of each, ` +
+      `${from} has backups of ${clusters.size} clusters: specify one, such as the newest of each, ` +
         names.join(" or "),
     );
   }

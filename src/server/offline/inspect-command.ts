@@ -1,6 +1,8 @@
 /** `quorate inspect`: shows the content of a data directory, also while a node runs there. */
 import { type Command, Option } from "commander";
 import { EXIT } from "../../cli/exit.ts";
+import { outputOption } from "../../cli/global-options.ts";
+import type { OutputFlags } from "../../cli/output.ts";
 import { wholeNumber } from "../../cli/readers.ts";
 import { offline } from "./offline-command.ts";
 
@@ -8,13 +10,15 @@ import { offline } from "./offline-command.ts";
 const ENTRIES = 20;
 
 const NOTES = `
-It changes nothing, and a node may run there. The last entries may not be committed yet.
+It is read-only, and safe while the node runs. The last entries may not be committed yet.
 
 Examples:
   quorate inspect n1
   quorate inspect n1 --from 1 | grep '"key":"app/port"'
 
-Exit codes: 0 no damage; 1 a file is damaged; 2 wrong usage; 3 it cannot be read.`;
+Exit codes: 0 no damage; 1 a file is damaged; 2 usage error; 3 the directory cannot be read.`;
+
+type Flags = OutputFlags & { readonly from?: number; readonly to?: number };
 
 export function addInspectCommand(program: Command): void {
   const entry = (flag: string, text: string) => {
@@ -22,13 +26,14 @@ export function addInspectCommand(program: Command): void {
   };
   program
     .command("inspect")
-    .description("Show what a data directory holds: the node, the members, snapshots and the log.")
+    .description("Show the node, members, snapshots and log in a data directory.")
     .argument("<data-dir>")
     .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES})`))
     .addOption(entry("--to", "the last entry to show"))
+    .addOption(outputOption())
     .addHelpText("after", NOTES)
-    .action((path: string, { from, to }: { readonly from?: number; readonly to?: number }) => {
-      return offline(async (output) => {
+    .action((path: string, { from, to, ...flags }: Flags) => {
+      return offline(flags, async (output) => {
         // Imported here, as the other commands start faster without it.
         const { inspect, show } = await import("./inspect.ts");
         const found = inspect(path);

@@ -60,7 +60,7 @@ export function inspect(path: string): Inspected {
 
 function checkIsDirectory(path: string): void {
   const stats = statSync(path, { throwIfNoEntry: false });
-  if (stats === undefined) throw new StorageError(`there is no ${path}`);
+  if (stats === undefined) throw new StorageError(`${path} does not exist`);
   if (!stats.isDirectory()) throw new StorageError(`${path} is a file, not a data directory`);
 }
 
@@ -91,11 +91,11 @@ function inspectDisk(disk: ReadableDisk, path: string): Inspected {
     problems.push(log.line);
   }
   for (const name of names) {
-    if (name.endsWith(".damaged")) problems.push(`${name} was damaged, and is not used any more`);
-    if (name === QUARANTINE_FILE) problems.push("the node is in quarantine: its state was wrong");
+    if (name.endsWith(".damaged")) problems.push(`${name} is damaged and no longer used`);
+    if (name === QUARANTINE_FILE) problems.push("the node is quarantined: its state diverged");
   }
   if (identity === null && problems.length === 0) {
-    throw new StorageError(`${path} holds no data of a node`);
+    throw new StorageError(`${path} is not a node's data directory`);
   }
   const last = log.entries.findLast(({ kind }) => kind === "config");
   const configuration =

@@ -1,15 +1,18 @@
 /** Runs the commands that read or write a data directory themselves, without a server. */
 import { CommandError, EXIT } from "../../cli/exit.ts";
-import { Output } from "../../cli/output.ts";
+import { Output, type OutputFlags } from "../../cli/output.ts";
 import { endWithoutOutput } from "../../cli/session.ts";
 import { StorageError } from "../../storage/storage-error.ts";
 import { StartError } from "../lifetime.ts";
 
 /** Does the work, which prints its result. Rejects with CommandError if it fails. */
-export async function offline(work: (output: Output) => Promise<void>): Promise<void> {
+export async function offline(
+  flags: OutputFlags,
+  work: (output: Output) => Promise<void>,
+): Promise<void> {
   process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
   try {
-    await work(new Output(process.stdout));
+    await work(new Output(process.stdout, flags.output));
   } catch (error) {
     if (!(error instanceof StartError || error instanceof StorageError)) throw error;
     throw new CommandError(error.message, EXIT.failed);

@@ -1,15 +1,17 @@
 /** `quorate recover`: the last resort, if a majority of the nodes is lost permanently. */
 import type { Command } from "commander";
 import { CommandError, EXIT } from "../../cli/exit.ts";
+import { outputOption } from "../../cli/global-options.ts";
+import type { OutputFlags } from "../../cli/output.ts";
 import { wholeNumber } from "../../cli/readers.ts";
 import { addSettings, type Config, resolveOfflineConfig } from "../config.ts";
 import { offline } from "./offline-command.ts";
 import type { RecoverOptions } from "./recover.ts";
 
 const NOTES = `
-Only where a majority of the nodes will never come back: else start the nodes that are missing.
-Choose the survivor that has got furthest (committed and last, in quorate status or in the last
-lines of its log), and leave all others stopped permanently: their data belongs to the old cluster.
+Use this only if a majority of the nodes is lost permanently; otherwise restart the missing nodes.
+Choose the most up-to-date survivor (see committed in quorate status, or the last entry in quorate
+inspect), and never start the others again: their data belongs to the old cluster.
 
 If every node exits with "cannot apply entry N", copy the data directory of one of them, and run
 this command on it with --before-entry N.
@@ -19,22 +21,19 @@ Examples:
   quorate recover --name n1 --data-dir n1 --before-entry 1042 --i-accept-data-loss`;
 
 const REFUSED =
-  "a recovery loses every write that a majority had acknowledged and this node did not get; it " +
-  "is for when a majority is lost permanently. If so, add --i-accept-data-loss";
+  "recovery loses every acknowledged write that this node did not receive. If a majority of " +
+  "the nodes is lost permanently, add --i-accept-data-loss";
 
-type Flags = RecoverOptions & { readonly iAcceptDataLoss?: true };
+type Flags = RecoverOptions & OutputFlags & { readonly iAcceptDataLoss?: true };
 
 export function addRecoverCommand(program: Command): void {
   const command = program
     .command("recover")
-    .description("Make a cluster of one out of a survivor, where a majority is lost permanently.");
+    .description("Turn a surviving node into a single-node cluster after quorum is lost.");
   addSettings(command, ["name", "data-dir"])
-    .option("--i-accept-data-loss", "acknowledged writes that this node did not get are lost")
-    .option(
-      "--before-entry <index>",
-      "drop this entry of the log and all later ones",
-      wholeNumber(1),
-    )
+    .option("--i-accept-data-loss", "accept the loss of writes that this node did not receive")
+    .option("--before-entry <index>", "discard this log entry and all later ones", wholeNumber(1))
+    .addOption(outputOption())
     .addHelpText("after", NOTES)
     .action(({ iAcceptDataLoss, ...options }: Flags, self: Command) => {
       const config = resolveOfflineConfig(self);
@@ -43,8 +42,8 @@ export function addRecoverCommand(program: Command): void {
     });
 }
 
-function recoverAndPrint(config: Config, { beforeEntry }: RecoverOptions): Promise<void> {
-  return offline(async (output) => {
+function recoverAndPrint(config: Config, { beforeEntry, ...flags }: Flags): Promise<void> {
+  return offline(flags, async (output) => {
     // Imported here, as the other commands start faster without it.
     const { recover } = await import("./recover.ts");
     const { name, dataDir } = config;
@@ -52,16 +51,18 @@ function recoverAndPrint(config: Config, { beforeEntry }: RecoverOptions): Promi
     const until = beforeEntry === undefined ? "" : ` before entry ${beforeEntry}`;
     const found = { last_index: lastIndex, last_term: lastTerm, was_in_doubt: wasRecovering };
     output.say(
-      `${dataDir} holds a cluster of one, which has all that ${name} had${until}.\n` +
+      `${dataDir} is now a single-node cluster with the data of ${name}${until}.\n` +
         `Start it without --initial-cluster, with:\n` +
         `  quorate serve --name ${name} --data-dir ${dataDir} …`,
       { name, data_dir: dataDir, cluster, ...found },
     );
-    const note = wasRecovering ? " This node was in doubt: it may lack what it once had, too." : "";
+    const note = wasRecovering
+      ? " This node was recovering, so it may also lack earlier writes."
+      : "";
     process.stderr.write(
-      `quorate: LOST: whatever was acknowledged after entry ${lastIndex} of term ${lastTerm}.` +
-        `${note} What was in the log up to there counts now, acknowledged or not. Never start ` +
-        `the other nodes of the old cluster again: new ones can --join, with new directories\n`,
+      `quorate: LOST: all writes acknowledged after entry ${lastIndex} of term ${lastTerm}.` +
+        `${note} All entries up to it are now committed, acknowledged or not. Never start ` +
+        `the other nodes of the old cluster again: add nodes with --join and empty directories\n`,
     );
   });
 }

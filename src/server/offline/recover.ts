@@ -52,7 +52,7 @@ export async function recover(
   { beforeEntry }: RecoverOptions = {},
 ): Promise<Recovered> {
   const { dataDir } = config;
-  if (!existsSync(dataDir)) throw new StorageError(`there is no ${dataDir}: ${NAME_A_SURVIVOR}`);
+  if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${NAME_A_SURVIVOR}`);
   return withDisk(dataDir, async (disk) => {
     const survivor = survivorIn(disk, config);
     const wasRecovering = survivor.since === null;
@@ -93,7 +93,7 @@ function before(saved: Saved, index: number): Saved {
   const covered = snapshot?.index ?? base.index;
   if (index <= covered) {
     throw new StorageError(
-      `entry ${index} is already part of the snapshot that ends with entry ${covered}: name a ` +
+      `entry ${index} is already part of the snapshot that ends with entry ${covered}: use a ` +
         "later entry, use another node, or restore a backup",
     );
   }
@@ -151,21 +151,21 @@ function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved
   return last?.epoch === first?.epoch ? last : first;
 }
 
-const NAME_A_SURVIVOR = "name the --data-dir of a node that has survived";
+const NAME_A_SURVIVOR = "use the --data-dir of a surviving node";
 
 function survivorIn(disk: Disk, config: Owner & Pick<Config, "dataDir">): NodeIdentity {
   const { dataDir } = config;
   const found = readIdentity(disk);
   const hasLog = disk.list().some((file) => segmentSequence(file) !== null);
   if (found === null || !found.joined || !hasLog) {
-    throw new StorageError(`${dataDir} holds no data of a node: ${NAME_A_SURVIVOR}`);
+    throw new StorageError(`${dataDir} is not a node's data directory: ${NAME_A_SURVIVOR}`);
   }
   if (!isOwner(found, config)) {
-    throw new StorageError(`${dataDir} belongs to node ${found.id}: say --name ${found.id}`);
+    throw new StorageError(`${dataDir} belongs to node ${found.id}: use --name ${found.id}`);
   }
   if (disk.list().includes(QUARANTINE_FILE)) {
     throw new StorageError(
-      `${dataDir} is in quarantine, as its state is wrong: use another node's`,
+      `${dataDir} is quarantined because its state diverged: use another node`,
     );
   }
   return found;
@@ -186,7 +186,7 @@ function withoutForged(saved: Saved, dataDir: string): Saved {
   const term = asTerm(Math.max(FORGED, base.term));
   const time = Math.max(FORGED, snapshot?.time ?? 0) as ClusterTime;
   if (Math.max(term, time) === Number.MAX_SAFE_INTEGER) {
-    throw new StorageError(`no term or time can follow those in ${dataDir}: restore a backup`);
+    throw new StorageError(`the term or clock in ${dataDir} is at its limit: restore a backup`);
   }
   const lowered = entries.map((entry) =>
     entry.term > term || entry.time > time

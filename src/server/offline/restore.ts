@@ -124,6 +124,6 @@ function checkIsEmpty(disk: Disk, dataDir: string): void {
   const [first] = disk.list();
   if (first === undefined) return;
   throw new StorageError(
-    `${dataDir} is not empty (it holds ${first}): choose a new --data-dir, or move that away`,
+    `${dataDir} is not empty (it contains ${first}): use a new --data-dir, or move it away`,
   );
 }

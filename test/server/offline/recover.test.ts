@@ -128,7 +128,7 @@ test("of a node in doubt ends the doubt, and says that there was one", async () 
 test("is refused where it would be of no use or of harm, and then changes nothing", async () => {
   const before = filesIn(dataDir);
   await expect(recovered({ name: "n1" as NodeId })).rejects.toThrow(
-    /belongs to node n2: say --name n2/,
+    /belongs to node n2: use --name n2/,
   );
   const nowhere = join(dataDir, "nowhere");
   await expect(recovered({ dataDir: nowhere })).rejects.toThrow(/there is no .*nowhere: name the/);
@@ -137,14 +137,14 @@ test("is refused where it would be of no use or of harm, and then changes nothin
     await expect(recovered()).rejects.toThrow(/is in use by process \d+/);
   });
   writeFileSync(join(dataDir, QUARANTINE_FILE), "");
-  await expect(recovered()).rejects.toThrow(/is in quarantine, as its state is wrong/);
+  await expect(recovered()).rejects.toThrow(/is quarantined because its state diverged/);
   rmSync(join(dataDir, QUARANTINE_FILE));
   expect(filesIn(dataDir)).toEqual(before);
   const [snapshot = ""] = Object.keys(before).filter((file) => file.endsWith(".snap"));
   writeFileSync(join(dataDir, snapshot), "damaged");
   await expect(recovered()).rejects.toThrow(/\.snap is damaged/);
   rmSync(join(dataDir, "wal-0000000000000001.log"));
-  await expect(recovered()).rejects.toThrow(/holds no data of a node/);
+  await expect(recovered()).rejects.toThrow(/is not a node's data directory/);
   await expect(recovered()).rejects.toThrow(StorageError);
 });
 

@@ -1,0 +1,68 @@
+/** The options that client commands share. They are accepted before the command, too. */
+import { type Command, InvalidArgumentError, Option } from "commander";
+import { userOption } from "./identity.ts";
+import { FORMATS } from "./output.ts";
+import { endpointsOption, timeoutOption } from "./readers.ts";
+import { tlsOptions } from "./tls-flags.ts";
+
+/** Groups that run one of their commands if none is named. */
+const HAS_DEFAULT: ReadonlySet<string> = new Set(["leader"]);
+
+export function outputOption(about = "table at a terminal, json otherwise"): Option {
+  return new Option("-o, --output <format>", `output format; by default ${about}`).choices(FORMATS);
+}
+
+/** Each of them takes a value. */
+export function globalOptions(output = outputOption()): readonly Option[] {
+  return [endpointsOption(), userOption(), ...tlsOptions(), timeoutOption(), output];
+}
+
+/** The section of the program's help that lists them. */
+export function globalOptionsHelp(program: Command): string {
+  const help = program.createHelp();
+  help.prepareContext({});
+  const options = globalOptions();
+  const width = Math.max(...options.map(({ flags }) => flags.length));
+  const lines = options.map((option) => {
+    return help.formatItem(option.flags, width, help.optionDescription(option), help);
+  });
+  return `\nOptions of client commands, before or after the command:\n${lines.join("\n")}`;
+}
+
+export function subcommand(command: Command, word: string): Command | undefined {
+  return command.commands.find((inner) => inner.name() === word || inner.aliases().includes(word));
+}
+
+/**
+ * Moves global options that precede the command to just after it, where commander parses them. An
+ * option that is repeated after the command takes precedence. Throws InvalidArgumentError.
+ */
+export function withCommandFirst(program: Command, args: readonly string[]): string[] {
+  const options = globalOptions();
+  const [names, moved, rest]: [string[], string[], string[]] = [[], [], [...args]];
+  let command = program;
+  while (command.commands.length > 0 && rest[0] !== undefined) {
+    const [word] = rest;
+    const inner = subcommand(command, word);
+    if (inner !== undefined) {
+      command = inner;
+      names.push(...rest.splice(0, 1));
+      continue;
+    }
+    const option = options.find((each) => isSpelling(word, each));
+    if (option === undefined) break;
+    const count = word === option.long || word === option.short ? 2 : 1;
+    if (rest.length < count) {
+      throw new InvalidArgumentError(`option '${option.flags}' argument missing`);
+    }
+    moved.push(...rest.splice(0, count));
+  }
+  // Without a command to run, they would hide the help, or the error about an unknown command.
+  const isComplete = command.commands.length === 0 || HAS_DEFAULT.has(command.name());
+  return [...names, ...(isComplete ? moved : []), ...rest];
+}
+
+/** `--endpoints`, `--endpoints=x`, `-e` or `-ex`. */
+function isSpelling(word: string, { long, short }: Option): boolean {
+  return word.split("=")[0] === long || (short !== undefined && word.startsWith(short));
+}

@@ -1,0 +1,50 @@
+/** Runs the command line in the test's own process, which takes milliseconds. */
+import { PassThrough, Readable } from "node:stream";
+import { runCommandLine } from "../../src/server/program.ts";
+import type { Given, Result } from "./run.ts";
+
+let previous: Promise<unknown> = Promise.resolve();
+
+/**
+ * As `quorate` of run.ts, one command at a time. It is not for commands that serve, wait for
+ * signals or other commands, read a password, or run a program.
+ */
+export function inProcess(args: readonly string[], given: Given = {}): Promise<Result> {
+  const result = previous.then(() => run(args, given));
+  previous = result.catch(() => {});
+  return result;
+}
+
+async function run(args: readonly string[], given: Given): Promise<Result> {
+  const printed = { stdout: "", stderr: "" };
+  const sink = (name: keyof typeof printed, isTTY = false) => {
+    const write = (part: string | Uint8Array, done?: () => void) => {
+      printed[name] += Buffer.from(part).toString();
+      done?.();
+      return true;
+    };
+    return Object.assign(new PassThrough(), { write, isTTY });
+  };
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("QUORATE_"));
+  const replaced = {
+    argv: [process.execPath, "quorate", ...args],
+    env: { ...Object.fromEntries(inherited), ...given.env },
+    stdin: Readable.from([Buffer.from(given.input ?? "")]),
+    stdout: sink("stdout", given.terminal),
+    stderr: sink("stderr"),
+  };
+  const originals = Object.entries(replaced).map(([name, value]) => {
+    const original = Object.getOwnPropertyDescriptor(process, name);
+    Object.defineProperty(process, name, { value, configurable: true });
+    return [name, original];
+  });
+  const { exitCode } = process;
+  process.exitCode = 0;
+  try {
+    await runCommandLine();
+    return { code: Number(process.exitCode), ...printed };
+  } finally {
+    process.exitCode = exitCode;
+    Object.defineProperties(process, Object.fromEntries(originals));
+  }
+}
