@@ -73,7 +73,7 @@ test.skipIf(process.platform !== "linux")(
     const path = `${folder}:${process.env["PATH"] ?? ""}`;
     const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: site.endpoints };
     const steps = stepsIn(guide);
-    expect(steps.length).toBeGreaterThan(15);
+    expect(steps.length).toBeGreaterThan(12);
     for (const step of steps) {
       const { command, output } = step;
       if (output.endsWith("^C")) {

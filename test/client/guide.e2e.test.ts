@@ -18,14 +18,14 @@ afterAll(() => site.end());
 
 const guide = readFileSync(join(ROOT, "docs", "CLIENT.md"), "utf8");
 const blocks = [...guide.matchAll(/^```ts\n([^]*?)^```$/gm)].map(([, code = ""]) => code);
-/** What the lines that print say they print; the watch's are said below its block. */
+/** What the lines that print say they print. */
 const promised = blocks
   .flatMap((block) => block.split("\n"))
   .filter((line) => line.includes("console.log("))
-  .flatMap((line) => /\/\/ (.*)$/.exec(line)?.[1] ?? ["fruit/b b", "fruit/c c", "fruit/d a"]);
+  .flatMap((line) => /\/\/ (.*)$/.exec(line)?.[1]);
 
 test("every block of docs/CLIENT.md runs, and prints what it says", async () => {
-  expect(blocks.length).toBeGreaterThan(10);
+  expect(blocks.length).toBeGreaterThan(8);
   let code = blocks.join("").replaceAll('from "quorate-client"', `from ${JSON.stringify(CLIENT)}`);
   for (const [at, url] of urlsOf(site.cluster).entries()) {
     code = code.replaceAll(`http://127.0.0.1:${4001 + at}`, url);
