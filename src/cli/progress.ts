@@ -16,14 +16,19 @@ export class Progress {
   /** Replaces the line, unless it is very new. */
   show(text: string): void {
     const now = performance.now();
-    if (!this.#output.isTerminal || now - this.#shownAt < PAUSE_MS) return;
+    if (!this.#isShown || now - this.#shownAt < PAUSE_MS) return;
     this.#shownAt = now;
     this.#write(`${CLEAR_LINE}${text}`);
   }
 
   /** Removes the line. */
   end(): void {
-    if (this.#output.isTerminal) this.#write(CLEAR_LINE);
+    if (this.#isShown) this.#write(CLEAR_LINE);
+  }
+
+  /** Formats for programs stay free of it, also at a terminal. */
+  get #isShown(): boolean {
+    return this.#output.isTerminal && this.#output.format === "table";
   }
 
   #write(text: string): void {

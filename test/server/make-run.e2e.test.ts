@@ -48,7 +48,7 @@ describe.skipIf(toolMissing !== null)(
     test("a taken port is one clear line, and nothing stays behind", async () => {
       const second = await MakeRun.start({ clientPort: running.clientPort });
       expect(await second.exited).toBe(2);
-      const port = `port ${running.clientPort} is taken: end what listens there`;
+      const port = `port ${running.clientPort} is in use: stop its process`;
       expect(second.output).toContain(`make run: ${port}`);
       expect(second.nodes()).toEqual([]);
     });
@@ -79,7 +79,7 @@ describe.skipIf(toolMissing !== null)(
     });
 
     test("remove-node asks another node where one does not answer", async () => {
-      expect(await make(running, "add-node")).toMatch(/^n4 joins at /);
+      expect(await make(running, "add-node")).toMatch(/^n4 is joining at /);
       const members = `http://127.0.0.1:${running.clientPort + 1}/v1/cluster/members/n4`;
       await until(
         "n4 votes",
@@ -138,6 +138,6 @@ test.skipIf(toolMissing !== null)("a port taken by something else", async () => 
   const clientPort = typeof address === "object" && address !== null ? address.port : 0;
   const running = await MakeRun.start({ clientPort });
   expect(await running.exited).toBe(2);
-  expect(running.output).toContain(`make run: port ${clientPort} is taken`);
+  expect(running.output).toContain(`make run: port ${clientPort} is in use`);
   taken.close();
 });

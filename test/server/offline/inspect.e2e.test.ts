@@ -89,7 +89,7 @@ test("what is damaged is named, and the rest is shown", async () => {
 });
 
 test.each<[string, (folder: string) => void, RegExp]>([
-  ["is not there", (folder) => rmSync(folder, { recursive: true }), /there is no \S+$/],
+  ["is not there", (folder) => rmSync(folder, { recursive: true }), /\S+ does not exist$/],
   ["is empty", emptied, /\S+ is not a node's data directory$/],
   ["is a file", fileInstead, /\S+ is a file, not a data directory$/],
   ["is of a newer version", ofNewerVersion, /"mood" is from a newer version of Quorate: upgrade/],

@@ -131,7 +131,7 @@ test("is refused where it would be of no use or of harm, and then changes nothin
     /belongs to node n2: use --name n2/,
   );
   const nowhere = join(dataDir, "nowhere");
-  await expect(recovered({ dataDir: nowhere })).rejects.toThrow(/there is no .*nowhere: name the/);
+  await expect(recovered({ dataDir: nowhere })).rejects.toThrow(/nowhere does not exist: use the/);
   expect(existsSync(nowhere)).toBe(false);
   await withDisk(dataDir, async () => {
     await expect(recovered()).rejects.toThrow(/is in use by process \d+/);

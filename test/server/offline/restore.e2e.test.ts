@@ -240,7 +240,7 @@ test("a directory that is not empty is left alone", async () => {
   await restore(backup.file, config);
   const before = filesIn(config.dataDir);
   await expect(restore(backup.file, config)).rejects.toThrow(
-    /is not empty \(it holds identity.json\)/,
+    /is not empty \(it contains identity.json\)/,
   );
   expect(filesIn(config.dataDir)).toEqual(before);
   const foreign = configOf("n2");
