@@ -80,7 +80,7 @@ describe("lock", () => {
     await holder.printed("held");
     const { code, stdout, stderr } = await site.run(["lock", "l5", "--wait", "0s", "--", "pwd"]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
-    expect(stderr).toContain('the lock "l5" is held by another; wait longer with --wait');
+    expect(stderr).toContain('the lock "l5" is held by another owner; wait longer with --wait');
     // Whoever is interrupted while waiting leaves nothing behind.
     const waiter = site.start(["lock", "l5", "--", "pwd"]);
     await until("two want it", async () => (await countOf("l5")) === 2);

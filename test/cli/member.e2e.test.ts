@@ -28,7 +28,11 @@ test("list shows who is a member, and how far; add, promote, demote, move and re
   const [n1, n4] = documents(await site.call(["member", "list"]));
   expect(n1).toMatchObject({ name: "n1", role: "voter", leads: true, lag: 0, keeps_up: true });
   expect(n4).toMatchObject({ name: "n4", role: "learner", leads: false, peer_url: url });
-  const table = await site.call(["member", "list"], { terminal: true });
+  // The leader may still be writing its last entry.
+  const table = await until("n1 has no lag", async () => {
+    const result = await site.call(["member", "list"], { terminal: true });
+    return /^n1 +voter +yes +0 /m.test(result.stdout) && result;
+  });
   expect(rowsIn(table).get("NAME")).toMatch(
     /^NAME +ROLE +LEADS +LAG +LAST_CONTACT +PEER_URL +CLIENT_URL$/,
   );
