@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 /**
- * Answers each line that comes, with `error: …` where `answer` rejects. Throws where another process
+ * Answers each line, with `error: …` where `answer` rejects. Throws where another process
  * does so already for this folder.
  */
 export async function serveControl(

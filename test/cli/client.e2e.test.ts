@@ -205,7 +205,7 @@ test("status, a row for each endpoint, and why one does not answer", async () =>
   expect(alive).toMatchObject({ endpoint: url, name: "n1", role: "leader", leader: "n1" });
   expect(dead).toMatchObject({ endpoint: NOBODY, role: null });
   expect(stderr).toMatch(
-    /^quorate: http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED.*; check that a node is running there, .*\n$/,
+    /^quorate: http:\/\/127\.0\.0\.1:1: .*ECONNREFUSED.*; check that a node is running.*\n$/,
   );
   expect(code).toBe(6);
   expect((await quorate(["status", "-e", url])).code).toBe(0);

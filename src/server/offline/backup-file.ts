@@ -99,7 +99,7 @@ async function open(from: string): Promise<Source> {
   if (clusters.size > 1) {
     const names = [...clusters.values()].map((each) => newestOf(each)?.name);
     throw new StartError(
-      `${from} has backups of ${clusters.size} clusters: specify one, such as the newest of each, ` +
+      `${from} has backups of ${clusters.size} clusters: use one, such as the newest of each, ` +
         names.join(" or "),
     );
   }

@@ -221,7 +221,7 @@ test("of clusters that share a place, none is restored by chance", async () => {
   for (const name of [one, other]) copyFileSync(backup.file, join(place, name));
   const refused = restore(place, configOf("n1"));
   await expect(refused).rejects.toThrow(StartError);
-  await expect(refused).rejects.toThrow(`2 clusters: specify one, such as the newest of each`);
+  await expect(refused).rejects.toThrow(`2 clusters: use one, such as the newest of each`);
   const file = join(place, one);
   expect(await restore(file, configOf("n1"))).toMatchObject({ file, keys: 4 });
 });
