@@ -126,7 +126,6 @@ function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given
 
 function readSettings(given: (key: Key) => Given | null, mode: EtcdMode): Config {
   const values = Object.fromEntries(keys.map((key) => [key, valueOf(key, given(key))])) as Values;
-  checkDataDir(values.dataDir, given("dataDir")?.where ?? "--data-dir");
   const { heartbeatMs, electionMs, autoCompaction, historySeconds } = values;
   const usualMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
   const isReplaced = autoCompaction !== null && given("historySeconds") === null;
@@ -137,16 +136,6 @@ function readSettings(given: (key: Key) => Given | null, mode: EtcdMode): Config
     heartbeatMs: heartbeatMs || usualMs,
     historySeconds: isReplaced ? 0 : historySeconds,
   });
-}
-
-function checkDataDir(path: string, where: string): void {
-  try {
-    if (statSync(path).isDirectory()) return;
-  } catch (error) {
-    // Other errors are reported when the directory is opened.
-    if ((error as NodeJS.ErrnoException).code !== "ENOTDIR") return;
-  }
-  throw new ConfigError(`${where} must be a directory, but ${path} is a file or lies below one`);
 }
 
 function valueOf(key: Key, given: Given | null): unknown {

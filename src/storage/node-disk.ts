@@ -69,9 +69,10 @@ export async function openNodeDisk(options: NodeDiskOptions): Promise<NodeDisk> 
   try {
     makePrivate(path);
   } catch (error) {
-    throw new StorageError(`cannot use ${path} as data directory: ${reason(error)}`, {
-      cause: error,
-    });
+    const { code } = error as NodeJS.ErrnoException;
+    const isFile = code === "EEXIST" || code === "ENOTDIR";
+    const why = isFile ? "it is a file, or lies below one" : reason(error);
+    throw new StorageError(`cannot use ${path} as data directory: ${why}`, { cause: error });
   }
   const lock = await lockDirectory(path);
   return new NodeDisk({ ...options, path }, lock);

@@ -97,7 +97,7 @@ test("a data directory that cannot be made", async () => {
   const process = node.start({ "data-dir": join(file, "data") });
   expect(await process.exited).toEqual({ code: 1, signal: null });
   expect(process.messages("fatal")).toEqual([
-    expect.stringContaining(`cannot use ${join(file, "data")} as data directory`),
+    expect.stringContaining(`cannot use ${join(file, "data")} as data directory: it is a file`),
   ]);
 });
 

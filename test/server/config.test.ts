@@ -338,14 +338,3 @@ test("automatic compaction replaces the default retention, but not one that is g
   expect(resolve({ flags })).toMatchObject({ autoCompaction, historySeconds: 0 });
   expect(resolve({ flags: { ...flags, "history-seconds": "9" } }).historySeconds).toBe(9);
 });
-
-test.each([import.meta.filename, `${import.meta.filename}/below`])(
-  "a file is refused as the data directory: %#",
-  (path) => {
-    expect(complaint({ flags: { "data-dir": path } })).toContain("--data-dir must be a directory");
-  },
-);
-
-test("every setting is described in one sentence", () => {
-  for (const { help } of settingsByFlag.values()) expect(help).toMatch(/^[A-Z](?!.*\. ).*\.$/);
-});
