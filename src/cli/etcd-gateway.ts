@@ -34,6 +34,19 @@ export interface KeysPage {
   readonly more?: boolean;
 }
 
+export interface GatewayEvent {
+  /** Left out: a put. */
+  readonly type?: "DELETE";
+  readonly kv: GatewayKey;
+}
+
+export interface WatchMessage {
+  readonly header?: { readonly revision?: string };
+  readonly canceled?: boolean;
+  readonly compact_revision?: string;
+  readonly events?: readonly GatewayEvent[];
+}
+
 type Body = Readonly<Record<string, unknown>>;
 
 /** How often a request is sent, to one endpoint after the other. */
@@ -43,6 +56,7 @@ const PAUSE_MS = 250;
 export class EtcdGateway {
   readonly #endpoints: readonly Endpoint[];
   readonly #dispatcher: Agent;
+  #watches = 0;
 
   constructor(endpoints: readonly Endpoint[], { ca, cert, key }: TlsOptions) {
     this.#endpoints = endpoints;
@@ -68,9 +82,38 @@ export class EtcdGateway {
     throw new CommandError(`${urls}: /v3/${path} ${problem}`, EXIT.failed);
   }
 
-  #send(path: string, { body, attempt }: { body: Body; attempt: number }): Promise<Response> {
+  /** Whether any endpoint lets this client read the range. Each is tried once. */
+  async canRead(range: KeyRange, timeoutMs: number): Promise<boolean> {
+    const body = { ...range, limit: 1, keys_only: true };
+    const attempts = this.#endpoints.map(async (_, attempt) => {
+      const signal = AbortSignal.timeout(timeoutMs);
+      const response = await this.#send("kv/range", { body, attempt, signal });
+      return "header" in ((await response.json()) as object);
+    });
+    return (await Promise.allSettled(attempts)).some((one) => "value" in one && one.value);
+  }
+
+  /** The messages of one watch, until its connection closes or the signal fires. */
+  async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
+    const body = { create_request: create };
+    const response = await this.#send("watch", { body, attempt: this.#watches++, signal });
+    if (response.body === null) return;
+    let text = "";
+    for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
+      const lines = (text + chunk).split("\n");
+      text = lines.pop() ?? "";
+      for (const line of lines) {
+        if (line !== "") yield (JSON.parse(line) as { readonly result: WatchMessage }).result;
+      }
+    }
+  }
+
+  #send(
+    path: string,
+    { body, attempt, signal = null }: { body: Body; attempt: number; signal?: AbortSignal | null },
+  ): Promise<Response> {
     const { url, headers } = this.#endpoints[attempt % this.#endpoints.length] as Endpoint;
-    const options = { method: "POST", headers, dispatcher: this.#dispatcher };
+    const options = { method: "POST", headers, signal, dispatcher: this.#dispatcher };
     return fetch(`${url}/v3/${path}`, { ...options, body: JSON.stringify(body) });
   }
 }

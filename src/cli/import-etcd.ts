@@ -28,6 +28,8 @@ must have the role root. A snapshot of etcd is kept in a temporary file meanwhil
 Leases do not expire here while the import runs; afterwards their owners must renew them here.
 With --follow, changes are copied until Ctrl-C. Both sides are compared at the end. The command can
 be run again: it then copies what has changed, and deletes what etcd has deleted.
+If a snapshot cannot be imported (no role root, no HTTP/2), only keys and leases are copied, with a
+warning. With --delete-extra or a --from-* option, the command fails instead.
 
 Examples:
   quorate import etcd --from http://old:2379 --prefix /registry/ --follow
@@ -59,6 +61,7 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
   // Imported here, as the other commands start faster without it.
   const { importEtcd } = await import("./etcd-import/move.ts");
   const scheme = flags.fromCacert || flags.fromCert ? "https" : "http";
+  const exact = [flags.fromUser, flags.fromCacert, flags.fromCert, flags.deleteExtra];
   await importEtcd(session, {
     endpoints: flags.from.map((url) => endpointOf(withScheme(url, scheme, ETCD_PORT))),
     tls: sourceTls(flags, session.access),
@@ -67,6 +70,7 @@ async function run(session: Session, flags: ImportFlags): Promise<void> {
     prefix: flags.prefix,
     follows: flags.follow === true,
     deletesExtra: flags.deleteExtra === true,
+    mayCopyPlainly: exact.every((flag) => flag === undefined),
   });
 }
 

@@ -2,7 +2,7 @@
  * The configuration of a node. A flag comes before the environment variable, that before the file,
  * and that before the default.
  */
-import { existsSync, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
 import type { z } from "zod";
 import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts";

@@ -1,8 +1,11 @@
 /** `quorate import etcd`, from a node that has the same API as etcd. */
+import { once } from "node:events";
+import { createServer, request as httpRequest } from "node:http";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { bytes, type Clients, clientsOf, keysAt } from "../etcd-data/members.ts";
 import { call } from "../integration/client.ts";
 import { Cluster } from "../integration/cluster.ts";
+import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
 import { quorate, Running } from "./run.ts";
 
@@ -99,4 +102,33 @@ test("says in one line that nobody is there", async () => {
   );
   expect(code).toBe(3);
   expect(stderr).toMatch(/^quorate: http:\/\/127\.0\.0\.1:1: .+\n$/);
+});
+
+test("copies and follows keys without revisions through a proxy that has no HTTP/2", async () => {
+  await using proxy = createServer((request, response) => {
+    const options = { method: request.method, headers: { "content-type": "application/json" } };
+    const passed = httpRequest(`${from}${request.url}`, options, (reply) => {
+      reply.pipe(response.writeHead(reply.statusCode));
+    });
+    request.pipe(passed.on("error", () => response.destroy()));
+    response.on("close", () => passed.destroy());
+  }).listen((await freePorts(1))[0], "127.0.0.1");
+  await once(proxy, "listening");
+  const urls = `http://127.0.0.1:1,http://127.0.0.1:${proxy.address().port}`;
+  const flags = importing("--from", urls, "--prefix", "plain/", "--timeout", "1s");
+  await source.lease.leaseGrant({ TTL: 60n, ID: 88n });
+  await source.put("plain/a", "1", 88n);
+  expect((await quorate([...flags, "--delete-extra"])).code).toBe(3);
+  const running = new Running([...flags, "--follow"]);
+  await until("it follows", () => running.stderr.includes("following"));
+  await source.put("plain/b", "2");
+  await until("the change is copied", async () => (await read("plain/b")).value === "2");
+  running.signal("SIGINT");
+  const { code, stdout, stderr } = await running.ended;
+  expect({ code, stderr }).toEqual({
+    code: 0,
+    stderr: expect.stringContaining("without revisions"),
+  });
+  expect(stdout).toContain('{"compared":2,"differing":0}');
+  expect(await read("plain/a")).toMatchObject({ value: "1", lease: 88 });
 });

@@ -39,7 +39,8 @@ test("users, roles and tokens say who may do what", async () => {
   expect(await site.run(["txn"], { ...ann, input: txn })).toMatchObject({ code: 0, stderr: "" });
   const from = site.endpoints.replace("//", "//ann:second@");
   const copied = await site.run(["import", "etcd", "--from", from, "--prefix", "app/"], ann);
-  expect(copied).toMatchObject({ code: 0, stderr: "" });
+  expect(copied).toMatchObject({ code: 0, stderr: expect.stringContaining("without revisions") });
+  expect(copied.stdout).toContain('{"compared":2,"differing":0}');
   const denied = await site.run(["put", "other", "1"], ann);
   expect(denied.stderr).toMatch(/^quorate: PERMISSION_DENIED: ann does not have permission/);
   expect((await site.run(["user", "list"], ann)).stderr).toContain("PERMISSION_DENIED");

@@ -21,9 +21,11 @@ import { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import type { Session } from "../session.ts";
 import { counted, size } from "../units.ts";
+import { AccessError } from "./access-error.ts";
 import { Batches, VALUE_BYTES_MAX } from "./batches.ts";
 import { type Comparison, compare } from "./compare.ts";
 import { HeldLeases, RENEW_MS } from "./leases.ts";
+import { canCopyPlainly, copyPlainly } from "./plain-copy.ts";
 import { planOf } from "./plan.ts";
 import { CompactedError, Source, type SourceOptions } from "./source.ts";
 import { Target } from "./target.ts";
@@ -34,6 +36,8 @@ export interface MoveOptions extends Omit<SourceOptions, "warn"> {
   readonly follows: boolean;
   /** Whether keys that did not come from etcd may be deleted. */
   readonly deletesExtra: boolean;
+  /** Whether keys may be copied without their revisions, if no snapshot can be imported. */
+  readonly mayCopyPlainly: boolean;
 }
 
 /** Once both sides have responded, an outage may last so long. While following, any time. */
@@ -49,6 +53,11 @@ export async function importEtcd(session: Session, options: MoveOptions): Promis
     await interruptible((signal) => move.start(signal));
     await move.finish();
   } catch (error) {
+    if (error instanceof AccessError && options.mayCopyPlainly && !move.hasWritten) {
+      if (!(await canCopyPlainly(session, options))) throw error;
+      session.warn(`copying keys and leases only, without revisions and users: ${error.message}`);
+      return await interruptible((signal) => copyPlainly(session, options, signal));
+    }
     if (!(error instanceof UnsupportedError || error instanceof MalformedError)) throw error;
     const what = error instanceof MalformedError ? "its snapshot is damaged: " : "";
     throw new CommandError(`cannot import from etcd: ${what}${error.message}`, EXIT.failed);
@@ -90,6 +99,11 @@ class Move {
     this.#target = new Target(access);
     this.#leases = new HeldLeases(this.#source, this.#target);
     this.#batches = new Batches(this.#target, this.#leases);
+  }
+
+  /** The first write copies the users. */
+  get hasWritten(): boolean {
+    return this.#auth !== null;
   }
 
   /** Copies, and then follows until the signal fires, if that is wanted. */
@@ -216,8 +230,8 @@ class Move {
       const file = await this.#source.snapshot(show("received"), signal).catch(noTemporaryFile);
       try {
         if (!isBolt(file.read(0, Math.min(file.size, Meta.end)))) {
-          throw new UnsupportedError(
-            "it sends no snapshot of etcd. For an earlier Quorate, use quorate backup",
+          throw new AccessError(
+            "the source sends no etcd snapshot; to move all of Quorate 0.1, use quorate backup",
           );
         }
         const options = { isWanted: this.#isWanted, valueBytesMax: VALUE_BYTES_MAX };

@@ -14,6 +14,7 @@ import type { TlsOptions } from "../../client/tls-options.ts";
 import { type OpenFile, spool } from "../../etcd-data/files.ts";
 import { Auth, KV, Maintenance, Watch, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
 import { CommandError, EXIT } from "../exit.ts";
+import { AccessError } from "./access-error.ts";
 
 export interface SourceOptions {
   readonly endpoints: readonly Endpoint[];
@@ -161,7 +162,7 @@ export class Source {
       if (now - startedAt > 2 * this.#options.timeoutMs) [attempt, failingSince] = [0, now];
       if (attempt < this.#connections.length) continue;
       const text = [...problems].map(([url, problem]) => `${url}: ${problem}`).join("; ");
-      if (now - failingSince >= this.patienceMs) throw new CommandError(text, EXIT.failed);
+      if (now - failingSince >= this.patienceMs) throw new AccessError(text);
       if (!hasWarned && now - failingSince > this.#options.timeoutMs) {
         this.#options.warn(`etcd cannot be reached, and is tried again: ${text}`);
         hasWarned = true;
@@ -203,7 +204,7 @@ export class Source {
     const isAboutUser = needsToken || /permission denied|authentication failed/.test(rawMessage);
     const advice = isAboutUser ? "; give --from-user, a user of etcd with the role root" : "";
     if (isAboutUser || (FINAL.has(code) && cause === undefined)) {
-      throw new CommandError(`${url}: ${rawMessage}${advice}`, EXIT.failed);
+      throw new AccessError(`${url}: ${rawMessage}${advice}`);
     }
     const isTls = /certificate|ssl|tls/i.test(rawMessage);
     const hint = isTls ? " (see --from-cacert, --from-cert and --from-key)" : "";

@@ -10,7 +10,7 @@ import { Users } from "../../client/users.ts";
 import type { Key } from "../../kv/key.ts";
 import type { KeyValue } from "../../kv/version.ts";
 import { EtcdGateway } from "../etcd-gateway.ts";
-import { CommandError, EXIT } from "../exit.ts";
+import { AccessError } from "./access-error.ts";
 
 /** A large batch on a busy cluster takes longer than a usual write. */
 const WRITE_TIMEOUT_MIN_MS = 30_000;
@@ -47,8 +47,12 @@ export class Target {
     try {
       await this.import({});
     } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== "ROUTE_NOT_FOUND") throw error;
-      throw new CommandError("the cluster is too old for this import: upgrade it", EXIT.failed);
+      if (!(error instanceof QuorateError)) throw error;
+      if (error.code === "PERMISSION_DENIED") {
+        throw new AccessError("PERMISSION_DENIED: the user of this cluster needs the role root");
+      }
+      if (error.code !== "ROUTE_NOT_FOUND") throw error;
+      throw new AccessError("the cluster is too old for this import: upgrade it");
     }
   }
 

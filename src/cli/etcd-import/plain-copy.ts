@@ -1,0 +1,193 @@
+/**
+ * Copies keys, values and leases with ordinary requests to the JSON gateways of both sides. This is
+ * for imports that cannot take a snapshot: by a user without the role root, through a proxy without
+ * HTTP/2, or from Quorate 0.1. Revisions, versions and users are not copied.
+ */
+import { Buffer } from "node:buffer";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Endpoint, endpointOf } from "../../client/endpoint.ts";
+import {
+  EtcdGateway,
+  type GatewayEvent,
+  type GatewayKey,
+  type KeyRange,
+  type KeysPage,
+  rangeOf,
+  type WatchMessage,
+} from "../etcd-gateway.ts";
+import { CommandError, EXIT } from "../exit.ts";
+import type { Session } from "../session.ts";
+
+/** Keys of one response, and of one transaction. */
+const PAGE = 10_000;
+const KEYS_PER_TXN = 100;
+const RECONNECT_MS = 500;
+/** Bytes of one transaction, as base64: servers take 1.5 MiB. */
+const TXN_CHARS_MAX = 1_000_000;
+
+export interface PlainOptions {
+  readonly endpoints: readonly Endpoint[];
+  readonly prefix: string;
+  readonly follows: boolean;
+}
+
+interface Sides {
+  readonly from: EtcdGateway;
+  readonly to: EtcdGateway;
+  readonly range: KeyRange;
+}
+
+/** Whether both gateways let this client read the prefix. */
+export async function canCopyPlainly(session: Session, options: PlainOptions): Promise<boolean> {
+  const { from, to, range } = sidesOf(session, options);
+  const { timeoutMs } = session.access;
+  return (await from.canRead(range, timeoutMs)) && (await to.canRead(range, timeoutMs));
+}
+
+/** Rejects with CommandError. */
+export async function copyPlainly(
+  session: Session,
+  options: PlainOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const sides = sidesOf(session, options);
+  const revision = await copyKeys(sides, session);
+  signal.throwIfAborted();
+  if (options.follows) {
+    session.warn(`following from revision ${revision}; Ctrl-C stops and compares both sides`);
+    await follow(sides, revision, signal);
+  }
+  return compare(sides, session);
+}
+
+function sidesOf({ access }: Session, { endpoints, prefix }: PlainOptions): Sides {
+  const own = access.endpoints.map((url) => endpointOf(url, access));
+  const [from, to] = [new EtcdGateway(endpoints, access), new EtcdGateway(own, access)];
+  return { from, to, range: rangeOf(prefix) };
+}
+
+/** Copies the keys as they are at one revision, which it returns. */
+async function copyKeys({ from, to, range }: Sides, { output, warn }: Session): Promise<number> {
+  const order = { sort_order: "ASCEND", sort_target: "MOD", limit: PAGE };
+  let revision = 0;
+  let copied = 0;
+  for (let next = 0; ; ) {
+    const at = revision === 0 ? {} : { revision };
+    const page = await from.call<KeysPage>("kv/range", {
+      ...range,
+      ...order,
+      ...at,
+      min_mod_revision: next,
+    });
+    revision ||= Number(page.header.revision);
+    // One revision may have several keys, so the last one of a page comes again.
+    const { kvs = [] } = page;
+    await put(to, from, kvs);
+    copied += kvs.length;
+    if (page.more !== true) break;
+    const last = Number(kvs.at(-1)?.mod_revision);
+    next = last === next ? last + 1 : last;
+    warn(`${copied} keys copied`);
+  }
+  output.say(`copied ${copied} keys of revision ${revision}`, { copied, revision });
+  return revision;
+}
+
+/** Puts the keys in their order, in transactions. Their leases are granted first. */
+async function put(to: EtcdGateway, from: EtcdGateway, kvs: readonly GatewayKey[]): Promise<void> {
+  let success: unknown[] = [];
+  let chars = 0;
+  const send = async () => {
+    if (success.length > 0) await to.call("kv/txn", { success });
+    success = [];
+    chars = 0;
+  };
+  const granted = new Set<string>();
+  for (const { key, value = "", lease } of kvs) {
+    if (lease !== undefined && !granted.has(lease)) {
+      granted.add(lease);
+      await grant(to, from, lease);
+    }
+    const size = key.length + value.length;
+    if (success.length === KEYS_PER_TXN || chars + size > TXN_CHARS_MAX) await send();
+    success.push({ request_put: { key, value, ...(lease !== undefined && { lease }) } });
+    chars += size;
+  }
+  await send();
+}
+
+/** Grants a lease of the same id and length, unless there is one. */
+async function grant(to: EtcdGateway, from: EtcdGateway, id: string): Promise<void> {
+  const left = await to.call<{ readonly TTL?: string }>("lease/timetolive", { ID: id });
+  if (Number(left.TTL ?? 0) > 0) return;
+  const old = await from.call<{ readonly grantedTTL?: string }>("lease/timetolive", { ID: id });
+  await to.call("lease/grant", { ID: id, TTL: old.grantedTTL ?? "60" });
+}
+
+/** Copies changes after this revision, until the signal is aborted. */
+async function follow(sides: Sides, revision: number, signal: AbortSignal): Promise<void> {
+  const { from, range } = sides;
+  for (let next = revision + 1; !signal.aborted; ) {
+    try {
+      for await (const message of from.watch({ ...range, start_revision: next }, signal)) {
+        next = await copyEvents(sides, message, next);
+      }
+    } catch (error) {
+      if (error instanceof CommandError) throw error;
+      // The connection is lost, or the signal has closed it.
+      if (!signal.aborted) await sleep(RECONNECT_MS);
+    }
+  }
+}
+
+/** Returns the revision that comes next. */
+async function copyEvents(
+  { from, to }: Sides,
+  message: WatchMessage,
+  next: number,
+): Promise<number> {
+  if (message.canceled === true) {
+    const text = `etcd has compacted revision ${message.compact_revision}: start the import again`;
+    throw new CommandError(text, EXIT.failed);
+  }
+  const { events = [] } = message;
+  for (const event of events) await apply(event, to, from);
+  const last = events.at(-1)?.kv.mod_revision;
+  return last === undefined ? next : Number(last) + 1;
+}
+
+async function apply({ type, kv }: GatewayEvent, to: EtcdGateway, from: EtcdGateway) {
+  if (type === "DELETE") await to.call("kv/deleterange", { key: kv.key });
+  else await put(to, from, [kv]);
+}
+
+/** Compares keys and values, in the order of the keys. */
+async function compare({ from, to, range }: Sides, { output }: Session): Promise<void> {
+  let compared = 0;
+  const differing: string[] = [];
+  for (let { key } = range; ; ) {
+    const query = { key, range_end: range.range_end, limit: PAGE };
+    const [old, own] = await Promise.all([
+      from.call<KeysPage>("kv/range", query),
+      to.call<KeysPage>("kv/range", query),
+    ]);
+    const { kvs = [] } = old;
+    const values = new Map((own.kvs ?? []).map((kv) => [kv.key, kv.value]));
+    for (const kv of kvs) {
+      if (!values.has(kv.key) || values.get(kv.key) !== kv.value) differing.push(kv.key);
+      values.delete(kv.key);
+    }
+    const isLast = old.more !== true && own.more !== true;
+    if (isLast) differing.push(...values.keys());
+    compared += kvs.length;
+    const last = kvs.at(-1);
+    if (isLast || last === undefined) break;
+    key = Buffer.concat([Buffer.from(last.key, "base64"), Buffer.of(0)]).toString("base64");
+  }
+  const names = differing.slice(0, 10).map((key) => Buffer.from(key, "base64").toString());
+  if (differing.length > 0) {
+    const text = `${differing.length} of ${compared} keys differ, such as ${names.join(", ")}`;
+    throw new CommandError(`${text}: start the import again`, EXIT.failed);
+  }
+  output.say(`all ${compared} keys are the same on both sides`, { compared, differing: 0 });
+}
