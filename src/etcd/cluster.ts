@@ -69,10 +69,8 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
       const peerUrls = peerUrlsIn(peerURLs);
       const { members } = await configurationFor(backend, call);
       const member = memberWith(backend, ID);
-      mustBeFree(
-        members.filter(({ id }) => id !== member.id),
-        peerUrls,
-      );
+      const others = members.filter(({ id }) => id !== member.id);
+      mustBeFree(others, peerUrls);
       const moved = of(member, moveChange(member.id, peerUrls[0]), peerUrls);
       return change(moved, call, failure("unhealthy"));
     },

@@ -25,10 +25,11 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
    */
   readonly openTo?: "newcomers" | "strangers" | "anybody";
   readonly request: {
-    encode(request: Request): Uint8Array;
-    decode(body: Uint8Array, envelope: Envelope): Request;
+    encode(this: void, request: Request): Uint8Array;
+    decode(this: void, body: Uint8Array, envelope: Envelope): Request;
   };
-  readonly reply: { encode(reply: Reply): Uint8Array; decode(body: Uint8Array): Reply };
+  readonly reply: {
+encode(this: void, reply: Reply): Uint8Array; decode(this: void, body: Uint8Array): Reply };
   /** Whether the reply is a possible one for this request. */
   fits?(request: Request, reply: Reply): boolean;
 }

@@ -167,7 +167,7 @@ test("only a transaction beyond the limits of format 2 needs format 3", () => {
 });
 
 test("a key is written twice exactly if some choice of branches does that", () => {
-  const name = fc.constantFrom(..."abcdefgh");
+  const name = fc.constantFrom(..."abcdefgh".split(""));
   const { whole } = fc.letrec((tie) => {
     const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
     const leaves = [name.map(putOf), name.map(putOf), ranges.map((each) => delOf(...each))];

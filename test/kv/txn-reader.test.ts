@@ -7,7 +7,7 @@ import { bytesOf } from "../../src/lib/bytes.ts";
 import { apply, compact, del, key, put, run } from "./fixtures.ts";
 import { DELETE_ALL, filled } from "./large-stores.ts";
 
-const name = fc.constantFrom(..."abcde");
+const name = fc.constantFrom(..."abcde".split(""));
 const range = fc.record(
   { key: name.map(key), end: fc.option(name.map(key)) },
   { requiredKeys: ["key"], noNullPrototype: true },

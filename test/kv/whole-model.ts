@@ -155,6 +155,9 @@ export class WholeModel {
       case "compact":
       case "quota":
         throw new Error("model.ts has these");
+      case "alarm":
+      case "import":
+        throw new Error("no such command is generated");
     }
   }
 

@@ -45,7 +45,10 @@ export class RememberedProofs {
     const hash = this.#hashOf(proof);
     const found = this.#known.get(hash);
     if (found === undefined) return undefined;
-    if (found.until <= this.#clock.now()) return void this.#delete(hash);
+    if (found.until <= this.#clock.now()) {
+      this.#delete(hash);
+      return undefined;
+    }
     this.#set(hash, found);
     return found.author;
   }

@@ -77,7 +77,7 @@ export const clients: readonly Mutation[] = [
   {
     id: "X3-unanswered-is-not-applied",
     breaks: "A write that was sent to a leader that never answered is called not applied.",
-    edits: [{ file: errors, from: "FORWARD_FAILED: UNKNOWN,", to: "FORWARD_FAILED: LATER," }],
+    edits: [{ file: errors, from: "FORWARD_FAILED: unknown(", to: "FORWARD_FAILED: later(" }],
     tests: ["test/service"],
   },
   {

@@ -16,7 +16,7 @@ export const turns: readonly Mutation[] = [
     edits: [
       {
         file: "src/lib/json-outline.ts",
-        from: "outlineOf(text, JSON_OUTSIDE_BYTES_MAX)",
+        from: "outlineOf(text, most.outside)",
         to: "{ ...outlineOf(text, Infinity), outside: 0 }",
       },
     ],
