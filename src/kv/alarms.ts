@@ -8,7 +8,7 @@
  * ```
  */
 import { type ByteReader, type ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
-import type { Quota } from "./command-types.ts";
+import type { Alarm, AlarmChange, Quota } from "./command-types.ts";
 import { FIXED } from "./rules.ts";
 
 /**
@@ -17,17 +17,7 @@ import { FIXED } from "./rules.ts";
  */
 const KINDS = ["noSpace", "corrupt", "refused"] as const;
 
-export interface Alarm {
-  readonly kind: (typeof KINDS)[number];
-  /** For `refused`, a node id. Otherwise the member id that the operator gave, in decimal. */
-  readonly member: string;
-  /** For `refused`, the free space at which it ends. */
-  readonly neededBytes: number;
-}
-
-export interface AlarmChange extends Alarm {
-  readonly isOn: boolean;
-}
+export type { Alarm, AlarmChange };
 
 export interface RaisedAlarm extends Alarm {
   /** In cluster time. */

@@ -1,5 +1,4 @@
 /** What can be asked of the store through the log. command.ts has the bytes. */
-import type { AlarmChange } from "./alarms.ts";
 import type { AuthChange } from "./auth/change.ts";
 import type { Author } from "./auth/users.ts";
 import type { Condition } from "./compare.ts";
@@ -35,6 +34,19 @@ export interface Quota {
   readonly keepsHistory?: true;
   /** Above the capacity of the members, for data that the cluster held before it had a quota. */
   readonly isInherited?: true;
+}
+
+/** alarms.ts describes the kinds. */
+export interface Alarm {
+  readonly kind: "noSpace" | "corrupt" | "refused";
+  /** For `refused`, a node id. Otherwise the member id that the operator gave, in decimal. */
+  readonly member: string;
+  /** For `refused`, the free space at which it ends. */
+  readonly neededBytes: number;
+}
+
+export interface AlarmChange extends Alarm {
+  readonly isOn: boolean;
 }
 
 /** A command without an idempotency key and an author. */

@@ -29,7 +29,9 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
     decode(this: void, body: Uint8Array, envelope: Envelope): Request;
   };
   readonly reply: {
-encode(this: void, reply: Reply): Uint8Array; decode(this: void, body: Uint8Array): Reply };
+    encode(this: void, reply: Reply): Uint8Array;
+    decode(this: void, body: Uint8Array): Reply;
+  };
   /** Whether the reply is a possible one for this request. */
   fits?(request: Request, reply: Reply): boolean;
 }

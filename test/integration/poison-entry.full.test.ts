@@ -1,5 +1,5 @@
 /** An entry that no node can apply: the log names it, and `quorate recover` goes back before it. */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { encodeCommand } from "../../src/kv/command.ts";
 import { must } from "../../src/lib/assert.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
@@ -33,7 +33,8 @@ async function statusOf({ url }: Member, key: string, method = "GET"): Promise<n
 }
 
 test("a cluster that fails on a committed entry comes back with all that was before", async () => {
-  await using cluster = await Cluster.start();
+  const cluster = await Cluster.start();
+  onTestFinished(() => cluster[Symbol.asyncDispose]());
   const leader = await cluster.leader();
   const [follower, other] = await cluster.followers();
   expect(await statusOf(leader, "before", "PUT")).toBeLessThan(300);
