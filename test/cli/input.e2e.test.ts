@@ -114,10 +114,13 @@ test("a comma in a prefix and a misspelled variable each get a warning", async (
 
 test("a node reads a settings file with a BOM, and logs a misspelled variable", async () => {
   const file = join(temporaryFolder(), "q.json");
-  // The data directory is a file, so the node exits before it serves.
-  writeFileSync(file, `\ufeff${JSON.stringify({ "data-dir": file })}\r\n`);
-  const port = new URL(site.endpoints).port;
-  const env = { QUORATE_CLIENT_CERT_AUHT: "true", QUORATE_PEER_LISTEN: `127.0.0.1:${port}` };
+  writeFileSync(file, `\ufeff${JSON.stringify({ "data-dir": `${file}.data` })}\r\n`);
+  // The ports are in use, so the node exits before it serves.
+  const env = {
+    QUORATE_CLIENT_CERT_AUHT: "true",
+    QUORATE_CLIENT_LISTEN: new URL(site.endpoints).host,
+    QUORATE_PEER_LISTEN: new URL(site.cluster.member("n1").peerUrl).host,
+  };
   const { stdout } = await new Running(["serve", "--config", file], { env }).ended;
   expect(stdout).toContain("did you mean QUORATE_CLIENT_CERT_AUTH?");
 });
