@@ -1,11 +1,10 @@
 /** What all handlers share: the service, and who this node is in the words of etcd. */
-import type { MessageInitShape } from "@bufbuild/protobuf";
 import { etcdClusterId, memberIdOf } from "../cluster/node-member-ids.ts";
 import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
 import type { Configuration, Member, NodeId, Profile } from "../raft/types.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
-import type { ResponseHeaderSchema } from "./proto/etcd_pb.ts";
+import { encodeIds, type Header } from "./encoding.ts";
 
 export interface BackendOptions {
   /** Gets lines for the operator. */
@@ -31,6 +30,7 @@ interface Ids {
   readonly cluster: string;
   readonly clusterId: bigint;
   readonly own: bigint;
+  readonly encodedIds: Uint8Array;
 }
 
 /** A member as etcd describes it. */
@@ -46,8 +46,6 @@ export interface EtcdMember {
 export function isLearnerIn({ learners }: Configuration, { id, isJoining }: Member): boolean {
   return learners.includes(id) && !isJoining;
 }
-
-export type Header = MessageInitShape<typeof ResponseHeaderSchema>;
 
 /** The version of etcd whose API this is. Clients look at it to know what they may use. */
 export const ETCD_VERSION = "3.7.4";
@@ -91,12 +89,13 @@ export class Backend {
 
   /** `revision`: that of the store, unless the answer is about another one. */
   header(revision = this.#answering.revision): Header {
-    return { ...this.headerWithoutRevision(), revision: BigInt(revision) };
+    const { clusterId, own: memberId, encodedIds } = this.#currentIds();
+    const raftTerm = BigInt(this.#answering.leadership.term);
+    return { clusterId, memberId, revision: BigInt(revision), raftTerm, encodedIds };
   }
 
   headerWithoutRevision(): Header {
-    const { clusterId, own: memberId } = this.#currentIds();
-    return { clusterId, memberId, raftTerm: BigInt(this.#answering.leadership.term) };
+    return this.header(0);
   }
 
   /** All members, ordered by id as in etcd. */
@@ -156,7 +155,8 @@ export class Backend {
       member === undefined && known !== null
         ? known.own
         : memberIdOf(cluster, member ?? { id: members.self });
-    this.#ids = { configuration, cluster, clusterId: etcdClusterId(cluster), own };
+    const clusterId = etcdClusterId(cluster);
+    this.#ids = { configuration, cluster, clusterId, own, encodedIds: encodeIds(clusterId, own) };
     return this.#ids;
   }
 }

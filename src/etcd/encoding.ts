@@ -6,7 +6,6 @@ import { ByteWriter, type Uint64 } from "../lib/bytes.ts";
 import { bytesOfStored, type KeyValue, type LiveVersion, type Stored } from "../kv/version.ts";
 import { PIECE_BYTES, SMALL_BYTES, WINDOW_BYTES } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
-import type { Header } from "./backend.ts";
 
 /** A response whose lists are measured in slices. The result is the encoded message. */
 export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
@@ -26,13 +25,16 @@ const VARINT = 0;
 const SIZED = 2;
 /** To measure so many items takes less than a millisecond. */
 const SLICE_ITEMS = 8_192;
+/** Enough for the fields of a response besides its lists. */
+const FIELDS_BYTES = 64;
+const NO_BYTES = new Uint8Array(0);
 
 /** Counts the bytes instead of writing them. */
 class Sizer implements FieldWriter {
   size = 0;
 
   number(_field: number, value: Uint64): void {
-    if (value > 0) this.size += 1 + varintBytes(value);
+    this.size += numberBytes(value);
   }
 
   bytes(_field: number, { length }: Stored): void {
@@ -45,6 +47,14 @@ class Sizer implements FieldWriter {
     const length = this.size - before;
     this.size += 1 + varintBytes(length);
   }
+}
+
+function numberBytes(value: Uint64): number {
+  return value > 0 ? 1 + varintBytes(value) : 0;
+}
+
+function allocate(length: number): Uint8Array {
+  return Buffer.allocUnsafe(length);
 }
 
 function varintBytes(value: Uint64): number {
@@ -65,8 +75,8 @@ export class MessageWriter implements FieldWriter {
   /** What the parts hold besides a piece: bytes that are encoded, and the largest item. */
   #heldBytes = 0;
 
-  constructor(capacity = 256) {
-    this.#out = new ByteWriter(Buffer.allocUnsafe(capacity));
+  constructor(capacity = FIELDS_BYTES) {
+    this.#out = new ByteWriter(capacity, allocate);
   }
 
   get length(): number {
@@ -93,6 +103,13 @@ export class MessageWriter implements FieldWriter {
     fields(this, item);
   }
 
+  header(encodedIds: Uint8Array, revision: number, term: number): void {
+    this.#begin(1, encodedIds.length + numberBytes(revision) + numberBytes(term));
+    this.#out.bytes(encodedIds);
+    this.number(3, revision);
+    this.number(4, term);
+  }
+
   /** Writes a repeated field. `element` writes an item with its field number. */
   *list<Item>(items: readonly Item[], element: Fields<Item>): Generator<undefined, void> {
     const sizer = new Sizer();
@@ -106,6 +123,7 @@ export class MessageWriter implements FieldWriter {
     }
     const { size } = sizer;
     if (size > SMALL_BYTES) return this.#add([() => piecesOf(items, element, size)], size, largest);
+    this.#out.reserve(size);
     for (const item of items) element(this, item);
   }
 
@@ -148,7 +166,7 @@ export class MessageWriter implements FieldWriter {
     this.#parts.push(...parts);
     this.#partsLength += before.length + length;
     this.#heldBytes += before.length + heldBytes;
-    this.#out = new ByteWriter();
+    this.#out = new ByteWriter(FIELDS_BYTES, allocate);
   }
 }
 
@@ -169,18 +187,35 @@ function* piecesOf<Item>(
   }
 }
 
+/** The fields of the message ResponseHeader. */
+export interface Header {
+  readonly clusterId: bigint;
+  readonly memberId: bigint;
+  readonly revision: bigint;
+  readonly raftTerm: bigint;
+  /** The first two fields, from `encodeIds`: they take longer to encode than a small response. */
+  readonly encodedIds: Uint8Array;
+}
+
+export function encodeIds(clusterId: bigint, memberId: bigint): Uint8Array {
+  const out = new MessageWriter();
+  out.number(1, clusterId);
+  out.number(2, memberId);
+  return new Uint8Array(out.whole());
+}
+
 /** Begins a response. All have the header as their first field. */
 export function withHeader(header: Header): MessageWriter {
   const out = new MessageWriter();
-  out.message(1, headerFields, header);
+  out.header(header.encodedIds, Number(header.revision), Number(header.raftTerm));
   return out;
 }
 
-function headerFields(out: FieldWriter, header: Header): void {
-  out.number(1, header.clusterId ?? 0);
-  out.number(2, header.memberId ?? 0);
-  out.number(3, header.revision ?? 0);
-  out.number(4, header.raftTerm ?? 0);
+/** Begins a response within that of a transaction, whose header has only the revision. */
+export function withRevision(revision: number): MessageWriter {
+  const out = new MessageWriter();
+  out.header(NO_BYTES, revision, 0);
+  return out;
 }
 
 /** A response that consists of the header and a list. */
@@ -190,7 +225,7 @@ export function* listResponse<Item>(
   element: Fields<Item>,
 ): Encoding {
   const out = withHeader(header);
-  yield* out.list(items, element);
+  if (items.length > 0) yield* out.list(items, element);
   return out.finish();
 }
 

@@ -2,8 +2,8 @@
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import type { Uint64 } from "../lib/bytes.ts";
 import { type Key, keyOf } from "../kv/key.ts";
-import type { LeaseChoice, ValueChoice } from "../kv/operation.ts";
-import type { KeyRange, Order, Query } from "../kv/query.ts";
+import { type LeaseChoice, NO_LEASE, type ValueChoice } from "../kv/operation.ts";
+import { type KeyRange, type Order, type Query, queryOver } from "../kv/query.ts";
 import {
   type DeleteRangeRequest,
   type PutRequest,
@@ -61,22 +61,21 @@ export function queryOf(request: RangeRequest): Query {
   const by = TARGETS[sortTarget];
   const isKnown = sortOrder >= SortOrder.NONE && sortOrder <= SortOrder.DESCEND;
   if (by === undefined || !isKnown) throw failure("invalidSortOption");
-  const isOrdered = sortOrder === SortOrder.DESCEND || by !== "key";
-  const bounds = {
-    minModRevision: countOf(request.minModRevision),
-    maxModRevision: countOf(request.maxModRevision),
-    minCreateRevision: countOf(request.minCreateRevision),
-    maxCreateRevision: countOf(request.maxCreateRevision),
-  };
-  return {
-    ...keyRangeOf(key, rangeEnd),
-    limit: countOf(request.limit),
-    keysOnly: request.keysOnly,
-    countOnly: request.countOnly,
-    ...(isOrdered && { order: { by, isReverse: sortOrder === SortOrder.DESCEND } }),
-    ...(Object.values(bounds).some((bound) => bound > 0) && { bounds }),
-    ...(revision > 0n && { revision: countOf(revision) }),
-  };
+  const query = queryOver(keyRangeOf(key, rangeEnd));
+  query.limit = countOf(request.limit);
+  query.keysOnly = request.keysOnly;
+  query.countOnly = request.countOnly;
+  const isReverse = sortOrder === SortOrder.DESCEND;
+  if (isReverse || by !== "key") query.order = { by, isReverse };
+  const minModRevision = countOf(request.minModRevision);
+  const maxModRevision = countOf(request.maxModRevision);
+  const minCreateRevision = countOf(request.minCreateRevision);
+  const maxCreateRevision = countOf(request.maxCreateRevision);
+  if (minModRevision + maxModRevision + minCreateRevision + maxCreateRevision > 0) {
+    query.bounds = { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision };
+  }
+  if (revision > 0n) query.revision = countOf(revision);
+  return query;
 }
 
 /** Throws RpcError. */
@@ -86,7 +85,7 @@ export function putOf(request: PutRequest) {
   if (ignoreValue && value.length > 0) throw failure("valueProvided");
   if (ignoreLease && lease !== 0n) throw failure("leaseProvided");
   const wanted: LeaseChoice =
-    lease === 0n ? { kind: "none" } : { kind: "lease", id: leaseIdOf(lease) };
+    lease === 0n ? NO_LEASE : { kind: "lease", id: leaseIdOf(lease) };
   return {
     type: "put" as const,
     key: keyOf(key),

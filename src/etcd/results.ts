@@ -1,14 +1,15 @@
 /** Encodes the results of ranges, deletes and transactions. */
 import type { OperationResult, TxnResult } from "../kv/result.ts";
-import type { Header } from "./backend.ts";
 import {
   type Encoding,
   type Entry,
   entryElement,
   entryFields,
+  type Header,
   keyOnlyElement,
   type MessageWriter,
   withHeader,
+  withRevision,
 } from "./encoding.ts";
 
 type Writing = Generator<undefined, void>;
@@ -40,24 +41,29 @@ export function* writeDeleted(
 /** `revision`: that of the store after the transaction. */
 export function* txnResponse(header: Header, revision: number, result: TxnResult): Encoding {
   // A read before the first write has the revision from before.
-  let now = hasWritten(result) ? revision - 1 : revision;
-  function* writeTxn(out: MessageWriter, { succeeded, results }: TxnResult): Writing {
-    out.number(2, Number(succeeded));
-    for (const each of results) {
-      if (each.type !== "txn" && isWrite(each)) now = revision;
-      const response = withHeader(each.type === "txn" ? {} : { revision: BigInt(now) });
-      if (each.type === "get") yield* writeRange(response, each, false);
-      else if (each.type === "delete") yield* writeDeleted(response, each);
-      else if (each.type === "txn") yield* writeTxn(response, each);
-      else if (each.type === "put" && each.previous !== null) {
-        yield* response.list([each.previous], entryElement);
-      }
-      out.nested(3, response, FIELDS[each.type]);
-    }
-  }
+  const revisions = { now: hasWritten(result) ? revision - 1 : revision, last: revision };
   const out = withHeader(header);
-  yield* writeTxn(out, result);
+  yield* writeTxn(out, result, revisions);
   return out.finish();
+}
+
+function* writeTxn(
+  out: MessageWriter,
+  { succeeded, results }: TxnResult,
+  revisions: { now: number; readonly last: number },
+): Writing {
+  out.number(2, Number(succeeded));
+  for (const each of results) {
+    if (each.type !== "txn" && isWrite(each)) revisions.now = revisions.last;
+    const response = withRevision(each.type === "txn" ? 0 : revisions.now);
+    if (each.type === "get") yield* writeRange(response, each, false);
+    else if (each.type === "delete") yield* writeDeleted(response, each);
+    else if (each.type === "txn") yield* writeTxn(response, each, revisions);
+    else if (each.type === "put" && each.previous !== null) {
+      yield* response.list([each.previous], entryElement);
+    }
+    out.nested(3, response, FIELDS[each.type]);
+  }
 }
 
 /** The field of ResponseOp for each kind of result. */

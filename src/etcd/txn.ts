@@ -1,7 +1,7 @@
 /** Transactions: etcd's rules for what a client may send. */
-import type { Compare, CompareTarget, Relation } from "../kv/compare.ts";
+import { type Compare, type CompareTarget, numberCompare, type Relation } from "../kv/compare.ts";
 import { validateTxn, WRITTEN_TWICE } from "../kv/txn-shape.ts";
-import type { Operation, Txn } from "../kv/operation.ts";
+import { getOf, type Operation, type Txn } from "../kv/operation.ts";
 import type { KeyRange } from "../kv/query.ts";
 import { deleteOf, keyRangeOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
 import {
@@ -77,7 +77,7 @@ function compareOf(message: CompareMessage): Compare {
   // Only ids of leases can be negative, so all else is greater.
   if (number < 0n && target !== "lease")
     return constant(range, relation !== "=" && relation !== "<");
-  return { ...range, relation, target, number: leaseIdOf(number) };
+  return numberCompare(range, { relation, target, number: leaseIdOf(number) });
 }
 
 /** Holds always, or never. It still needs the right to read the keys. */
@@ -88,7 +88,7 @@ function constant(range: KeyRange, holds: boolean): Compare {
 function operationOf({ request }: RequestOp): Operation {
   switch (request.case) {
     case "requestRange":
-      return { type: "get", ...queryOf(request.value) };
+      return getOf(queryOf(request.value));
     case "requestPut":
       return putOf(request.value);
     case "requestDeleteRange":

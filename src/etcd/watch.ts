@@ -3,6 +3,7 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { BOUND_BYTES_MAX } from "../kv/key.ts";
 import { isLive } from "../kv/version.ts";
+import { UNCOUNTED_BYTES } from "../request/limits.ts";
 import { bytesOfEvent, type Fragment } from "../watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";
 import { EVENT_KINDS, type EventKind, type WatchEvent } from "../watch/selection.ts";
@@ -21,7 +22,7 @@ import {
 } from "./proto/etcd_pb.ts";
 import { asRpcError, failure, textOf } from "./errors.ts";
 import { RpcError } from "../grpc/status.ts";
-import { entryFields, type FieldWriter, MessageWriter } from "./encoding.ts";
+import { entryFields, type FieldWriter, MessageWriter, withHeader } from "./encoding.ts";
 
 type Response = MessageInitShape<typeof WatchResponseSchema>;
 
@@ -29,6 +30,7 @@ type Response = MessageInitShape<typeof WatchResponseSchema>;
 const NO_WATCH = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 const IS_PART = encoded(WatchResponseSchema, { fragment: true });
+const NO_BYTES = new Uint8Array(0);
 const EVENTS_FIELD = 11;
 const MIB = 1024 * 1024;
 /** Many clients refuse messages above 4 MiB. */
@@ -102,7 +104,7 @@ class WatchStream {
   /** A response that has the header only. Most watches of a round get the same. */
   headerOf(revision: number): Uint8Array {
     if (this.#header?.revision !== revision) {
-      const bytes = encoded(WatchResponseSchema, { header: this.backend.header(revision) });
+      const bytes = withHeader(this.backend.header(revision)).whole();
       this.#header = { revision, bytes };
     }
     return this.#header.bytes;
@@ -335,7 +337,12 @@ class StreamWatch implements Sink {
   #send(fragment: Fragment, parts: readonly Uint8Array[]): boolean {
     const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
     // Encoded messages, one after the other, are the message with the fields of all.
-    const about = Buffer.concat([header, this.#encodedId]);
+    const only = parts.length === 1 ? parts[0] : undefined;
+    if (only !== undefined && only.length <= UNCOUNTED_BYTES) {
+      // A copy of small events costs less than to queue them as a second part.
+      return this.#stream.sendEncoded(joined(header, this.#encodedId, only));
+    }
+    const about = joined(header, this.#encodedId, NO_BYTES);
     if (!this.#wantsFragments) return this.#stream.sendEncoded(about, ...parts);
     // The client would lose a response that came between two of these, even of another watch.
     const fragments = parts.flatMap(fragmentsOf);
@@ -367,6 +374,14 @@ class StreamWatch implements Sink {
   abort(): void {
     this.#stream.abort();
   }
+}
+
+function joined(header: Uint8Array, id: Uint8Array, events: Uint8Array): Uint8Array {
+  const bytes = Buffer.allocUnsafe(header.length + id.length + events.length);
+  bytes.set(header);
+  bytes.set(id, header.length);
+  bytes.set(events, header.length + id.length);
+  return bytes;
 }
 
 /** A watch keeps its bounds, which may have megabytes. */

@@ -85,14 +85,20 @@ export class Selected {
   }
 }
 
-/** Answers a query, given all keys of its range in the order of their names. */
-export function answer(found: readonly LiveVersion[], query: Query): RangeResult {
+/** Selects what a query returns, given all keys of its range in the order of their names. */
+export function select(found: readonly LiveVersion[], query: Query): Selection {
   const selected = new Selected(query);
   const { by, isReverse } = query.order ?? BY_KEY;
   const ordered = by === "key" && isReverse ? found.toReversed() : found;
   if (!query.countOnly) for (const version of ordered) if (!selected.take(version)) break;
-  const items = selected.versions().map((version) => itemOf(version, query));
-  return { items, count: found.length, more: selected.more };
+  const { bytes, more } = selected;
+  return { versions: selected.versions(), bytes, count: found.length, more };
+}
+
+/** As `select`, with copies of the keys. */
+export function answer(found: readonly LiveVersion[], query: Query): RangeResult {
+  const { versions, count, more } = select(found, query);
+  return { items: versions.map((version) => itemOf(version, query)), count, more };
 }
 
 /** A copy of what the query returns of a key. */

@@ -117,7 +117,7 @@ function put(state: State, command: Of<"put">, time: number): KvResult {
   const previous = returnPrevious && live !== null ? keyValueOf(live) : null;
   const revision = state.keyspace.revision + 1;
   const current = metadataOf(putKey(state, write, { revision, time }));
-  return done(state, { current, previous });
+  return { ok: true, revision, current, previous, deleted: 0 };
 }
 
 function del(state: State, { key, conditions, returnPrevious }: Of<"delete">): KvResult {
@@ -151,7 +151,8 @@ function txn(state: State, command: Txn, time: number): KvResult {
   const revision = state.keyspace.revision + 1;
   const result = runTxn(state, command, { revision, time, rules: rulesOf(state) });
   if (typeof result === "string") return refusal(state, result, null);
-  return done(state, { txn: result });
+  const { revision: now } = state.keyspace;
+  return { ok: true, revision: now, current: null, previous: null, deleted: 0, txn: result };
 }
 
 function grant(state: State, { id, ttlMs }: Of<"grant">, time: number): KvResult {

@@ -35,7 +35,7 @@ import { BytePool, ByteReader, ByteWriter, MalformedError, NewerError } from "..
 import { decodeAlarmChange, encodeAlarmChange, FORMAT_WITH_ALARMS } from "./alarms.ts";
 import { changeCodec } from "./auth/codec.ts";
 import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
-import { decodeConditions, encodeConditions } from "./compare.ts";
+import { type Compare, decodeConditions, encodeConditions } from "./compare.ts";
 import { CommandWriter, decodeClusterIds, encodeClusterIds, FORMAT, formatOf } from "./format.ts";
 import { importCodec, problemOfImport } from "./import.ts";
 import {
@@ -45,8 +45,8 @@ import {
   encodeLease,
   encodeTxn,
   encodeValue,
-  type LeaseChoice,
   NO_LEASE,
+  type Operation,
   RETURN_PREVIOUS,
   VALUE_STAYS,
 } from "./operation.ts";
@@ -93,16 +93,25 @@ const OPS = [
 /** Most commands, and most authors, have fewer bytes besides key and value. */
 const SMALL_BYTES = 48;
 /** Most commands are needed only until the log has a copy. */
-const pool = new BytePool();
+const pool = new BytePool(256 * 1024);
 
 /** A writer that has to grow takes longer. */
 function usualLength(command: Command): number {
   if (command.type === "as" || command.type === "once") {
     return SMALL_BYTES + usualLength(command.command);
   }
-  if (command.type !== "put") return SMALL_BYTES;
-  const { key, value } = command;
-  return SMALL_BYTES + key.length + (value === "keep" ? 0 : value.length);
+  return command.type === "put" || command.type === "txn" ? lengthOf(command) : SMALL_BYTES;
+}
+
+function lengthOf(part: Put | Operation | Compare): number {
+  if ("compares" in part) {
+    let length = SMALL_BYTES;
+    for (const each of part.compares) length += lengthOf(each);
+    for (const each of part.success) length += lengthOf(each);
+    for (const each of part.failure) length += lengthOf(each);
+    return length;
+  }
+  return SMALL_BYTES + part.key.length + ("value" in part ? part.value.length : 0);
 }
 
 /** The bytes of a command that the node itself has made: an invalid one is a bug. */
@@ -262,8 +271,10 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
     case "compact":
     case "bump":
       return { type, revision: source.varint() };
-    case "txn":
-      return { type, ...decodeTxn(source) };
+    case "txn": {
+      const { compares, success, failure } = decodeTxn(source);
+      return { type, compares, success, failure };
+    }
     case "grant":
       return { type, id: source.varint64(), ttlMs: source.varint() };
     case "renew":
@@ -354,13 +365,17 @@ function mustPass(problem: CommandProblem | null): void {
 
 function decodePut(source: ByteReader): Put {
   const flags = decodeFlags(source, RETURN_PREVIOUS | HAS_LEASE | VALUE_STAYS);
-  return { type: "put", ...decodeChange(source, flags), value: decodeValue(source, flags) };
+  const lease = (flags & HAS_LEASE) === 0 ? null : decodeLease(source);
+  if (lease?.kind === "none") throw new MalformedError("a lease that is none");
+  const { key, conditions, returnPrevious } = decodeChange(source, flags);
+  const value = decodeValue(source, flags);
+  // Spreads would take as long as all the rest.
+  if (lease === null) return { type: "put", key, conditions, returnPrevious, value };
+  return { type: "put", key, conditions, returnPrevious, value, lease };
 }
 
-function decodeChange(source: ByteReader, flags: number): Change & { lease?: LeaseChoice } {
-  const lease = (flags & HAS_LEASE) === 0 ? {} : { lease: decodeLease(source) };
-  if (lease.lease?.kind === "none") throw new MalformedError("a lease that is none");
+function decodeChange(source: ByteReader, flags: number): Change {
   const conditions = decodeConditions(source);
   const returnPrevious = (flags & RETURN_PREVIOUS) !== 0;
-  return { key: decodeKey(source), conditions, returnPrevious, ...lease };
+  return { key: decodeKey(source), conditions, returnPrevious };
 }

@@ -73,10 +73,12 @@ export function encodeConditions(out: CommandWriter, conditions: readonly Condit
 export function decodeConditions(source: ByteReader): Condition[] {
   const count = source.u8();
   if (count > CONDITIONS_MAX) throw new MalformedError("too many conditions");
-  return Array.from({ length: count }, () => {
+  const conditions: Condition[] = [];
+  while (conditions.length < count) {
     const kind = oneOf(KINDS, source.u8() - 1);
-    return { ...kind, number: kind.number ?? source.varint() };
-  });
+    conditions.push({ ...kind, number: kind.number ?? source.varint() });
+  }
+  return conditions;
 }
 
 export function encodeCompare(out: CommandWriter, compare: Compare): void {
@@ -91,8 +93,17 @@ export function decodeCompare(source: ByteReader): Compare {
   const target = oneOf(TARGETS, source.u8());
   const relation = oneOf(RELATIONS, source.u8());
   const range = decodeRange(source);
-  if (target !== "value") return { ...range, relation, target, number: source.varint64() };
-  return { ...range, relation, target, value: source.sized() };
+  if (target === "value") return { ...range, relation, target, value: source.sized() };
+  return numberCompare(range, { relation, target, number: source.varint64() });
+}
+
+/** Names each field, as a spread is slow and Kubernetes sends a compare with every write. */
+export function numberCompare(
+  { key, end }: KeyRange,
+  { relation, target, number }: Extract<Comparison, { readonly number: unknown }>,
+): Compare {
+  if (end === undefined) return { key, relation, target, number };
+  return { key, end, relation, target, number };
 }
 
 /** The code of the first condition that does not hold; null: all hold. */

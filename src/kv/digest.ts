@@ -70,14 +70,14 @@ export class Digest {
   }
 
   private short(bytes: Uint8Array): void {
-    let word = 0;
-    for (let at = 0; at < bytes.length; at++) {
-      word |= (bytes[at] ?? 0) << (8 * (at % 4));
-      if (at % 4 !== 3) continue;
-      this.u32(word);
-      word = 0;
+    const whole = bytes.length & ~3;
+    for (let at = 0; at < whole; at += 4) {
+      const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
+      this.u32(low | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24));
     }
-    if (bytes.length % 4 !== 0) this.u32(word);
+    let word = 0;
+    for (let at = whole; at < bytes.length; at++) word |= (bytes[at] ?? 0) << (8 * (at - whole));
+    if (whole < bytes.length) this.u32(word);
   }
 }
 

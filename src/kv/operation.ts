@@ -88,6 +88,13 @@ export function txnsIn(txn: Txn): readonly Txn[] {
   return all;
 }
 
+/** The operation that reads a query. It takes the object over, as a copy is slow. */
+export function getOf(query: Query): Operation {
+  const get = query as Query & { type: "get" };
+  get.type = "get";
+  return get;
+}
+
 /** In each list of a transaction. */
 export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
 /** Transactions in transactions. */
@@ -165,7 +172,9 @@ export function decodeTxn(source: ByteReader, depth = 0): Txn {
 function decodeList<Item>(source: ByteReader, decode: () => Item): Item[] {
   const count = source.varint();
   if (count > TXN_LENGTH_MAX) throw new MalformedError(`a transaction of ${count} parts`);
-  return Array.from({ length: count }, decode);
+  const items: Item[] = [];
+  while (items.length < count) items.push(decode());
+  return items;
 }
 
 function decodeOperation(source: ByteReader, depth: number): Operation {
@@ -183,7 +192,7 @@ function decodeOperation(source: ByteReader, depth: number): Operation {
       return { type, ...decodeRange(source), returnPrevious };
     }
     case "get":
-      return { type, ...decodeQuery(source) };
+      return getOf(decodeQuery(source));
     case "increment": {
       const key = decodeKey(source);
       return { type, key, by: decodeSigned(source), initial: decodeSigned(source) };

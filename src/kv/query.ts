@@ -74,6 +74,12 @@ export interface Query extends KeyRange {
   readonly revision?: number;
 }
 
+/** A query for all of a range, for the caller to narrow. Assignments are faster than spreads. */
+export function queryOver({ key, end }: KeyRange): { -readonly [Name in keyof Query]: Query[Name] } {
+  if (end === undefined) return { key, limit: 0, keysOnly: false, countOnly: false };
+  return { key, end, limit: 0, keysOnly: false, countOnly: false };
+}
+
 const KEYS_ONLY = 2;
 const COUNT_ONLY = 4;
 const ORDERED = 8;
@@ -121,15 +127,14 @@ export function decodeQuery(source: ByteReader): Query {
   const known = KEYS_ONLY | COUNT_ONLY | ORDERED | BOUNDED | OF_THE_PAST;
   const flags = decodeFlags(source, known);
   const has = (flag: number) => (flags & flag) !== 0;
-  return {
-    ...decodeRange(source),
-    limit: source.varint(),
-    keysOnly: has(KEYS_ONLY),
-    countOnly: has(COUNT_ONLY),
-    ...(has(ORDERED) && { order: decodeOrder(source) }),
-    ...(has(BOUNDED) && { bounds: decodeBounds(source) }),
-    ...(has(OF_THE_PAST) && { revision: source.varint() }),
-  };
+  const query = queryOver(decodeRange(source));
+  query.limit = source.varint();
+  query.keysOnly = has(KEYS_ONLY);
+  query.countOnly = has(COUNT_ONLY);
+  if (has(ORDERED)) query.order = decodeOrder(source);
+  if (has(BOUNDED)) query.bounds = decodeBounds(source);
+  if (has(OF_THE_PAST)) query.revision = source.varint();
+  return query;
 }
 
 function decodeOrder(source: ByteReader): Order {

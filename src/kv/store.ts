@@ -3,7 +3,7 @@ import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import { activeAlarms } from "./alarms.ts";
-import { answer, type RangeResult, type Selection } from "./answer.ts";
+import { answer, type RangeResult, select, type Selection } from "./answer.ts";
 import { recordsOf } from "./auth/codec.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
 import { type Author, Users } from "./auth/users.ts";
@@ -47,7 +47,7 @@ import { type KeyRange, type Query, spanOf } from "./query.ts";
 import { type Retention, Timeline } from "./retention.ts";
 import { FIXED } from "./rules.ts";
 import { TxnReader } from "./txn-reader.ts";
-import { type KeyValue, keyValueOf } from "./version.ts";
+import { type KeyValue, keyValueOf, sizeOf } from "./version.ts";
 
 export type { KvRefusal, KvResult } from "./result.ts";
 
@@ -249,8 +249,18 @@ export class KvStore {
     return answer(this.keyspace.liveIn(query), query);
   }
 
+  /** Answers a query about one key as it is now. */
+  selectOne(query: Query): Selection {
+    assert(query.end === undefined, "a range is read in slices");
+    return select(this.keyspace.liveIn(query), query);
+  }
+
   /** The number of present keys in a range, and about their memory. Does not look at each. */
   sumsOf(range: KeyRange): { readonly count: number; readonly bytes: number } {
+    if (range.end === undefined) {
+      const live = this.keyspace.get(range.key);
+      return live === null ? { count: 0, bytes: 0 } : { count: 1, bytes: sizeOf(live) };
+    }
     const { start, end } = spanOf(range);
     return this.keyspace.sumsOf(start, end);
   }

@@ -50,7 +50,7 @@ interface Manner extends Moment {
 export function runTxn(
   keys: Keys,
   txn: Txn,
-  { rules, ...moment }: Moment & { readonly rules: Rules },
+  { rules, revision, time }: Moment & { readonly rules: Rules },
 ): TxnResult | TxnProblem {
   const budget = new ReadBudget(keys.keyspace, rules);
   const plan = judge(txn, budget);
@@ -58,7 +58,7 @@ export function runTxn(
   budget.take(leaves);
   if (budget.isSpent) return "TXN_TOO_LARGE";
   const areMany = deletesIn(keys, leaves) > keys.keyspace.deletedSinglyMax;
-  return problemIn(keys, plan) ?? carryOut(keys, plan, { ...moment, areMany });
+  return problemIn(keys, plan) ?? carryOut(keys, plan, { revision, time, areMany });
 }
 
 /** How many keys would be deleted; one that is in several ranges counts in each. */
@@ -83,8 +83,12 @@ function judge({ compares, success, failure }: Txn, budget: ReadBudget): Plan {
 }
 
 /** All that will be done, in its order. */
-function leavesOf({ steps }: Plan): readonly Leaf[] {
-  return steps.flatMap((step) => (step.type === "txn" ? leavesOf(step.plan) : [step]));
+function leavesOf({ steps }: Plan, leaves: Leaf[] = []): readonly Leaf[] {
+  for (const step of steps) {
+    if (step.type === "txn") leavesOf(step.plan, leaves);
+    else leaves.push(step);
+  }
+  return leaves;
 }
 
 function problemIn(keys: Keys, { steps }: Plan): TxnProblem | null {
@@ -171,7 +175,9 @@ function incremented(
 
 /** Whether nothing of it would be written, whichever list is carried out. */
 export function isReadOnly({ success, failure }: Txn): boolean {
-  return [...success, ...failure].every(
-    (operation) => operation.type === "get" || (operation.type === "txn" && isReadOnly(operation)),
-  );
+  return success.every(isRead) && failure.every(isRead);
+}
+
+function isRead(operation: Operation): boolean {
+  return operation.type === "get" || (operation.type === "txn" && isReadOnly(operation));
 }

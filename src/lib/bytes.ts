@@ -1,5 +1,5 @@
 /** Reading and writing bytes: fixed big-endian numbers, variable-length numbers, byte strings. */
-import { assert } from "./assert.ts";
+import { assert, AssertionError } from "./assert.ts";
 
 /** The bytes are not in the expected format. Anything from a disk or a network can be so. */
 export class MalformedError extends Error {
@@ -98,20 +98,44 @@ export function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
+/** Reads what `putU32` wrote. A DataView takes longer to make than several numbers to read. */
+export function getU32(bytes: Uint8Array, at: number): number {
+  const high = ((bytes[at] ?? 0) << 24) | ((bytes[at + 1] ?? 0) << 16);
+  return (high | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0)) >>> 0;
+}
+
+/** Reads what `putU64` wrote. Throws MalformedError. */
+export function getU64(bytes: Uint8Array, at: number): number {
+  const value = getU32(bytes, at) * TWO_32 + getU32(bytes, at + 4);
+  if (!Number.isSafeInteger(value)) throw new MalformedError("number beyond 2^53");
+  return value;
+}
+
 /** Writes a whole number from 0 to 2^53 - 1. */
 export function putU64(bytes: Uint8Array, at: number, value: number): void {
   putU32(bytes, at, Math.floor(value / TWO_32));
   putU32(bytes, at + 4, value);
 }
 
+function newBytes(length: number): Uint8Array {
+  return new Uint8Array(length);
+}
+
+function checkUnsigned(value: number): void {
+  if (Number.isSafeInteger(value) && value >= 0) return;
+  throw new AssertionError(`not an unsigned number: ${value}`);
+}
+
 /** An append-only buffer that grows. Numbers are unsigned and at most 2^53 - 1. */
 export class ByteWriter {
   private buffer: Uint8Array;
   private used = 0;
+  private readonly allocate: (length: number) => Uint8Array;
 
-  /** `buffer` is where to begin, or its length. */
-  constructor(buffer: Uint8Array | number = GROWTH_MIN) {
-    this.buffer = typeof buffer === "number" ? new Uint8Array(buffer) : buffer;
+  /** `buffer` is where to begin, or its length. The memory from `allocate` need not be zeros. */
+  constructor(buffer: Uint8Array | number = GROWTH_MIN, allocate = newBytes) {
+    this.buffer = typeof buffer === "number" ? allocate(buffer) : buffer;
+    this.allocate = allocate;
   }
 
   get length(): number {
@@ -135,7 +159,7 @@ export class ByteWriter {
   }
 
   u64(value: number): void {
-    assert(Number.isSafeInteger(value) && value >= 0, () => `not an unsigned number: ${value}`);
+    checkUnsigned(value);
     this.reserve(8);
     putU64(this.buffer, this.used, value);
     this.used += 8;
@@ -143,14 +167,16 @@ export class ByteWriter {
 
   /** Seven bits a byte, the lowest first. */
   varint(value: number): void {
-    assert(Number.isSafeInteger(value) && value >= 0, () => `not an unsigned number: ${value}`);
+    checkUnsigned(value);
     this.reserve(8);
+    const { buffer } = this;
+    let at = this.used;
     let rest = value;
-    while (rest >= 0x80) {
-      this.buffer[this.used++] = (rest % 0x80) | 0x80;
-      rest = Math.floor(rest / 0x80);
+    for (; rest >= 0x80; rest = rest < TWO_32 ? rest >>> 7 : Math.floor(rest / 0x80)) {
+      buffer[at++] = rest | 0x80;
     }
-    this.buffer[this.used++] = rest;
+    buffer[at] = rest;
+    this.used = at + 1;
   }
 
   /** As `varint`, up to 2^64 - 1. */
@@ -192,9 +218,14 @@ export class ByteWriter {
     return this.buffer.subarray(0, this.used);
   }
 
-  private reserve(count: number): void {
-    if (this.used + count <= this.buffer.length) return;
-    const grown = new Uint8Array(Math.max(this.buffer.length * 2, this.used + count));
+  /** Makes room for so many more bytes at once. */
+  reserve(count: number): void {
+    if (this.used + count > this.buffer.length) this.grow(count);
+  }
+
+  private grow(count: number): void {
+    // A few small fields usually follow a large one.
+    const grown = this.allocate(Math.max(this.buffer.length * 2, this.used + count + GROWTH_MIN));
     grown.set(this.buffer.subarray(0, this.used));
     this.buffer = grown;
   }
@@ -208,12 +239,10 @@ const VARINT64_BYTES_MAX = 10;
 /** Reads what a ByteWriter wrote. Every method throws MalformedError past the end. */
 export class ByteReader {
   private readonly source: Uint8Array;
-  private readonly view: DataView;
   private at = 0;
 
   constructor(source: Uint8Array) {
     this.source = source;
-    this.view = new DataView(source.buffer, source.byteOffset, source.byteLength);
   }
 
   get remaining(): number {
@@ -221,23 +250,22 @@ export class ByteReader {
   }
 
   u8(): number {
-    return this.view.getUint8(this.take(1));
+    return this.source[this.take(1)] ?? 0;
   }
 
   u32(): number {
-    return this.view.getUint32(this.take(4));
+    return getU32(this.source, this.take(4));
   }
 
   u64(): number {
-    const at = this.take(8);
-    const value = this.view.getUint32(at) * TWO_32 + this.view.getUint32(at + 4);
-    if (!Number.isSafeInteger(value)) throw new MalformedError("number beyond 2^53");
-    return value;
+    return getU64(this.source, this.take(8));
   }
 
   varint(): number {
-    let value = 0;
-    let scale = 1;
+    const first = this.u8();
+    if (first < 0x80) return first;
+    let value = first & 0x7f;
+    let scale = 0x80;
     for (;;) {
       const byte = this.u8();
       value += (byte & 0x7f) * scale;

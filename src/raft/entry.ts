@@ -20,6 +20,8 @@ import {
   BytePool,
   ByteReader,
   ByteWriter,
+  getU32,
+  getU64,
   MalformedError,
   NewerError,
   putU32,
@@ -54,7 +56,6 @@ export const ENTRY_HEADER_BYTES = 33;
 export const ENTRY_DATA_BYTES_MAX = 16 * 1024 * 1024;
 
 const KINDS: readonly EntryKind[] = ["noop", "command", "config", "recovery"];
-const TWO_32 = 0x1_0000_0000;
 /**
  * Entries share large buffers, as the log drops its oldest ones together. The store leaves values
  * in these buffers, so that they are in memory only once.
@@ -90,8 +91,7 @@ export function makeEntry(fields: EntryFields): Entry {
 /** The length in the header of the entry at `offset`; null: the header is incomplete. */
 export function entryLength(source: Uint8Array, offset: number): number | null {
   if (source.length - offset < ENTRY_HEADER_BYTES) return null;
-  const view = new DataView(source.buffer, source.byteOffset, source.byteLength);
-  return ENTRY_HEADER_BYTES + view.getUint32(offset + 4);
+  return ENTRY_HEADER_BYTES + getU32(source, offset + 4);
 }
 
 /**
@@ -101,29 +101,22 @@ export function entryLength(source: Uint8Array, offset: number): number | null {
  */
 export function decodeEntry(bytes: Uint8Array): Entry {
   if (entryLength(bytes, 0) !== bytes.length) throw new MalformedError("entry length is wrong");
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  if (view.getUint32(0) !== crc32c(bytes.subarray(4))) {
+  if (getU32(bytes, 0) !== crc32c(bytes.subarray(4))) {
     throw new MalformedError("entry checksum is wrong");
   }
-  const kind = KINDS[view.getUint8(8)];
-  if (kind === undefined) throw new NewerError(`an entry of kind ${view.getUint8(8)}`);
+  const kind = KINDS[bytes[8] ?? 0];
+  if (kind === undefined) throw new NewerError(`an entry of kind ${bytes[8]}`);
   const data = bytes.subarray(ENTRY_HEADER_BYTES);
   if (kind === "config") decodeConfiguration(data);
   if (kind === "recovery") decodeRecoveryRequest(data);
   return {
-    index: getU64(view, 9) as Index,
-    term: getU64(view, 17) as Term,
-    time: getU64(view, 25) as ClusterTime,
+    index: getU64(bytes, 9) as Index,
+    term: getU64(bytes, 17) as Term,
+    time: getU64(bytes, 25) as ClusterTime,
     kind,
     data,
     bytes,
   };
-}
-
-function getU64(view: DataView, offset: number): number {
-  const value = view.getUint32(offset) * TWO_32 + view.getUint32(offset + 4);
-  if (!Number.isSafeInteger(value)) throw new MalformedError("number beyond 2^53");
-  return value;
 }
 
 /** The data of an entry of kind `recovery`: a node that has lost its log asks to count again. */

@@ -30,6 +30,7 @@ export function becomeLeader(core: Core): void {
     startedAt: core.now,
     timeAtStart: core.log.lastTime as ClusterTime,
     heartbeatAt: core.now,
+    hedgeAt: null,
     transfer: null,
     leaseUntil: core.now,
     mayLease: core.options.leaseMs > 0,
@@ -217,6 +218,9 @@ export function leaderDrain(core: Core, leader: Leader): void {
   if (core.reads.hasWaiting && hasCommittedInTerm(core)) readNow(core, leader);
   transferDrain(core, leader);
   for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
+  if (leader.hedgeAt === null) return;
+  if (core.now >= leader.hedgeAt) broadcastHeartbeat(core, leader);
+  else core.tickAt = Math.min(core.tickAt ?? leader.hedgeAt, leader.hedgeAt) as Millis;
 }
 
 /** Confirms waiting reads by the lease or in one round. Later reads wait for the next round. */
@@ -225,9 +229,28 @@ function readNow(core: Core, leader: Leader): void {
   if (core.now < leader.leaseUntil) core.confirmedReads.push(...reads.takeLeased(log.committed));
   if (reads.hasWaiting && !reads.isAsking) {
     reads.startRound(core.now, log.committed);
-    broadcastHeartbeat(core, leader);
+    if (!askQuickFollowers(core, leader)) broadcastHeartbeat(core, leader);
     confirmReads(core, leader);
   }
+}
+
+/**
+ * Sends the round to fewer followers, which halves the messages of a read among three nodes. It is
+ * as safe as if the other heartbeats were delayed. False: nothing was sent, and all must be asked.
+ */
+function askQuickFollowers(core: Core, leader: Leader): boolean {
+  const { readHedgeMs } = core.options;
+  if (readHedgeMs === undefined || core.now >= leader.heartbeatAt) return false;
+  let hasQuick = false;
+  for (const { isQuick } of leader.progress.values()) hasQuick ||= isQuick;
+  if (!hasQuick) return false;
+  for (const [peer, progress] of leader.progress) {
+    // The follower's own reads may wait for the commit index.
+    if (!progress.isQuick && commitFor(core, progress) <= progress.commitSent) continue;
+    sendHeartbeat(core, peer, progress);
+  }
+  leader.hedgeAt = (core.now + readHedgeMs) as Millis;
+  return true;
 }
 
 /** Sends missing entries to the follower, within its window. */
@@ -324,10 +347,13 @@ function sendHeartbeats(core: Core, leader: Leader): void {
 /** A heartbeat carries the commit index only as far as the follower's log is known to match. */
 function broadcastHeartbeat(core: Core, leader: Leader): void {
   leader.heartbeatAt = (core.now + core.options.heartbeatMs) as Millis;
-  for (const [peer, progress] of leader.progress) {
-    const commit = asIndex(Math.min(core.log.committed, progress.matchIndex));
-    core.send(peer, { type: "heartbeat", commit, readSeq: core.reads.seq });
-  }
+  leader.hedgeAt = null;
+  for (const [peer, progress] of leader.progress) sendHeartbeat(core, peer, progress);
+}
+
+function sendHeartbeat(core: Core, peer: NodeId, progress: Progress): void {
+  const commit = commitFor(core, progress);
+  core.send(peer, { type: "heartbeat", commit, readSeq: core.reads.seq });
 }
 
 /** Commits what is on the disks of a quorum, if it is of this term (§5.3, §5.4.2). */
@@ -347,6 +373,10 @@ function confirmReads(core: Core, leader: Leader): void {
   );
   const { reads: served, sentAt } = reads.confirm(confirmed);
   core.confirmedReads.push(...served);
+  if (served.length > 0) {
+    leader.hedgeAt = null;
+    for (const progress of leader.progress.values()) progress.isQuick = progress.readAcked >= confirmed;
+  }
   if (sentAt === null || !leader.mayLease) return;
   leader.leaseUntil = Math.max(leader.leaseUntil, sentAt + core.options.leaseMs) as Millis;
 }

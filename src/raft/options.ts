@@ -19,6 +19,11 @@ export interface RaftOptions {
    * shorter than `electionMs` by as much as the speed of clocks may differ.
    */
   readonly leaseMs: number;
+  /**
+   * A round of reads asks only the quorum that confirmed the last round, and the other followers
+   * after this time. Left out: it asks all at once.
+   */
+  readonly readHedgeMs?: number;
   /** The interval of the input `tick`. After a much longer gap the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */

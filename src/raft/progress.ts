@@ -40,6 +40,8 @@ export class Progress {
   heardAt: Millis;
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
+  /** The follower had responded to the last round when a quorum confirmed it. */
+  isQuick = false;
   /** The last commit index that was sent to the follower. */
   commitSent: Index = asIndex(0);
   /** Clients of the follower wait until this entry is committed. */

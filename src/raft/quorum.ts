@@ -19,7 +19,14 @@ export function quorumReached(config: VoterSets, value: (id: NodeId) => number):
 
 function reachedBy(ids: readonly NodeId[], value: (id: NodeId) => number): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
-  const values = ids.map(value).sort((a, b) => b - a);
+  // In descending order, by insertion: this runs in every turn, and `sort` is slow to start.
+  const values: number[] = [];
+  for (const id of ids) {
+    const reached = value(id);
+    let at = values.length;
+    for (; at > 0 && (values[at - 1] as number) < reached; at--) values[at] = values[at - 1] as number;
+    values[at] = reached;
+  }
   return values[majority(ids.length) - 1] as number;
 }
 

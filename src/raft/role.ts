@@ -29,6 +29,8 @@ export interface Leader {
   startedAt: Millis;
   readonly timeAtStart: ClusterTime;
   heartbeatAt: Millis;
+  /** When to ask all followers, as the quick ones have not confirmed the reads. Null: no need. */
+  hedgeAt: Millis | null;
   /** Not null: a transfer of leadership is under way. */
   transfer: Transfer | null;
   /** Until then no other leader can have been elected, so reads need no confirmation. */

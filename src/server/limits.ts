@@ -145,6 +145,8 @@ export function raftOptions(config: Config, bootstrap: Configuration): Omit<Raft
     heartbeatMs: config.heartbeatMs,
     electionMs: config.electionMs,
     leaseMs: leaseMs(config),
+    // If a follower stalls, one round of reads takes this much longer.
+    readHedgeMs: 5,
     // Each tick wakes an idle node. It must not come just before a heartbeat is due.
     tickMs: config.heartbeatMs + 1,
     // A larger batch may take longer to send than the heartbeat interval, and delay heartbeats.

@@ -256,7 +256,9 @@ export class KvService {
 
   /** A transaction without writes runs as a read, and takes no entry of the log. */
   txn(txn: Txn, call: Call): Promise<Done> {
-    return isReadOnly(txn) ? this.reads.txn(txn, call) : this.write({ type: "txn", ...txn }, call);
+    if (isReadOnly(txn)) return this.reads.txn(txn, call);
+    const { compares, success, failure } = txn;
+    return this.write({ type: "txn", compares, success, failure }, call);
   }
 
   /** Resolves to whether this node has applied, in time, everything that is committed now. */

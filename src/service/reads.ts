@@ -8,7 +8,6 @@ import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
 import type { Txn } from "../kv/operation.ts";
 import type { Query } from "../kv/query.ts";
 import {
-  complete,
   type IncrementalRead,
   type Item,
   type ListRange,
@@ -156,18 +155,11 @@ export class Reads {
     const { revision: at = null, limit, countOnly } = query;
     if (query.end === undefined && at === null) {
       // One key as it is now needs no slices, and is never too large.
-      const { consistency, lastContactMs, storeRevision } = await this.reached(
-        call,
-        needFor(query, "read"),
-      );
-      const found = complete(store.answer(query, store.revision, Number.POSITIVE_INFINITY));
-      return {
-        found: found as Selection,
-        revision: store.revision,
-        storeRevision,
-        consistency,
-        lastContactMs,
-      };
+      const { consistency, lastContactMs } = await this.#deps.freshness.reach(call);
+      this.#deps.permissions.authorize(call, "user", needFor(query, "read"));
+      const { revision } = store;
+      const found = store.selectOne(query);
+      return { found, revision, storeRevision: revision, consistency, lastContactMs };
     }
     const most = countOnly ? 0 : limit || Number.POSITIVE_INFINITY;
     // The range may have had many more keys than it has now.

@@ -26,7 +26,7 @@
  */
 import { assert, must } from "../lib/assert.ts";
 import {
-  ByteReader,
+  BytePool, ByteReader,
   ByteWriter,
   MalformedError,
   malformedIn,
@@ -107,12 +107,15 @@ const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
 const WITH_RESET = 4;
 
+/** A view of a small array of its own is slow: V8 must first move that out of its heap. */
+const pool = new BytePool();
+
 export function encodeBatch(batch: Batch, location: Location): EncodedBatch {
   const state = encodeState(batch);
   let entriesLength = 0;
   for (const entry of batch.entries) entriesLength += entry.bytes.length;
   assert(entriesLength < 2 ** 32, "a batch of more than 4 GiB");
-  const header = new ByteWriter(HEADER_BYTES);
+  const header = new ByteWriter(pool.take(HEADER_BYTES));
   header.u32(MAGIC);
   header.u32(0);
   header.u64(location.segment);
@@ -263,7 +266,7 @@ function headerChecksum(header: Uint8Array): number {
 }
 
 function encodeState({ hardState, position, reset }: Batch): Uint8Array {
-  const writer = new ByteWriter();
+  const writer = new ByteWriter(pool.take(HEADER_BYTES));
   writer.u8(
     (hardState === null ? 0 : WITH_HARD_STATE) |
       (position === null ? 0 : WITH_POSITION) |

@@ -6,11 +6,14 @@
  * never zero, so a sector of zeros was never written.
  */
 import { assert } from "../lib/assert.ts";
+import { BytePool, putU32 } from "../lib/bytes.ts";
 
 export const SECTOR_BYTES = 512;
 /** The tag at the beginning of each sector. */
 export const TAG_BYTES = 4;
 const CONTENT_BYTES = SECTOR_BYTES - TAG_BYTES;
+/** Sectors are needed only until they are written. */
+const pool = new BytePool(256 * 1024);
 
 /** The size of the sectors for `length` bytes. */
 export function sectorsFor(length: number): number {
@@ -20,20 +23,20 @@ export function sectorsFor(length: number): number {
 /** Fills the rest of the last sector with zeros. */
 export class SectorWriter {
   private readonly buffer: Uint8Array;
-  private readonly tag: Uint8Array;
+  private readonly tag: number;
   private at = 0;
 
   /** Exactly `length` bytes must be put. */
   constructor(length: number, tag: number) {
-    this.buffer = new Uint8Array(sectorsFor(length));
-    this.tag = tagBytes(tag);
+    this.buffer = pool.take(sectorsFor(length));
+    this.tag = tag;
   }
 
   put(bytes: Uint8Array): void {
     let from = 0;
     while (from < bytes.length) {
       if (this.at % SECTOR_BYTES === 0) {
-        this.buffer.set(this.tag, this.at);
+        putU32(this.buffer, this.at, this.tag);
         this.at += TAG_BYTES;
       }
       const count = Math.min(SECTOR_BYTES - (this.at % SECTOR_BYTES), bytes.length - from);
@@ -90,10 +93,4 @@ export function sectorState(source: Uint8Array, offset: number, tag: number): Se
 /** Two bits are set, so that neither one flipped bit nor one lost byte makes the tag zero. */
 export function asTag(checksum: number): number {
   return (checksum | 0x8000_0001) >>> 0;
-}
-
-function tagBytes(tag: number): Uint8Array {
-  const bytes = new Uint8Array(TAG_BYTES);
-  new DataView(bytes.buffer).setUint32(0, tag);
-  return bytes;
 }

@@ -3,7 +3,7 @@
  * in network byte order, and the body.
  */
 import type { Duplex } from "node:stream";
-import { MalformedError } from "../lib/bytes.ts";
+import { getU32, MalformedError, putU32 } from "../lib/bytes.ts";
 import { MESSAGES_BODY_BYTES_MAX } from "./protocol.ts";
 
 export interface Frame {
@@ -16,6 +16,8 @@ export interface Frame {
 }
 
 const HEAD_BYTES = 9;
+/** A smaller body costs less to copy than to write as a second piece. */
+const COPY_BYTES_MAX = 2 * 1024;
 const ID_MAX = 0xffff_ffff;
 
 /** The id after this one. It is never 0. */
@@ -23,18 +25,21 @@ export function idAfter(id: number): number {
   return id >= ID_MAX ? 1 : id + 1;
 }
 
-/** The frames that are written in one turn of the event loop share a system call. */
+/** Writes at once, in one system call: the peer can work while this node ends its turn. */
 export function writeFrame(socket: Duplex, { kind, id, body }: Frame): void {
-  const head = Buffer.allocUnsafe(HEAD_BYTES);
-  head.writeUInt32BE(body.length, 0);
-  head.writeUInt8(kind, 4);
-  head.writeUInt32BE(id, 5);
-  if (socket.writableCorked === 0) {
-    socket.cork();
-    process.nextTick(() => socket.uncork());
+  const isCopied = body.length <= COPY_BYTES_MAX;
+  const head = Buffer.allocUnsafe(HEAD_BYTES + (isCopied ? body.length : 0));
+  putU32(head, 0, body.length);
+  head[4] = kind;
+  putU32(head, 5, id);
+  if (isCopied) {
+    head.set(body, HEAD_BYTES);
+    return void socket.write(head);
   }
+  socket.cork();
   socket.write(head);
-  if (body.length > 0) socket.write(body);
+  socket.write(body);
+  socket.uncork();
 }
 
 /** Finds the frames in what a socket delivers. */
@@ -50,20 +55,17 @@ export class FrameReader {
     this.#chunks.push(chunk);
     this.#bytes += chunk.length;
     if (this.#bytes < this.#needed) return [];
-    const source =
-      this.#chunks.length === 1
-        ? Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length)
-        : Buffer.concat(this.#chunks);
+    const source = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
     const frames: Frame[] = [];
     let at = 0;
     this.#needed = HEAD_BYTES;
     while (source.length - at >= HEAD_BYTES) {
-      const length = source.readUInt32BE(at);
+      const length = getU32(source, at);
       if (length > MESSAGES_BODY_BYTES_MAX) throw new MalformedError("a frame is too large");
       this.#needed = HEAD_BYTES + length;
       if (source.length - at < this.#needed) break;
       const body = source.subarray(at + HEAD_BYTES, at + this.#needed);
-      frames.push({ kind: source.readUInt8(at + 4), id: source.readUInt32BE(at + 5), body });
+      frames.push({ kind: source[at + 4] ?? 0, id: getU32(source, at + 5), body });
       at += this.#needed;
       this.#needed = HEAD_BYTES;
     }

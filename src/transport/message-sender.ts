@@ -41,6 +41,7 @@ export class MessageSender {
   readonly #backoff: Backoff;
   readonly #connection: Dispatcher;
   readonly #closing = new AbortController();
+  #isClosed = false;
   #isDraining = false;
   /** The peer had no streams when it was asked. */
   #isOld = false;
@@ -56,14 +57,16 @@ export class MessageSender {
     this.#connection = options.link.connect(1);
   }
 
-  /** Returns at once. Messages that are sent in one turn of the event loop share a batch. */
+  /** Returns at once. Messages that cannot be written now wait, and then share a batch. */
   send(messages: readonly Message[]): void {
-    if (this.#closing.signal.aborted) return;
+    if (this.#isClosed) return;
     for (const message of messages) this.#outbox.push(message);
-    if (this.#isDraining) return;
+    if (this.#isDraining || this.#outbox.length === 0) return;
+    const full = this.#options.link.openStream?.send(this.#takeBatch()) ?? null;
+    if (full === null && this.#outbox.length === 0) return;
     this.#isDraining = true;
     // Only a bug can reject it. An unhandled rejection ends the process, as it should.
-    queueMicrotask(() => void this.#drain());
+    void (full ?? Promise.resolve()).then(() => this.#drain());
   }
 
   stats(): MessageStats {
@@ -78,18 +81,24 @@ export class MessageSender {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#closing.abort();
     await this.#options.link.disconnect(this.#connection);
+  }
+
+  #takeBatch(): Uint8Array {
+    const batch = this.#outbox.take(this.#options.batchBytesMax);
+    const body = encodeMessages(batch);
+    this.#batches += 1;
+    this.#messages += batch.length;
+    this.#bytes += body.length;
+    return body;
   }
 
   async #drain(): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted && this.#outbox.length > 0) {
-      const batch = this.#outbox.take(this.#options.batchBytesMax);
-      this.#batches += 1;
-      this.#messages += batch.length;
-      const body = encodeMessages(batch);
-      this.#bytes += body.length;
+      const body = this.#takeBatch();
       while (!(await this.#sendBatch(body)) && !signal.aborted) await this.#backoff.wait(signal);
     }
     this.#isDraining = false;
@@ -118,7 +127,7 @@ export class MessageSender {
     const { link, timeoutMs } = this.#options;
     const onLost = () => this.#onLost();
     const stream = this.#isOld ? null : await link.stream(this.#connection, { timeoutMs, onLost });
-    if (stream !== null) return stream.send(body);
+    if (stream !== null) return void (await stream.send(body));
     this.#isOld = true;
     const patience = patienceMs(timeoutMs, body.length);
     const { path } = PEER_CALLS.messages;
@@ -126,7 +135,7 @@ export class MessageSender {
   }
 
   #onLost(): void {
-    if (this.#closing.signal.aborted) return;
+    if (this.#isClosed) return;
     // The peer may come back with another version.
     this.#isOld = false;
     this.#failures += 1;

@@ -143,6 +143,14 @@ export class PeerLink {
     this.#connections.delete(connection);
   }
 
+  /** Null: there is none, or this node has another identity by now. */
+  get openStream(): PeerStream | null {
+    const { incarnation, since } = this.#options.self;
+    const known = this.#streamOf;
+    const isCurrent = known?.incarnation === incarnation && known.since === since;
+    return isCurrent && this.#stream?.isClosed === false ? this.#stream : null;
+  }
+
   /**
    * The open stream, or a new one. Null: the peer has version 0.1, which knows no streams. Rejects
    * with PeerCallError. `onLost` is called if anything but this node closes the stream.
@@ -151,10 +159,8 @@ export class PeerLink {
     connection: Dispatcher,
     { timeoutMs, onLost }: { readonly timeoutMs: number; readonly onLost: () => void },
   ): Promise<PeerStream | null> {
+    if (this.openStream !== null) return this.openStream;
     const { incarnation, since } = this.#options.self;
-    const known = this.#streamOf;
-    const isCurrent = known?.incarnation === incarnation && known.since === since;
-    if (isCurrent && this.#stream?.isClosed === false) return this.#stream;
     this.#stream?.close();
     const { socket } = await this.#send(STREAM_PATH, (headers) =>
       upgrade(connection, { path: STREAM_PATH, headers, protocol: STREAM_PROTOCOL, timeoutMs }),

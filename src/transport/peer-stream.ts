@@ -73,13 +73,17 @@ export class PeerStream {
     return this.#isRefused || this.#options.socket.destroyed;
   }
 
-  /** Sends messages. Resolves when more can be sent, which is at once unless the peer is slow. */
-  async send(body: Uint8Array): Promise<void> {
+  /** Sends messages. Null: more can be sent. Otherwise the peer is slow, and the caller must wait. */
+  send(body: Uint8Array): Promise<void> | null {
     this.#write({ kind: MESSAGES_FRAME, id: 0, body });
     this.#unread += body.length;
     const sinceMs = performance.now() - this.#pingedAt;
     const isLate = sinceMs >= this.#options.timeoutMs / PINGS_PER_TIMEOUT;
     if (isLate || this.#unread >= PING_BYTES) this.#ping ??= this.#askForResponse();
+    return this.#unread < WINDOW_BYTES ? null : this.#untilRead();
+  }
+
+  async #untilRead(): Promise<void> {
     while (this.#unread >= WINDOW_BYTES && !this.isClosed) {
       this.#ping ??= this.#askForResponse();
       await this.#ping;

@@ -14,6 +14,8 @@ export class Fragment {
   readonly events: readonly WatchEvent[];
   /** Whether the last event is also the last one of its revision. */
   readonly endsRevision: boolean;
+  /** The bytes made so far, by all encoders. */
+  encodedBytes = 0;
   readonly #encoded = new Map<Encoder, Uint8Array>();
 
   constructor(events: readonly WatchEvent[], { endsRevision }: { readonly endsRevision: boolean }) {
@@ -21,17 +23,13 @@ export class Fragment {
     this.endsRevision = endsRevision;
   }
 
-  /** The bytes made so far, by all encoders. */
-  get encodedBytes(): number {
-    let sum = 0;
-    for (const { length } of this.#encoded.values()) sum += length;
-    return sum;
-  }
-
   /** The events as bytes, which must not be changed. */
   encoded(encode: Encoder): Uint8Array {
-    const bytes = this.#encoded.get(encode) ?? encode(this);
+    const known = this.#encoded.get(encode);
+    if (known !== undefined) return known;
+    const bytes = encode(this);
     this.#encoded.set(encode, bytes);
+    this.encodedBytes += bytes.length;
     return bytes;
   }
 }
