@@ -3,29 +3,33 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Agent, request } from "undici";
 import { cpuSeconds } from "../child.ts";
 import { end, residentMiB } from "../cluster.ts";
-import { programOf } from "./programs.ts";
+import { programOf, QUORATE_PROGRAM } from "./programs.ts";
+import type { Certificates } from "./tls.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const NODES = [0, 1, 2] as const;
 const READY_MS = 120_000;
 const POLL_MS = 10;
+/** A write to a leader that is gone would wait much longer. */
+const REQUEST_MS = 200;
+
+/** The key that `write` sets to 256 bytes. */
+export const KEY = "bench";
 
 /** What differs between the two servers. */
 export interface Kind {
   readonly name: "quorate" | "etcd";
   /** The program and its arguments for a node, which has the ports `port + at` and 5 more. */
   command(node: { readonly at: number; readonly port: number; readonly folder: string }): string[];
-  isReady(url: string): Promise<boolean>;
-  /** Writes a key. Returns whether that was acknowledged, within about 200 ms. */
-  write(url: string): Promise<boolean>;
 }
 
 const peersOf = (port: number) =>
   NODES.map((at) => `n${at}=http://127.0.0.1:${port + 5 + at}`).join(",");
 
-export const flagsOf = (flags: Readonly<Record<string, string>>) =>
+const flagsOf = (flags: Readonly<Record<string, string>>) =>
   Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
 
 export const QUORATE: Kind = {
@@ -39,12 +43,7 @@ export const QUORATE: Kind = {
       "initial-cluster": peersOf(port),
       "log-level": "error",
     };
-    return [process.execPath, join(ROOT, "src/main.ts"), "serve", ...flagsOf(flags)];
-  },
-  isReady: async (url) => (await answer(`${url}/readyz`)) !== null,
-  write: async (url) => {
-    const body = JSON.stringify({ value: "x" });
-    return (await answer(`${url}/keys/bench/`, body)) !== null;
+    return [process.execPath, QUORATE_PROGRAM, "serve", ...flagsOf(flags)];
   },
 };
 
@@ -66,31 +65,7 @@ export const ETCD: Kind = {
     };
     return [programOf("etcd"), ...flagsOf(flags)];
   },
-  isReady: async (url) => (await answer(`${url}/health`)) !== null,
-  write: async (url) => {
-    const body = JSON.stringify({ key: btoa("bench"), value: btoa("x") });
-    return (await answer(`${url}/v3/kv/put`, body)) !== null;
-  },
 };
-
-/** Metrics need no user, and both servers have this one. */
-async function isLeader(url: string): Promise<boolean> {
-  return /^etcd_server_is_leader 1$/m.test((await answer(`${url}/metrics`)) ?? "");
-}
-
-/** The answer to a request, by POST where it has a body. Null: an error, or none in time. */
-async function answer(url: string, body?: string): Promise<string | null> {
-  const headers = { "content-type": "application/json" };
-  const post = body === undefined ? {} : { method: "POST", body, headers };
-  try {
-    const response = await fetch(url, { ...post, signal: AbortSignal.timeout(200) });
-    const text = await response.text();
-    return response.ok ? text : null;
-  } catch {
-    // It is not there yet, or no longer.
-    return null;
-  }
-}
 
 /** Where a node says why it ends. */
 const STDERR = 2;
@@ -102,10 +77,15 @@ export class ServerCluster {
   /** The `Authorization` header of the loads by HTTP; empty: they send none. */
   authorization = "";
   readonly #port: number;
+  readonly #tls: Certificates | null;
+  readonly #agent: Agent;
   readonly #folder = mkdtempSync(join(ROOT, ".bench-"));
   readonly #children: ChildProcess[] = [];
 
-  constructor(kind: Kind, port: number, scheme: "http" | "https" = "http") {
+  constructor(kind: Kind, port: number, tls: Certificates | null = null) {
+    const scheme = tls === null ? "http" : "https";
+    this.#tls = tls;
+    this.#agent = new Agent({ connect: tls?.clientOptions ?? {}, allowH2: false });
     this.kind = kind;
     this.#port = port;
     this.urls = NODES.map((at) => `${scheme}://127.0.0.1:${port + at}`);
@@ -114,18 +94,65 @@ export class ServerCluster {
 
   start(at: number): void {
     const folder = join(this.#folder, `n${at}`);
-    const [program = "", ...args] = this.kind.command({ at, port: this.#port, folder });
+    const [program = "", ...plain] = this.kind.command({ at, port: this.#port, folder });
+    const secure = () => plain.map((word) => word.replaceAll("http:", "https:"));
+    const args = this.#tls === null ? plain : [...secure(), ...this.#tls.serverFlags(`n${at}`)];
     this.#children[at] = spawn(program, args, { stdio: ["ignore", STDERR, STDERR] });
   }
 
-  async ready(urls = this.urls): Promise<void> {
-    for (const url of urls) await until(`${url} is ready`, () => this.kind.isReady(url));
+  /** The flags with which a load program connects. */
+  get clientFlags(): readonly string[] {
+    return this.#tls?.clientFlags ?? [];
+  }
+
+  async ready(nodes: readonly number[] = NODES): Promise<void> {
+    for (const at of nodes) {
+      const isReady = async () => (await this.request(at, "/readyz")) !== null;
+      await until(`${this.urls[at]} is ready`, isReady);
+    }
+  }
+
+  /** Returns whether the node acknowledged a write in time. */
+  async write(at: number): Promise<boolean> {
+    const body = { key: btoa(KEY), value: btoa("x".repeat(256)) };
+    return (await this.request(at, "/v3/kv/put", { body })) !== null;
+  }
+
+  /** The response, to a POST if there is a body. Null: an error, or no response in time. */
+  async request(
+    at: number,
+    path: string,
+    { body, timeoutMs = REQUEST_MS }: { readonly body?: object; readonly timeoutMs?: number } = {},
+  ): Promise<string | null> {
+    const post = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
+    const options = { ...post, dispatcher: this.#agent, signal: AbortSignal.timeout(timeoutMs) };
+    try {
+      const response = await request(`${this.urls[at]}${path}`, options);
+      const text = await response.body.text();
+      return response.statusCode === 200 ? text : null;
+    } catch {
+      // The node does not listen yet, or was killed.
+      return null;
+    }
+  }
+
+  /** The number of another node. */
+  after(at: number): number {
+    return (at + 1) % NODES.length;
+  }
+
+  async leaderUrl(): Promise<string> {
+    return this.urls[await this.leader()] as string;
   }
 
   /** The number of the node that leads. */
   async leader(): Promise<number> {
     for (const end = performance.now() + READY_MS; performance.now() < end; ) {
-      for (const [at, url] of this.urls.entries()) if (await isLeader(url)) return at;
+      for (const at of NODES) {
+        // Metrics need no user, and both servers have this one.
+        const metrics = await this.request(at, "/metrics");
+        if (/^etcd_server_is_leader 1$/m.test(metrics ?? "")) return at;
+      }
       await sleep(POLL_MS);
     }
     throw new Error(`${this.kind.name} has no leader`);
@@ -153,6 +180,7 @@ export class ServerCluster {
   async stop(): Promise<void> {
     this.signal("SIGCONT");
     for (const at of NODES) await this.kill(at);
+    await this.#agent.destroy();
     rmSync(this.#folder, { recursive: true, force: true });
   }
 

@@ -1,114 +1,96 @@
 /**
- * `make bench-etcd`: Quorate beside etcd on this machine, three nodes each, in turns. Reported are
- * the medians of `ROUNDS` rounds, and ratios: only these mean something on another machine. One
+ * `make bench-etcd`: Quorate beside etcd on this machine, three nodes each, in turns. It prints the
+ * medians of `ROUNDS` rounds, and their ratios: only these mean something on another machine. One
  * more round comes first and does not count, as V8 compiles what runs often.
- * `ONLY=write` takes the loads whose names have that; `STATES=no` leaves out all but the loads.
+ *
+ * `ONLY` is a regular expression for the names of lines, `SECONDS` the length of a load, and
+ * `OBJECTS` the number of Kubernetes objects of 4 KiB. Lines by HTTP compare Quorate's own API with
+ * etcd's JSON gateway. All others use gRPC for both.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { median } from "../median.ts";
-import { ETCD, QUORATE, ServerCluster } from "./cluster.ts";
-import { byGrpc, byHttp, type Load, type Measured } from "./loads.ts";
-import { failoverMs, fill, idlePercent, restartMs } from "./states.ts";
+import { ETCD, QUORATE, ServerCluster, until } from "./cluster.ts";
+import { type Figure, type Figures, type Line, STAGES, UNITS } from "./lines.ts";
+import { prepareAll } from "./programs.ts";
+import { Certificates } from "./tls.ts";
 
-const ROUNDS = Number(process.env["ROUNDS"] ?? 3);
-const SECONDS = Number(process.env["SECONDS"] ?? 4);
-const ONLY = process.env["ONLY"] ?? "";
-const FAILOVERS = Number(process.env["FAILOVERS"] ?? 20);
-const PORT = 23_000;
+const ROUNDS = Number(process.env["ROUNDS"] || 5);
+const ONLY = new RegExp(process.env["ONLY"] ?? "", "i");
+const PORT = Number(process.env["PORT"] ?? 23_000);
+/** After a pause, nodes may elect another leader. */
+const SETTLE_MS = 1_000;
 
-/** `perSecond`: about what etcd does by gRPC, to make that as long as the other runs. */
-const LOADS: readonly (Load & { readonly perSecond: number })[] = [
-  { work: "write", clients: 1, target: "leader", perSecond: 700 },
-  { work: "write", clients: 64, target: "leader", perSecond: 4_500 },
-  { work: "write", clients: 256, target: "leader", perSecond: 6_000 },
-  { work: "write", clients: 256, target: "all", perSecond: 5_000 },
-  { work: "read", clients: 1, target: "leader", perSecond: 1_500 },
-  { work: "read", clients: 64, target: "leader", perSecond: 8_000 },
-  { work: "read", clients: 256, target: "all", perSecond: 8_000 },
-];
-
-const nameOf = ({ work, clients, target }: Load) => `${work}s, ${clients}, ${target}`;
-
-/** Works while the other cluster stands still. */
-async function without<T>(other: ServerCluster, work: () => Promise<T>): Promise<T> {
-  other.signal("SIGSTOP");
-  try {
-    return await work();
-  } finally {
-    other.signal("SIGCONT");
-    // Its nodes notice the pause, and may elect another leader.
-    await sleep(1_500);
+/** Each cluster works while the other one is stopped. */
+async function inTurns(
+  clusters: readonly ServerCluster[],
+  work: (cluster: ServerCluster) => Promise<void>,
+): Promise<void> {
+  for (const cluster of clusters) {
+    for (const each of clusters) each.signal(each === cluster ? "SIGCONT" : "SIGSTOP");
+    await sleep(SETTLE_MS);
+    await cluster.ready();
+    await until("a write is acknowledged", () => cluster.write(0));
+    await work(cluster);
   }
 }
 
-async function measureLoads(quorate: ServerCluster, etcd: ServerCluster): Promise<void> {
-  const results = new Map<string, Measured[]>();
-  const note = (key: string, result: Measured) => {
-    results.set(key, [...(results.get(key) ?? []), result]);
-  };
-  const loads = LOADS.filter((load) => nameOf(load).includes(ONLY));
-  for (let round = 0; round <= ROUNDS; round++) {
-    if (round === 1) results.clear();
-    for (const load of loads) {
-      const name = nameOf(load);
-      process.stderr.write(`round ${round} of ${ROUNDS}: ${name}\n`);
-      const total = load.perSecond * SECONDS;
-      note(`${name}: quorate`, await without(etcd, () => byHttp(quorate, load, SECONDS)));
-      note(`${name}: quorate, gRPC`, await without(etcd, () => byGrpc(quorate, load, total)));
-      note(`${name}: etcd, JSON`, await without(quorate, () => byHttp(etcd, load, SECONDS)));
-      note(`${name}: etcd, gRPC`, await without(quorate, () => byGrpc(etcd, load, total)));
+async function measure(lines: readonly Line[], tls: Certificates | null): Promise<void> {
+  const clusters = [new ServerCluster(QUORATE, PORT, tls), new ServerCluster(ETCD, PORT + 10, tls)];
+  const results: { cluster: ServerCluster; line: Line; figures: Figures }[] = [];
+  try {
+    await inTurns(clusters, async (cluster) => {
+      for (const prepare of new Set(lines.map((line) => line.prepare))) await prepare?.(cluster);
+    });
+    for (let round = 0; round <= ROUNDS; round++) {
+      process.stderr.write(round === 0 ? "warming up\n" : `round ${round} of ${ROUNDS}\n`);
+      await inTurns(clusters, async (cluster) => {
+        for (const line of lines) {
+          const figures = await line.measure(cluster);
+          if (round > 0) results.push({ cluster, line, figures });
+        }
+      });
+    }
+  } finally {
+    for (const cluster of clusters) await cluster.stop();
+  }
+  for (const line of lines) {
+    for (const figure of Object.keys(line.goals) as Figure[]) {
+      const medians = clusters.map((cluster) => {
+        const own = results.filter((each) => each.cluster === cluster && each.line === line);
+        return median(own.map(({ figures }) => figures[figure] ?? Number.NaN));
+      });
+      console.log(rowOf(line, figure, medians));
     }
   }
-  console.table(rowsOf(results));
 }
 
-function rowsOf(results: ReadonlyMap<string, readonly Measured[]>) {
-  const typical = (runs: readonly Measured[], of: keyof Measured) =>
-    median(runs.map((each) => each[of]));
-  return [...results].map(([name, runs]) => {
-    const own = results.get(name.replace(/:.*/, ": quorate")) ?? runs;
-    const ratio = (of: keyof Measured) => (typical(own, of) / typical(runs, of)).toFixed(2);
-    return {
-      load: name,
-      "per second": Math.round(typical(runs, "perSecond")),
-      "p50 ms": typical(runs, "p50").toFixed(2),
-      "p99 ms": typical(runs, "p99").toFixed(1),
-      "processor µs": Math.round(typical(runs, "cpuMicros")),
-      "quorate: rate ×": own === runs ? "" : ratio("perSecond"),
-      "processor ×": own === runs ? "" : ratio("cpuMicros"),
-    };
-  });
+function rowOf({ name, goals }: Line, figure: Figure, [own = 0, etcd = 0]: number[]): string {
+  const ratio = own / etcd;
+  const goal = goals[figure] ?? null;
+  const isMet = goal === null || (figure === "rate" ? ratio >= goal : ratio <= goal);
+  const wanted = goal === null ? "" : `${figure === "rate" ? "≥" : "≤"} ${goal}`;
+  const text = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
+  const numbers = [text(own), text(etcd), ratio.toFixed(2)];
+  return columns(name, `${figure}, ${UNITS[figure]}`, [...numbers, wanted, isMet ? "" : "missed"]);
 }
 
-async function measureStates(quorate: ServerCluster, etcd: ServerCluster): Promise<void> {
-  const rows: Record<string, string | number>[] = [];
-  const both = async (what: string, measure: (cluster: ServerCluster) => Promise<number>) => {
-    process.stderr.write(`${what}\n`);
-    const own = await without(etcd, () => measure(quorate));
-    const others = await without(quorate, () => measure(etcd));
-    const round = (value: number) => Math.round(value * 10) / 10;
-    const ratio = (own / others).toFixed(2);
-    rows.push({ what, quorate: round(own), etcd: round(others), "quorate ×": ratio });
-  };
-  await both("an idle node, percent of a processor", idlePercent);
-  await both("from kill -9 of the leader to the next write, ms", (cluster) =>
-    failoverMs(cluster, FAILOVERS),
-  );
-  await both("memory with a million keys of 256 bytes, MiB", async (cluster) => {
-    await fill(cluster);
-    return cluster.residentMiB;
-  });
-  await both("start of a node with a million keys, ms", restartMs);
-  console.table(rows);
+function columns(name: string, figure: string, cells: readonly string[]): string {
+  const row = name.padEnd(36) + figure.padEnd(12) + cells.map((cell) => cell.padStart(9)).join("");
+  return row.trimEnd();
 }
 
-const quorate = new ServerCluster(QUORATE, PORT);
-const etcd = new ServerCluster(ETCD, PORT + 10);
-try {
-  await Promise.all([quorate.ready(), etcd.ready()]);
-  await measureLoads(quorate, etcd);
-  if (process.env["STATES"] !== "no") await measureStates(quorate, etcd);
-} finally {
-  await quorate.stop();
-  await etcd.stop();
+const stages = STAGES.map(({ hasTls, lines }) => {
+  return { hasTls, lines: lines.filter(({ name }) => ONLY.test(name)) };
+}).filter(({ lines }) => lines.length > 0);
+if (stages.length === 0) throw new Error(`no line matches ONLY=${ONLY.source}`);
+if (!(ROUNDS >= 1)) throw new Error("ROUNDS must be a number of at least 1");
+prepareAll();
+console.log(columns("", "", ["Quorate", "etcd", "ratio", "goal"]));
+for (const { hasTls, lines } of stages) {
+  const tls = hasTls ? await Certificates.make({ isMutual: true }) : null;
+  try {
+    await measure(lines, tls);
+  } finally {
+    tls?.remove();
+  }
 }

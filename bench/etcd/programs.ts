@@ -1,12 +1,28 @@
-/** Finds etcd, its load program and wrk, or says how to get them. */
+/** Finds or builds the servers and the load programs, or says how to get them. */
 import { execFileSync } from "node:child_process";
-import { accessSync, constants, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { hash } from "node:crypto";
+import {
+  accessSync,
+  constants,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 
 /** The version that is compared with, where this machine has none. */
 const VERSION = "v3.7.4";
-const CACHE = join(import.meta.dirname, "../../node_modules/.cache/etcd", VERSION);
+const ROOT = join(import.meta.dirname, "../..");
+const CACHE = join(ROOT, "node_modules/.cache/etcd", VERSION);
+const LOAD_SOURCE = join(import.meta.dirname, "load");
+
+/** As users get it: from its source, a node takes longer to start. */
+export const QUORATE_PROGRAM = join(ROOT, "dist/quorate.js");
 
 interface GoProgram {
   readonly package: string;
@@ -20,6 +36,7 @@ const GO_PROGRAMS = {
     package: "go.etcd.io/etcd/v3/tools/benchmark",
     module: "go.etcd.io/etcd/v3@v3.7.3",
   },
+  load: { package: ".", module: `go.etcd.io/etcd/client/v3@${VERSION}` },
 } as const satisfies Record<string, GoProgram>;
 
 /**
@@ -27,19 +44,28 @@ const GO_PROGRAMS = {
  * module. Throws an Error that says what to install.
  */
 export function programOf(name: keyof typeof GO_PROGRAMS): string {
-  const found = search(name, [process.env["ETCD"] ?? "", CACHE]);
+  const isOwn = name === "load";
+  const file = isOwn ? `load-${loadVersion()}` : name;
+  const found = search(file, [process.env["ETCD"] ?? "", CACHE]);
   if (found !== null) return found;
   if (search("go") === null) {
-    throw new Error(`there is no ${name}: set ETCD to the folder that has it, or install Go 1.26`);
+    const other = isOwn ? "" : ", or set ETCD to the folder that has it";
+    throw new Error(`cannot build the program ${name}: install Go 1.26${other}`);
   }
-  process.stderr.write(`building ${name} ${VERSION}: this takes a minute, once\n`);
-  return build(name, GO_PROGRAMS[name]);
+  process.stderr.write(`building the program ${name}: this takes a minute, once\n`);
+  return build(file, GO_PROGRAMS[name]);
 }
 
-export function wrkPath(): string {
-  const found = search("wrk");
-  if (found === null) throw new Error("there is no wrk: install it, with apt-get install wrk");
-  return found;
+/** Builds what is missing, so that no compiler runs during a measurement. */
+export function prepareAll(): void {
+  for (const name of ["etcd", "benchmark", "load"] as const) programOf(name);
+  execFileSync(process.execPath, [join(ROOT, "dev/build.ts")], { stdio: "inherit" });
+}
+
+/** Changes with the source of the load program. */
+function loadVersion(): string {
+  const texts = readdirSync(LOAD_SOURCE).map((file) => readFileSync(join(LOAD_SOURCE, file)));
+  return hash("sha256", Buffer.concat(texts)).slice(0, 12);
 }
 
 function search(name: string, first: readonly string[] = []): string | null {
@@ -60,12 +86,13 @@ function isProgram(path: string): boolean {
 function build(name: string, { package: source, module }: GoProgram): string {
   const folder = mkdtempSync(join(tmpdir(), "quorate-go-"));
   const path = join(CACHE, name);
-  const go = (...args: string[]) => execFileSync("go", args, { cwd: folder, stdio: "ignore" });
+  const go = (...args: string[]) => execFileSync("go", args, { cwd: folder, stdio: "pipe" });
   try {
     mkdirSync(CACHE, { recursive: true });
     writeFileSync(join(folder, "go.mod"), "module bench\n\ngo 1.26\n");
+    if (source === ".") cpSync(LOAD_SOURCE, folder, { recursive: true });
     go("get", module);
-    go("build", "-o", path, source);
+    go("build", "-mod=mod", "-o", path, source);
     return path;
   } finally {
     rmSync(folder, { recursive: true });

@@ -1,0 +1,108 @@
+// The loads that etcd's benchmark tool lacks. It runs one, and prints its figures as a line of JSON.
+// A failed request or a missing event ends it with exit code 1. programs.ts builds it.
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"flag"
+	"log"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+var (
+	urls     = flag.String("endpoints", "", "client URLs, separated by commas")
+	clients  = flag.Int("clients", 64, "requests in progress at once, or watchers")
+	duration = flag.Duration("duration", 2*time.Second, "how long requests are started")
+	caFile   = flag.String("cacert", "", "the authority of the servers")
+	certFile = flag.String("cert", "", "the client certificate")
+	keyFile  = flag.String("key", "", "its private key")
+)
+
+var loads = map[string]func(){
+	"create": createObjects, "update": updateWatched, "list": listPages, "mixed": updateBesideLists,
+	"fan-out": fanOut, "write": writeByHTTP, "read": readByHTTP, "guess": guessPasswords,
+}
+
+func main() {
+	flag.Parse()
+	load, isKnown := loads[flag.Arg(0)]
+	if !isKnown {
+		log.Fatalf("unknown load %q", flag.Arg(0))
+	}
+	load()
+}
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func endpoints() []string { return strings.Split(*urls, ",") }
+
+// tlsConfig returns nil if the servers have no TLS.
+func tlsConfig() *tls.Config {
+	if *caFile == "" {
+		return nil
+	}
+	authority, err := os.ReadFile(*caFile)
+	check(err)
+	own, err := tls.LoadX509KeyPair(*certFile, *keyFile)
+	check(err)
+	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}}
+	config.RootCAs.AppendCertsFromPEM(authority)
+	return config
+}
+
+// A run records the latency of each request since its start.
+type run struct {
+	start     time.Time
+	lock      sync.Mutex
+	latencies []time.Duration
+}
+
+func newRun() *run { return &run{start: time.Now()} }
+
+func (r *run) measure(request func()) {
+	sent := time.Now()
+	request()
+	latency := time.Since(sent)
+	r.lock.Lock()
+	r.latencies = append(r.latencies, latency)
+	r.lock.Unlock()
+}
+
+// loop sends requests from so many clients, each with a pause after a response, until the time is up.
+func (r *run) loop(clients int, pause time.Duration, request func(client int)) {
+	parallel(clients, func(client int) {
+		// Clients that pause must not all send at the same moment.
+		time.Sleep(pause * time.Duration(client) / time.Duration(clients))
+		for time.Since(r.start) < *duration {
+			r.measure(func() { request(client) })
+			time.Sleep(pause)
+		}
+	})
+}
+
+// print counts each request as so many operations.
+func (r *run) print(operations int) {
+	count := operations * len(r.latencies)
+	rate := float64(count) / time.Since(r.start).Seconds()
+	slices.Sort(r.latencies)
+	p99 := r.latencies[len(r.latencies)*99/100].Seconds() * 1000
+	check(json.NewEncoder(os.Stdout).Encode(map[string]any{"count": count, "rate": rate, "p99": p99}))
+}
+
+func parallel(count int, work func(index int)) {
+	var group sync.WaitGroup
+	for index := range count {
+		group.Go(func() { work(index) })
+	}
+	group.Wait()
+}
