@@ -84,8 +84,7 @@ export function putOf(request: PutRequest) {
   if (key.length === 0) throw failure("emptyKey");
   if (ignoreValue && value.length > 0) throw failure("valueProvided");
   if (ignoreLease && lease !== 0n) throw failure("leaseProvided");
-  const wanted: LeaseChoice =
-    lease === 0n ? NO_LEASE : { kind: "lease", id: leaseIdOf(lease) };
+  const wanted: LeaseChoice = lease === 0n ? NO_LEASE : { kind: "lease", id: leaseIdOf(lease) };
   return {
     type: "put" as const,
     key: keyOf(key),

@@ -50,6 +50,9 @@ export class KeyIndex {
   private ranges: DeletedRange[] = [];
   /** Entry points into the history of keys that are often written, or created again. */
   private waypoints = new BTree<Place, Version>(undefined, comparePlaces);
+  /** The last lookup of a live key, as a write looks its key up several times. */
+  private lastKey: Key | null = null;
+  private lastLive: LiveVersion | null = null;
 
   /** What all live keys are together. */
   get liveSums(): Readonly<Sums> {
@@ -63,7 +66,11 @@ export class KeyIndex {
 
   /** The key as it is now; null: it is not there. */
   liveOf(key: Key): LiveVersion | null {
-    return this.live.get(key);
+    if (key !== this.lastKey) {
+      this.lastKey = key;
+      this.lastLive = this.live.get(key);
+    }
+    return this.lastLive;
   }
 
   /** The live keys from `start` on, in order; valid until the next change. */
@@ -73,7 +80,7 @@ export class KeyIndex {
 
   /** The version that the next one of this key follows. */
   newestOf(key: Key): Version | null {
-    return this.live.get(key) ?? this.deleted.get(key);
+    return this.liveOf(key) ?? this.deleted.get(key);
   }
 
   /** What the key was at `revision`; null: it was not there. */
@@ -140,11 +147,13 @@ export class KeyIndex {
 
   /** Adds a key after all others, to an index that nothing else has changed. */
   load(version: LiveVersion): void {
+    this.lastKey = null;
     this.live.append(version);
   }
 
   /** Makes this version the newest of its key. */
   set(version: Version): void {
+    this.lastKey = null;
     if (isWaypoint(version)) this.waypoints.set(version, version);
     if (isLive(version)) {
       if (this.live.set(version) === null) this.deleted.delete(version.key);
@@ -155,6 +164,7 @@ export class KeyIndex {
   }
 
   deleteRange(keys: Cut, options: DeleteOptions): DeletedRange {
+    this.lastKey = null;
     const range = new DeletedRange(options, this.live.cut(keys));
     this.ranges.unshift(range);
     return range;

@@ -75,7 +75,9 @@ export interface Query extends KeyRange {
 }
 
 /** A query for all of a range, for the caller to narrow. Assignments are faster than spreads. */
-export function queryOver({ key, end }: KeyRange): { -readonly [Name in keyof Query]: Query[Name] } {
+export function queryOver({ key, end }: KeyRange): {
+  -readonly [Name in keyof Query]: Query[Name];
+} {
   if (end === undefined) return { key, limit: 0, keysOnly: false, countOnly: false };
   return { key, end, limit: 0, keysOnly: false, countOnly: false };
 }

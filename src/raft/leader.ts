@@ -375,7 +375,8 @@ function confirmReads(core: Core, leader: Leader): void {
   core.confirmedReads.push(...served);
   if (served.length > 0) {
     leader.hedgeAt = null;
-    for (const progress of leader.progress.values()) progress.isQuick = progress.readAcked >= confirmed;
+    for (const progress of leader.progress.values())
+      progress.isQuick = progress.readAcked >= confirmed;
   }
   if (sentAt === null || !leader.mayLease) return;
   leader.leaseUntil = Math.max(leader.leaseUntil, sentAt + core.options.leaseMs) as Millis;

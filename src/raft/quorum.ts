@@ -24,7 +24,8 @@ function reachedBy(ids: readonly NodeId[], value: (id: NodeId) => number): numbe
   for (const id of ids) {
     const reached = value(id);
     let at = values.length;
-    for (; at > 0 && (values[at - 1] as number) < reached; at--) values[at] = values[at - 1] as number;
+    for (; at > 0 && (values[at - 1] as number) < reached; at--)
+      values[at] = values[at - 1] as number;
     values[at] = reached;
   }
   return values[majority(ids.length) - 1] as number;

@@ -26,7 +26,8 @@
  */
 import { assert, must } from "../lib/assert.ts";
 import {
-  BytePool, ByteReader,
+  BytePool,
+  ByteReader,
   ByteWriter,
   MalformedError,
   malformedIn,

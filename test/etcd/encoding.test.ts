@@ -2,6 +2,7 @@
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { encodeIds } from "../../src/etcd/encoding.ts";
 import { JsonEncoder } from "../../src/etcd/json.ts";
 import { TxnResponseSchema } from "../../src/etcd/proto/etcd_pb.ts";
 import { txnResponse } from "../../src/etcd/results.ts";
@@ -54,8 +55,9 @@ function jsonOf(schema, pieces: readonly Uint8Array[]): unknown {
 
 test("a transaction's response has the bytes and the JSON that the library makes", () => {
   const header = { clusterId: 2n ** 64n - 1n, memberId: 1n, revision: 9n, raftTerm: 300n };
+  const encodedIds = encodeIds(header.clusterId, header.memberId);
   const property = fc.property(txn, (result) => {
-    const pieces = piecesOfEncoding(txnResponse(header, 9, result));
+    const pieces = piecesOfEncoding(txnResponse({ ...header, encodedIds }, 9, result));
     const bytes = Buffer.concat(pieces);
     const message = fromBinary(TxnResponseSchema, bytes);
     expect(bytes.equals(toBinary(TxnResponseSchema, message))).toBe(true);

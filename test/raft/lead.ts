@@ -15,7 +15,7 @@ export class Lead {
   now = 0;
 
   /** `nodes`: itself and its followers, such as `n1,n2`. n2 elects it, and all have its entry. */
-  constructor(nodes: string) {
+  constructor(nodes: string, more = {}) {
     const voters = parseNodes(nodes);
     const options = {
       id: "n1" as NodeId,
@@ -23,6 +23,7 @@ export class Lead {
       heartbeatMs: 200,
       electionMs: ELECTION_MS,
       ...LIMITS,
+      ...more,
       random: new Prng("lead"),
     };
     this.raft = new Raft(options, nothingSaved, 0 as Millis);

@@ -168,5 +168,7 @@ export function raftOptions(options: SimOptions) {
     logBytesMax: 2_000_000,
     unappliedEntriesMax: 50,
     unappliedBytesMax: 1_000_000,
+    // In a quarter of the runs.
+    ...(options.windowMessages === 5 && { readHedgeMs: 5 }),
   };
 }

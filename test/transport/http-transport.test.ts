@@ -25,7 +25,10 @@ test("everything arrives, in order, and many messages share a request", async ()
   const { transport, onUnreachable } = lab.transport();
   transport.setPeers(new Map([[n2, server.url]]));
   for (let turn = 0; turn < 100; turn++) {
-    for (let i = 0; i < 5; i++) transport.send(n2, [append(turn * 5 + i)]);
+    transport.send(
+      n2,
+      [0, 1, 2, 3, 4].map((i) => append(turn * 5 + i)),
+    );
     await new Promise(setImmediate);
   }
   await until(() => server.received.length === 500, "all received");

@@ -1,0 +1,65 @@
+/** A round of reads asks the followers that confirmed the last one, and the others if it must. */
+import { expect, test } from "vitest";
+import type { Ready } from "../../src/raft/message.ts";
+import { Lead } from "./lead.ts";
+
+const HEDGE_MS = 5;
+
+const askedIn = ({ messages }: Ready) =>
+  messages.flatMap(({ type, to }) => (type === "heartbeat" ? [to] : []));
+
+function read(lead: Lead): Ready {
+  lead.raft.read(1);
+  return lead.drain();
+}
+
+function respond(lead: Lead, from: string): Ready {
+  return lead.hear(from, { type: "heartbeatResponse", readSeq: lead.raft.core.reads.seq });
+}
+
+/** A leader whose first round of reads the `quick` followers have confirmed. */
+function leaderAfterRound(nodes: string, ...quick: string[]): Lead {
+  const lead = new Lead(nodes, { readHedgeMs: HEDGE_MS });
+  lead.tick();
+  expect(askedIn(read(lead))).toEqual(nodes.split(",").slice(1));
+  expect(quick.flatMap((id) => respond(lead, id).reads)).toHaveLength(1);
+  return lead;
+}
+
+test("only the quickest quorum is asked, and all of it must respond", () => {
+  const lead = leaderAfterRound("n1,n2,n3", "n3");
+  respond(lead, "n2");
+  const asked = read(lead);
+  expect([askedIn(asked), asked.reads]).toEqual([["n3"], []]);
+  const confirmed = respond(lead, "n3");
+  expect([confirmed.reads.length, confirmed.tickAt]).toEqual([1, null]);
+  expect(askedIn(lead.tick())).toEqual([]);
+});
+
+test("if the quick follower is silent, the others are asked and take its place", () => {
+  const lead = leaderAfterRound("n1,n2,n3", "n3");
+  expect(read(lead).tickAt).toBe(lead.now + HEDGE_MS);
+  const hedged = lead.tick();
+  expect([askedIn(hedged), hedged.reads]).toEqual([["n2", "n3"], []]);
+  expect(respond(lead, "n2").reads).toHaveLength(1);
+  expect(askedIn(read(lead))).toEqual(["n2"]);
+});
+
+test("a follower that lacks the commit index is asked too, as its own reads wait for it", () => {
+  const lead = leaderAfterRound("n1,n2,n3", "n3");
+  const matchIndex = lead.propose();
+  lead.drain();
+  for (const id of ["n2", "n3"]) lead.hear(id, { type: "appended", matchIndex });
+  expect(askedIn(read(lead))).toEqual(["n2", "n3"]);
+});
+
+test("all followers get heartbeats while reads go on", () => {
+  const lead = leaderAfterRound("n1,n2,n3", "n3");
+  const asked: string[] = [];
+  const end = lead.now + lead.raft.core.options.heartbeatMs;
+  while (lead.now <= end) {
+    asked.push(...askedIn(lead.tick()), ...askedIn(read(lead)));
+    respond(lead, "n3");
+  }
+  expect(asked.filter((id) => id === "n2")).toHaveLength(1);
+});
