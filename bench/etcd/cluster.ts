@@ -61,7 +61,8 @@ export const ETCD: Kind = {
       "initial-advertise-peer-urls": peer,
       "initial-cluster": peersOf(port),
       "quota-backend-bytes": String(8 * 2 ** 30),
-      "log-level": "error",
+      // Each readiness check during an election would log an error.
+      "log-level": "fatal",
     };
     return [programOf("etcd"), ...flagsOf(flags)];
   },

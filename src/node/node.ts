@@ -23,10 +23,11 @@ import { type Waiter, Waiters } from "./waiters.ts";
 /** A turn applies entries for no longer than this, as heartbeats wait meanwhile. */
 const APPLY_MS = 10;
 /**
- * While the log is being written, requests wait for each other for so long: one large batch costs
- * all nodes much less than many small ones. A disk that takes longer holds up nobody.
+ * Until the last batch of requests is written and committed, new ones wait for each other: one large
+ * batch costs all nodes much less than many small ones. They wait at most this long after that
+ * batch began, so a slow disk or network adds no round trip.
  */
-const GATHER_MS = 2;
+const GATHER_MS = 5;
 
 export interface NodeDeps<Result> {
   readonly raft: Raft;
@@ -88,8 +89,8 @@ export class RaftNode<Result> {
   private readonly pendingReads = new Map<number, ReadDone>();
   private readToken = 0;
   private writesUnderWay = 0;
-  /** When requests were last passed to the core. */
-  private answeredAt: Millis;
+  private gatherUntil = 0;
+  private stopGatherTimer: (() => void) | null = null;
   private readonly sleep: SleepWatch;
   private awake = false;
   private isTickTimed = false;
@@ -102,8 +103,7 @@ export class RaftNode<Result> {
   constructor(deps: NodeDeps<Result>) {
     this.deps = deps;
     this.waiters = new Waiters((result) => deps.machine.resultBytes(result), deps.guard);
-    this.answeredAt = deps.runtime.now();
-    this.lastStatus = deps.raft.status(this.answeredAt);
+    this.lastStatus = deps.raft.status(deps.runtime.now());
     this.sleep = new SleepWatch(deps.runtime, deps.raft.core.options.electionMs);
     deps.snapshots.attach((input) => this.enqueue(input));
   }
@@ -277,13 +277,21 @@ export class RaftNode<Result> {
 
   private ask<Reply>(request: (now: Millis) => Reply, done: (reply: Reply) => void): void {
     this.requests.push((now) => this.guarded(done)(request(now)));
-    if (!this.isGathering) this.wake();
-    else if (this.requests.length === 1) this.deps.runtime.after(GATHER_MS, () => this.wake());
+    if (!this.isGathering) return this.wake();
+    this.stopGatherTimer ??= this.deps.runtime.after(
+      this.gatherUntil - this.deps.runtime.now(),
+      () => {
+        this.gatherUntil = 0;
+        this.wake();
+      },
+    );
   }
 
-  /** Whether requests should wait for the next turn, which begins when the log is written. */
   private get isGathering(): boolean {
-    return this.writesUnderWay > 0 && this.deps.runtime.now() - this.answeredAt < GATHER_MS;
+    const { raft, runtime } = this.deps;
+    const { log, role } = raft.core;
+    const isReplicating = role.kind === "leader" && log.committed < log.lastIndex;
+    return (this.writesUnderWay > 0 || isReplicating) && runtime.now() < this.gatherUntil;
   }
 
   private wake(): void {
@@ -301,9 +309,10 @@ export class RaftNode<Result> {
     runtime.doing("consensus");
     const now = runtime.now();
     for (const input of inputs) raft.step(input, now);
-    if (!this.isGathering) this.answerRequests();
+    if (this.requests.length > 0 && !this.isGathering) this.answerRequests();
     this.beginReads();
     this.carryOut(raft.drain());
+    if (this.requests.length > 0 && !this.isGathering) this.wake();
     runtime.doing("snapshots");
     this.deps.snapshots.afterTurn(raft);
     this.notifyConfiguration();
@@ -321,7 +330,9 @@ export class RaftNode<Result> {
     const { requests } = this;
     this.requests = [];
     const now = this.deps.runtime.now();
-    this.answeredAt = now;
+    this.gatherUntil = now + GATHER_MS;
+    this.stopGatherTimer?.();
+    this.stopGatherTimer = null;
     for (const request of requests) request(now);
   }
 
