@@ -129,6 +129,9 @@ function invalid(message: string): ConnectionError {
   return new ConnectionError(ErrorCode.compression, message);
 }
 
+/** The first index of each name in the static table. */
+const STATIC_INDEXES = new Map(STATIC.map(({ name }, at) => [name, at + 1] as const).toReversed());
+
 /**
  * Encodes fields, given as byte strings with lower-case names. It uses no dynamic table, so a block
  * can be encoded once and sent on any connection.
@@ -136,8 +139,8 @@ function invalid(message: string): ConnectionError {
 export function encodeFields(fields: Iterable<readonly [string, string]>): Uint8Array {
   let block = "";
   for (const [name, value] of fields) {
-    const index = STATIC.findIndex((field) => field.name === name) + 1;
-    if (STATIC[index - 1]?.value === value) block += String.fromCharCode(INDEXED | index);
+    const index = STATIC_INDEXES.get(name) ?? 0;
+    if (index > 0 && STATIC[index - 1]?.value === value) block += String.fromCharCode(INDEXED | index);
     else block += integerOf(index, 0x0f) + (index === 0 ? stringOf(name) : "") + stringOf(value);
   }
   return bytesOf(block);

@@ -179,10 +179,23 @@ test("but not for a slow disk, as the others may have faster ones", () => {
   const node = alone.lead();
   submitted(node, 1);
   alone.turn();
-  alone.now += 3;
+  alone.now += 6;
   const others = submitted(node, 5);
   alone.turn(false);
   expect(others.taken).toBe(5);
+});
+
+test("a request does not wait if the last batch began long ago, although turns went on", () => {
+  const alone = new Alone();
+  const node = alone.lead();
+  submitted(node, 1);
+  alone.turn();
+  alone.now += 6;
+  node.enqueue({ type: "tick" });
+  alone.turn(false);
+  const late = submitted(node, 1);
+  alone.turn(false);
+  expect(late.taken).toBe(1);
 });
 
 test("each part of a received snapshot is measured apart from the work before it", () => {

@@ -45,7 +45,7 @@ func sender() func(request) int {
 	url := endpoints()[0]
 	transport := &http.Transport{
 		TLSClientConfig: tlsConfig(), ForceAttemptHTTP2: *isHTTP2,
-		MaxIdleConnsPerHost: *clients, DisableCompression: true,
+		MaxConnsPerHost: *clients, MaxIdleConnsPerHost: *clients, DisableCompression: true,
 	}
 	return func(r request) int {
 		made, err := http.NewRequest(r.method, url+r.path, strings.NewReader(r.body))
@@ -72,6 +72,8 @@ func loopByHTTP(next func() request) {
 		}
 	}
 	mustSucceed(putOf("key-read"))
+	// Opens the connections.
+	parallel(*clients, func(int) { mustSucceed(next()) })
 	run := newRun()
 	run.loop(*clients, 0, func(int) { mustSucceed(next()) })
 	run.print(1)
