@@ -25,6 +25,7 @@ const allowed = {
   cli: ["lib", "client", "storage", "certs", "kv", "etcd", "etcd-data"],
   // It is what other programs import, and must stand alone.
   client: [],
+  ui: [],
 };
 /** The shell that puts everything together. It may import all. */
 const top = "^src/(server/|main\\.ts$)";

@@ -220,7 +220,7 @@ function isPassing({ code }: Failure): boolean {
   return STATUS_CODES[code] === 503 || STATUS_CODES[code] === 429;
 }
 
-/** A browser's EventSource reconnects when a stream ends, but never after another status than 200. */
+/** A browser's EventSource reconnects when a stream ends, but only after status 200. */
 function errorEvent(error: Failure, body: string): Made {
   const retryMs = 1_000 * Number(retryAfter(error));
   return {
