@@ -4,7 +4,7 @@
  * Every batch is checked: its checksums, its location, the chain to the batch before, and that its
  * entries continue the log. Only an unfinished append at the end of the last segment may be
  * missing. Any other missing data may have been acknowledged, so the node must not start without
- * it. See docs/WAL.md.
+ * it. See docs/STORAGE.md.
  */
 import { must } from "../lib/assert.ts";
 import { MalformedError, malformedIn } from "../lib/bytes.ts";

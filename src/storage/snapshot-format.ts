@@ -1,6 +1,6 @@
 /**
  * The format of snapshots, on disk and between nodes: a header, the state in chunks, and an end
- * that shows that nothing is missing. Numbers are big-endian. See docs/SNAPSHOT-FORMAT.md.
+ * that shows that nothing is missing. Numbers are big-endian. See docs/STORAGE.md.
  *
  * ```
  * header  magic "QSNP" (4), version (4), length of the meta (4), CRC-32C of the meta (4), meta:

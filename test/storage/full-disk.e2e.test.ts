@@ -1,4 +1,4 @@
-/** The real disk where it is full (docs/adr/019-full-disks.md). */
+/** The real disk where it is full (docs/DESIGN-NOTES.md#full-disks). */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
