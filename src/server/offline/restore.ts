@@ -104,8 +104,8 @@ function firstLog(
 
 /**
  * Raises the revision far above all that clients of the old cluster have seen, as they may know
- * later revisions than the restored state has: docs/adr/017-bumped-revisions.md. `from` is the
- * revision of that state.
+ * later revisions than the restored state has: docs/DESIGN-NOTES.md#revisions-after-a-restore.
+ * `from` is the revision of that state.
  */
 export function bumpEntry(
   position: Pick<EntryFields, "index" | "term" | "time">,
