@@ -22,7 +22,7 @@
  * ```
  *
  * The header has the location, which shows whether a batch was moved. The chain names the batch
- * before, which shows whether one was left out, repeated or exchanged. See docs/WAL.md.
+ * before, which shows whether one was left out, repeated or exchanged. See docs/STORAGE.md.
  */
 import { assert, must } from "../lib/assert.ts";
 import {
