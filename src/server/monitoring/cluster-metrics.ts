@@ -86,14 +86,14 @@ function addLoad(metrics: Metrics, { service: { load } }: Parts): void {
 }
 
 function addData(metrics: Metrics, { service, store }: Parts): void {
-  metrics.gauge("etcd_mvcc_db_total_size_in_bytes", "What counts against the quota.", () => {
+  metrics.gauge("etcd_mvcc_db_total_size_in_bytes", "The used part of the quota.", () => {
     return store.usedBytes;
   });
   // A smaller value would fire etcd's alert for fragmentation, of which there is none.
   metrics.gauge("etcd_mvcc_db_total_size_in_use_in_bytes", "Equal to the total size.", () => {
     return store.usedBytes;
   });
-  metrics.gauge("quorate_key_bytes", "The present keys and values.", () => store.liveBytes);
+  metrics.gauge("quorate_key_bytes", "The size of current keys and values.", () => store.liveBytes);
   metrics.gauge("etcd_server_quota_backend_bytes", "The storage quota.", () => {
     return store.quota === NO_QUOTA ? null : store.quota.bytes;
   });

@@ -22,8 +22,8 @@ export function addProcessMetrics(metrics: Metrics): void {
     Number.isFinite(files) ? files : null,
   );
   metrics.gauge("process_open_fds", "The number of open file descriptors.", openFiles);
-  metrics.gauge("os_fd_used", "As process_open_fds.", openFiles);
-  metrics.gauge("os_fd_limit", "As process_max_fds.", () =>
+  metrics.gauge("os_fd_used", "The same as process_open_fds.", openFiles);
+  metrics.gauge("os_fd_limit", "The same as process_max_fds.", () =>
     Number.isFinite(files) ? files : null,
   );
   metrics.gauge("nodejs_heap_size_used_bytes", "The size of the V8 heap in use.", () => {
