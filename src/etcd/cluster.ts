@@ -38,8 +38,8 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
     },
 
     async memberAdd({ peerURLs, isLearner }, { call }) {
-      const peerUrls = peerUrlsIn(peerURLs);
       const configuration = await configurationFor(backend, call);
+      const peerUrls = peerUrlsIn(peerURLs);
       if (healthyMs > 0) await checkAdd(backend, { healthyMs, isLearner });
       mustBeFree(configuration.members, peerUrls);
       const learners = configuration.members.filter((each) => isLearnerIn(configuration, each));

@@ -135,11 +135,21 @@ test("a password that is slow to compare is refused", async () => {
 test.each([
   ["/v3/auth/status", "{}".repeat(1_000_000)],
   ["/v3/watch", `{"create_request":{"filters":[${"0,".repeat(1_000_000)}0]}}`],
-  ["/v3/watch", '{"create_request":{"key":"YQ=="}}'.repeat(1_000)],
 ])("a stranger cannot hold up the node by a body full of messages for %s", async (path, body) => {
   const url = `${cluster.members[0]?.url}${path}`;
   const reply = await fetch(url, { method: "POST", body });
   expect([reply.status, await reply.json()]).toMatchObject([400, { code: 3 }]);
+});
+
+test("each of a stranger's watches in one body is refused", async () => {
+  const body = '{"create_request":{"key":"YQ=="}}'.repeat(1_000);
+  const reply = await fetch(`${cluster.members[0]?.url}/v3/watch`, { method: "POST", body });
+  let text = "";
+  for await (const chunk of reply.body.pipeThrough(new TextDecoderStream())) {
+    text += chunk;
+    if (text.split("\n").length > 1_000) break;
+  }
+  expect(text.match(/"canceled":true/g)).toHaveLength(1_000);
 });
 
 test("a stranger cannot hold up the node by messages that decompress to megabytes", async () => {
