@@ -82,7 +82,7 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/etcd/txn.ts",
-        from: "return { ...range, relation, target, number: leaseIdOf(number) };",
+        from: "return numberCompare(range, { relation, target, number: leaseIdOf(number) });",
         to: "return { key: range.key, relation, target, number: leaseIdOf(number) };",
       },
     ],

@@ -57,13 +57,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: "const commit = asIndex(Math.min(core.log.committed, progress.matchIndex));",
-        to: "const commit = asIndex(Math.min(core.log.committed, core.log.lastIndex));",
-      },
-      {
-        file: leader,
-        from: "for (const [peer, progress] of leader.progress) {\n    const commit",
-        to: "for (const peer of leader.progress.keys()) {\n    const commit",
+        from: 'commitFor(core, progress);\n  core.send(peer, { type: "heartbeat"',
+        to: 'core.log.committed;\n  core.send(peer, { type: "heartbeat"',
       },
     ],
   },

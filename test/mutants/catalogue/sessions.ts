@@ -94,8 +94,8 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: txn,
-        from: "return problemIn(keys, plan) ?? carryOut(keys, plan, { ...moment, areMany });",
-        to: "return carryOut(keys, plan, { ...moment, areMany }) ?? problemIn(keys, plan);",
+        from: "return problemIn(keys, plan) ?? carryOut(keys, plan, { revision, time, areMany });",
+        to: "return carryOut(keys, plan, { revision, time, areMany }) ?? problemIn(keys, plan);",
       },
     ],
     tests: ["test/kv"],

@@ -32,8 +32,8 @@ export const streams: readonly Mutation[] = [
     edits: [
       {
         file: "src/transport/peer-link.ts",
-        from: "if (isCurrent && this.#stream?.isClosed === false)",
-        to: "if (this.#stream?.isClosed === false)",
+        from: "return isCurrent && this.#stream?.isClosed === false",
+        to: "return this.#stream?.isClosed === false",
       },
     ],
     tests: ["test/transport/streams.test.ts"],
