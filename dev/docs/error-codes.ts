@@ -66,12 +66,12 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   OVERLOADED: "A queue or memory limit was reached.",
   TOO_STALE: "The node's last contact with a leader is too old.",
   SHUTTING_DOWN: "The node is shutting down.",
-  CORRUPT: "The node is quarantined.",
+  CORRUPT: "The node is quarantined, or a CORRUPT alarm is active.",
   READ_TIMEOUT: "The read did not finish in time.",
   REVISION_NOT_REACHED: "The node did not reach `min_revision` in time.",
   COMMIT_TIMEOUT: "The write was not confirmed in time.",
   FORWARD_FAILED: "The connection to the leader failed.",
-  NO_SPACE: "The quota or a disk is full.",
+  NO_SPACE: "The quota or a disk is full, or an operator raised a NOSPACE alarm.",
 };
 
 export function errorCodes(): string {
