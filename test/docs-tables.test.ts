@@ -29,4 +29,5 @@ test("help texts stay text in a table", () => {
   expect(table(["A"], [[prose("<name> or *|--data-dir.")]])).toBe(
     "|A|\n|---|\n|\\<name> or \\*\\|`--data-dir`.|",
   );
+  expect(prose("Use http://<host>:2379.")).toBe("Use `http://<host>:2379`.");
 });

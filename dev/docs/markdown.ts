@@ -4,11 +4,10 @@ export function code(text: string): string {
   return `\`${text}\``;
 }
 
-/** Formats flags in plain text as code, and escapes what Markdown or HTML would interpret. */
+/** Formats flags and URLs as code, and escapes what Markdown or HTML would interpret. */
 export function prose(text: string): string {
-  return text
-    .replace(/[\\<*]/g, "\\$&")
-    .replace(/(?<![\w-])--[a-z][a-z0-9]*(?:-[a-z0-9]+)*/g, code);
+  const special = /(?<![\w-])--[a-z][a-z0-9]*(?:-[a-z0-9]+)*|\b\w+:\/\/\S*[^\s.,]|[\\<*]/g;
+  return text.replace(special, (found) => (found.length === 1 ? `\\${found}` : code(found)));
 }
 
 export function table(headings: readonly string[], rows: readonly (readonly string[])[]): string {
