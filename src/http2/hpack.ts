@@ -140,7 +140,8 @@ export function encodeFields(fields: Iterable<readonly [string, string]>): Uint8
   let block = "";
   for (const [name, value] of fields) {
     const index = STATIC_INDEXES.get(name) ?? 0;
-    if (index > 0 && STATIC[index - 1]?.value === value) block += String.fromCharCode(INDEXED | index);
+    if (index > 0 && STATIC[index - 1]?.value === value)
+      block += String.fromCharCode(INDEXED | index);
     else block += integerOf(index, 0x0f) + (index === 0 ? stringOf(name) : "") + stringOf(value);
   }
   return bytesOf(block);

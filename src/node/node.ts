@@ -23,9 +23,9 @@ import { type Waiter, Waiters } from "./waiters.ts";
 /** A turn applies entries for no longer than this, as heartbeats wait meanwhile. */
 const APPLY_MS = 10;
 /**
- * Until the last batch of requests is written and committed, new ones wait for each other: one large
- * batch costs all nodes much less than many small ones. They wait at most this long after that
- * batch began, so a slow disk or network adds no round trip.
+ * Until the last batch of requests is written and committed, new ones wait for each other: one
+ * large batch costs all nodes much less than many small ones. They wait at most this long after
+ * that batch began, so a slow disk or network adds no round trip.
  */
 const GATHER_MS = 5;
 

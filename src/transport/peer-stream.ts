@@ -73,7 +73,7 @@ export class PeerStream {
     return this.#isRefused || this.#options.socket.destroyed;
   }
 
-  /** Sends messages. Null: more can be sent. Otherwise the peer is slow, and the caller must wait. */
+  /** Sends messages. Null: more can be sent. Otherwise the peer is slow: the caller waits. */
   send(body: Uint8Array): Promise<void> | null {
     this.#write({ kind: MESSAGES_FRAME, id: 0, body });
     this.#unread += body.length;
