@@ -213,7 +213,7 @@ test("SIGTERM: no client of etcd is told that a write was refused, and it was do
   await workers;
   node.start();
   await until("it is ready", () => node.isReady());
-  const found = refused.map(async (key) => (await call(keyUrl(node, key))).status);
+  const found = refused.map(async (key) => (await call(`${node.url}/v1/kv/${key}`)).status);
   expect((await Promise.all(found)).filter((status) => status !== 404)).toEqual([]);
 });
 
