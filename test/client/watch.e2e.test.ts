@@ -229,11 +229,7 @@ describe("compacted history", () => {
   test("a watch or a read of a compacted revision rejects with REVISION_COMPACTED", async () => {
     const { client: alone } = single;
     const { revision } = await alone.put("first", "v");
-    // The history is compacted by itself when it has more than 64 MiB.
-    await fill(70);
-    const isCompacted = async () =>
-      (await alone.status()).every(({ status }) => (status?.compactRevision ?? 0) > revision + 1);
-    await until("the history is compacted", isCompacted);
+    await compact(await fill(3));
     const error = await failureOf(alone.watch({ prefix: "", since: revision }).next());
     expect(error).toMatchObject({ code: "REVISION_COMPACTED", status: 410 });
     expect(await failureOf(alone.get("large", { revision }))).toMatchObject({
