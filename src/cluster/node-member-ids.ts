@@ -2,7 +2,7 @@
 import { hash, randomBytes } from "node:crypto";
 import type { Member } from "../raft/types.ts";
 
-/** The id of a cluster that was converted from etcd begins with the id that it had there. */
+/** The id of a cluster begins with etcd's if it was converted, or founded as etcd would do. */
 const OF_ETCD = /^etcd-([0-9a-f]{16})-/;
 
 /** As in `Profile`. */
@@ -27,6 +27,13 @@ export function etcdClusterId(cluster: string): bigint {
 /** A cluster id for which `etcdClusterId` returns `id`. `beginning` identifies the data. */
 export function clusterKeeping(id: bigint, beginning: string): string {
   return `etcd-${hexId(id)}-${hash("sha256", beginning).slice(0, 16)}`;
+}
+
+/** The ids that etcd gives a new cluster of one member. */
+export function idsOfLoneFounder(peerUrls: readonly string[], token: string) {
+  const member = hash("sha1", peerUrls.toSorted().join("") + token, "buffer").subarray(0, 8);
+  const clusterId = hash("sha1", member, "buffer").readBigUInt64BE();
+  return { memberId: member.readBigUInt64BE(), clusterId };
 }
 
 export function keepsEtcdId(cluster: string): boolean {

@@ -2,7 +2,7 @@
 import { hasAlarm } from "../kv/alarms.ts";
 import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
 import type { Gate } from "./gate.ts";
-import type { Check } from "./kv-service.ts";
+import type { Check, KvService } from "./kv-service.ts";
 
 export const PROBE_CHECKS = {
   livez: ["serializable_read"],
@@ -19,6 +19,9 @@ const OWN_CHECKS: Readonly<Record<CheckName, readonly string[]>> = {
   linearizable_read: ["leader", "caught-up", "certain", "disk"],
   non_learner: ["non_learner"],
 };
+
+const TIMED_OUT = "etcdserver: request timed out";
+const CONTACT_CHECK_MS = 20;
 
 export interface ProbeResponse {
   readonly status: number;
@@ -99,7 +102,26 @@ async function problemOf(gate: Gate, name: CheckName): Promise<string | null> {
   if (unserved !== null) return unserved;
   if (failed === "leader") return "etcdserver: no leader";
   if (failed !== undefined) return `the check "${failed}" of this node fails`;
-  return (await service.tryCatchUp(TIMEOUT_DEFAULT_MS)) ? null : "etcdserver: request timed out";
+  return problemOfRead(service);
+}
+
+/**
+ * A follower that can call the leader but does not hear it still reads until the next write. So it
+ * must also get a heartbeat, which the leader sends to confirm the read.
+ */
+async function problemOfRead(service: KvService): Promise<string | null> {
+  const { clock } = service.scheduler;
+  const startedAt = clock.now();
+  const { leader } = service.leadership;
+  if (!(await service.tryCatchUp(TIMEOUT_DEFAULT_MS))) return TIMED_OUT;
+  for (;;) {
+    const waitedMs = clock.now() - startedAt;
+    const { lastContactMs } = service.raftStatus();
+    if (service.leadership.leader !== leader) return "etcdserver: leader changed";
+    if (lastContactMs !== null && lastContactMs <= waitedMs) return null;
+    if (waitedMs > TIMEOUT_DEFAULT_MS) return TIMED_OUT;
+    await new Promise<void>((resolve) => clock.after(CONTACT_CHECK_MS, resolve));
+  }
 }
 
 function isCorrupt({ quarantined, service }: Gate): boolean {

@@ -37,6 +37,16 @@ function begin(method, request, headers = {}) {
   return call;
 }
 
+test("a follower that can call the leader but does not hear it is not ready", async () => {
+  const ask = async () => (await site.site.ask("/readyz/linearizable_read")).text;
+  expect(await ask()).toBe("ok\n");
+  site.lab.isLost = ({ to }) => to === site.node.id;
+  await eventually(() => expect(site.service.raftStatus().lastContactMs).toBeGreaterThan(50));
+  expect(await ask()).toMatch(/^\[-\]linearizable_read failed: /);
+  site.lab.isLost = () => false;
+  await site.lab.leader();
+});
+
 test("open calls that require a leader end, a waiting renewal first, and others stay", async () => {
   const name = Buffer.from("lock");
   await client.call(Lock.method.lock, { name });

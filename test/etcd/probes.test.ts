@@ -1,5 +1,6 @@
 /** The probes, the version and the health service of `quorate etcd`. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { idsOfLoneFounder } from "../../src/cluster/node-member-ids.ts";
 import { Auth } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { bcrypt } from "../../src/service/auth/node-bcrypt.ts";
@@ -62,6 +63,13 @@ test("a leader that confirms no read fails /health, which is counted", async () 
   vi.spyOn(site.service, "tryCatchUp").mockResolvedValueOnce(false);
   expect(await get("/health")).toEqual(unhealthy("RANGE ERROR:etcdserver: request timed out"));
   expect(failures()).toBe(before + 1);
+});
+
+test("a single founder has the ids that etcd has with its default settings", () => {
+  expect(idsOfLoneFounder(["http://localhost:2380"], "etcd-cluster")).toEqual({
+    memberId: 0x8e9e05c52164694dn,
+    clusterId: 0xcdf818194e3a8c32n,
+  });
 });
 
 test("the health service knows only the server as a whole", async () => {

@@ -1,7 +1,9 @@
 /** Checks that the data directory belongs to this node, and whether a new one may be used. */
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { keepsEtcdId } from "../../cluster/node-member-ids.ts";
+import { clusterKeeping, hexId, idsOfLoneFounder, keepsEtcdId } from "../../cluster/node-member-ids.ts";
+import { fittedProfile } from "../../raft/profile.ts";
+import { profileOf } from "./own-profile.ts";
 import { peerUrlsOf } from "../../raft/change.ts";
 import type { Config } from "../config.ts";
 import {
@@ -100,11 +102,24 @@ export async function identityFor(
   }
   checkIsEmpty(disk, dataDir);
   if (!isToJoin(config) && disk.list().includes(JOIN_FILE)) throw wasToJoin(dataDir);
-  let identity = fresh;
+  let identity = config.isEtcd && founders === 1 ? withEtcdIds(fresh, config) : fresh;
   if (join.length > 0) identity = await joinCluster(disk, config, asker);
   else if (isToJoin(config)) identity = await asker.joinByPeers(await incarnationOf(disk));
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
   return identity;
+}
+
+/** Clients of etcd see the ids that etcd would have. The cluster id of the HTTP API stays random. */
+function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
+  const token = config.initialClusterToken || ETCD_DEFAULT_TOKEN;
+  const { memberId, clusterId } = idsOfLoneFounder(config.peerUrls, token);
+  const profile = fittedProfile({ ...profileOf(config), memberId: hexId(memberId) });
+  const members = identity.bootstrap.members.map((member) => ({ ...member, profile }));
+  return {
+    ...identity,
+    cluster: clusterKeeping(clusterId, identity.cluster),
+    bootstrap: { ...identity.bootstrap, members },
+  };
 }
 
 /** The identity of a founder, before it has a log. `beginning`: see clusterIdOf. */
