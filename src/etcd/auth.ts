@@ -138,7 +138,7 @@ function roleHandlers(backend: Backend, change: Change) {
 function bcryptOf(hashedPassword: string): string {
   const hash = Buffer.from(hashedPassword.slice(0, HASHED_CHARS_MAX), "base64").toString("latin1");
   if ((bcryptCostOf(hash) ?? Number.POSITIVE_INFINITY) <= BCRYPT_COST_MAX) return hash;
-  const text = `hashedPassword must be a bcrypt hash in base64, with a cost of at most ${BCRYPT_COST_MAX}`;
+  const text = `hashedPassword must be bcrypt in base64, with a cost of at most ${BCRYPT_COST_MAX}`;
   throw new RpcError(Code.invalidArgument, text);
 }
 

@@ -29,13 +29,22 @@ export function requestIn(schema: DescMessage, body: Uint8Array, messageBytesMax
     const splitter = new ObjectSplitter();
     const [first] = splitter.push(bytes);
     splitter.end();
-    const json = JSON.parse(first?.toString() ?? "{}") as JsonValue;
+    const json = parseExactly(first?.toString() ?? "{}");
     return fromJson(schema, json, { ignoreUnknownFields: true });
   });
   const length = body.length > messageBytesMax ? toBinary(schema, message).length : 0;
   if (length <= messageBytesMax) return message;
   const text = `grpc: received message larger than max (${length} vs. ${messageBytesMax})`;
   throw new RpcError(Code.resourceExhausted, text);
+}
+
+/** Ids have 64 bits, and clients may write them without quotes. A reviver slows parsing down. */
+function parseExactly(text: string): JsonValue {
+  const keepDigits = (_name: string, value: unknown, context?: { readonly source?: string }) => {
+    const isRounded = typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER;
+    return isRounded && /^-?\d+$/.test(context?.source ?? "") ? context?.source : value;
+  };
+  return JSON.parse(text, /\d{16}/.test(text) ? keepDigits : undefined) as JsonValue;
 }
 
 function refusingInvalid<Result>(read: () => Result): Result {

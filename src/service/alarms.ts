@@ -62,7 +62,7 @@ export class Alarms {
     await propagation.complete(call.deadline);
   }
 
-  /** Reports a write of this size that found no space. Resolves when the alarm is raised, or not. */
+  /** Raises the alarm for a write of this size that found no space, if the cluster can. */
   async onRefused(bytes: number, deadline: Millis): Promise<void> {
     const { store, node, clock, leaders, write } = this.#deps;
     const { quota, usedBytes, format } = store;

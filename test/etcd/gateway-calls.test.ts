@@ -101,6 +101,16 @@ test("a lock that is not free by the deadline is given up", async () => {
   expect(invalid).toEqual({ status: 400, code: 3, message: "invalid grpc-timeout: soon" });
 });
 
+test("an id without quotes keeps all its digits", async () => {
+  const site = await started();
+  for (const id of ["4238595856613020502", "-9007199254740993"]) {
+    const init = { method: "POST", body: `{"ID":${id}}` };
+    expect(await (await fetch(`${site.url}/v3/lease/grant`, init)).json()).toMatchObject({
+      ID: id,
+    });
+  }
+});
+
 test("a token may come as metadata", async () => {
   const site = await started();
   await site.service.users.enable("secret", within(60_000));

@@ -95,7 +95,7 @@ test("serializable reads and the status work, and the status has the error", asy
   expect(status).toMatchObject({ leader: 0n, errors: [NO_LEADER.message] });
 });
 
-test("a call gives up before a late deadline, and a read leaves time for another node", async () => {
+test("a call gives up before a late deadline, and a read leaves time for a retry", async () => {
   const access = new CallAccess(site.site.gate);
   expect(access.waitMs(KV.method.put, 60_000)).toBe(5_000 + 2 * site.service.electionMs);
   expect(access.waitMs(KV.method.put, 4_000)).toBe(4_000);

@@ -1,7 +1,12 @@
 /** Checks that the data directory belongs to this node, and whether a new one may be used. */
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { clusterKeeping, hexId, idsOfLoneFounder, keepsEtcdId } from "../../cluster/node-member-ids.ts";
+import {
+  clusterKeeping,
+  hexId,
+  idsOfLoneFounder,
+  keepsEtcdId,
+} from "../../cluster/node-member-ids.ts";
 import { fittedProfile } from "../../raft/profile.ts";
 import { profileOf } from "./own-profile.ts";
 import { peerUrlsOf } from "../../raft/change.ts";
@@ -109,7 +114,7 @@ export async function identityFor(
   return identity;
 }
 
-/** Clients of etcd see the ids that etcd would have. The cluster id of the HTTP API stays random. */
+/** Clients of etcd see the ids that etcd would have. The HTTP API's cluster id stays random. */
 function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
   const token = config.initialClusterToken || ETCD_DEFAULT_TOKEN;
   const { memberId, clusterId } = idsOfLoneFounder(config.peerUrls, token);
