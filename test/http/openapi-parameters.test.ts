@@ -229,7 +229,8 @@ describe.each(withFields)("the body of %s", (id) => {
     for (const name of Object.keys(schema.shape)) {
       const finer = (FINER[`${id}.${name}`] ?? []).map((one) => JSON.stringify(one));
       for (const value of TRIED.filter((one) => !finer.includes(JSON.stringify(one)))) {
-        const body = { ...example.body, [name]: value };
+        // A patch either grants or revokes.
+        const body = { ...(name !== "revoke" && example.body), [name]: value };
         const reply = await ask(body);
         const isRefused = reply.status === 400;
         expect(

@@ -61,7 +61,7 @@ test("a node joins over https, once its certificate is its own", async () => {
   await wrong.said(
     /^refused: n1 at https:.* received a certificate that is for neither n2 nor 127/,
   );
-  await nodes[0]?.said(/^cannot reach n2 at https:.*certificate is not for 127\.0\.0\.1/);
+  await nodes[0]?.said(/^cannot reach n2 at https:.*certificate is not valid for 127\.0\.0\.1/);
   await wrong.kill();
   start(1, settings);
   await isReady(ports[2]);
@@ -96,12 +96,13 @@ test("etcd's API is there over HTTP/2", async () => {
   expect(await health()).toBe("0");
 });
 
-test("who speaks HTTP/2 without having agreed on it is refused, and is nobody else", async () => {
+test("HTTP/2 without ALPN is accepted, and not mistaken for the next connection", async () => {
   const options = { ...certificates.identity("alice"), port: ports[0], host: "localhost" };
   const socket = connectTls(options).on("error", () => {});
   await once(socket, "secureConnect");
   socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-  expect(String(await once(socket, "data"))).toMatch(/^HTTP\/1.0 403 /);
+  const [frame] = await once(socket, "data");
+  expect(frame[3], "the type of a SETTINGS frame").toBe(4);
   socket.destroy();
   // The next client is not taken for that one, too: its calls would be done and answered twice.
   expect([await health(), await health()]).toEqual(["0", "0"]);
@@ -122,7 +123,7 @@ test("each mistake of a client is told in one line", async () => {
   await nodes.at(-1)?.said(/^clients: http:/);
   const alice = shown("alice");
   const mistakes: readonly [string, readonly string[], RegExp][] = [
-    [https.replace("localhost", "127.0.0.1"), alice, /certificate is not for 127\.0\.0\.1: use/],
+    [https.replace("localhost", "127.0.0.1"), alice, /certificate is not valid for 127\.0\.0\.1: use/],
     [https.replace("https", "http"), [], /TLS_REQUIRED: this port requires TLS: use https:/],
     [`https://localhost:${plainPort}`, alice, /the server does not use TLS: use http:/],
     [https, [], /was signed by an untrusted CA; name .* --cacert$/],

@@ -115,7 +115,7 @@ describe.each(REASONS)("a certificate that is %s", (state, reason) => {
 });
 
 test("one of another authority, or none, is refused at both ports", async () => {
-  const reasons = [/another authority/, /requires a client certificate/];
+  const reasons = [/untrusted CA/, /requires a client certificate/];
   for (const [at, name] of ["alice", null].entries()) {
     const peer = name === null ? null : "n2";
     const replies = [await ask(foreign.agent(name, own)), await hello(foreign.agent(peer, own))];
