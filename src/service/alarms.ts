@@ -23,7 +23,7 @@ export interface AlarmsDeps {
   readonly node: Pick<RaftNode<unknown>, "clusterTime">;
   readonly leaders: { readonly self: NodeId };
   readonly clock: Pick<Clock, "now">;
-  readonly freshness: Pick<Freshness, "refreshRights">;
+  readonly freshness: Pick<Freshness, "catchUp" | "refreshRights">;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly propagation: Pick<Propagation, "complete">;
   /** As `Writer.write`. */
@@ -56,7 +56,9 @@ export class Alarms {
 
   /** For operators. Resolves when the change holds on all reachable members. */
   async change(change: AlarmChange, call: Call): Promise<void> {
-    const { permissions, write, propagation } = this.#deps;
+    const { freshness, permissions, write, propagation } = this.#deps;
+    // The command has no author, so only this node checks the rights: they must be current.
+    await freshness.catchUp(call);
     permissions.authorize(call, "operator");
     await write(encodeCommand({ type: "alarm", ...change }), call.deadline);
     await propagation.complete(call.deadline);

@@ -176,6 +176,17 @@ describe("a node that is behind", () => {
     expect(await refused).toMatchObject({ code: "AUTH_REQUIRED" });
   });
 
+  test("raises no alarm for an anonymous client once authentication is enabled", async () => {
+    const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
+    fallBack();
+    await withEve(leader, "s/");
+    const alarm = { kind: "corrupt", member: "1", neededBytes: 0, isOn: true } as const;
+    const refused = failure(service.alarms.change(alarm, within()));
+    await catchUpOnceAsked();
+    expect(await refused).toMatchObject({ code: "AUTH_REQUIRED" });
+    expect(leader.store.alarms).toEqual([]);
+  });
+
   const admin: Readonly<Record<string, (service: KvService, call: ReadCall) => Promise<unknown>>> =
     {
       "a stale backup": (service, call) => service.backups.begin(call),
