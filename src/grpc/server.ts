@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import type { Stream } from "../http2/stream.ts";
 import { addressOf, networkOf } from "../lib/node-network.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
+import { printable } from "../lib/text.ts";
 import { type CallOptions, GrpcCall, type Traffic } from "./call.ts";
 import { Decompressor } from "./decompressor.ts";
 import { metadataOf, statusOnly } from "./metadata.ts";
@@ -17,6 +18,8 @@ export interface GrpcOptions extends Pick<CallOptions, "scheduler"> {
 }
 
 const MIB = 1024 * 1024;
+/** Of a name that an error repeats. A request of a few bytes can refer to one of 4 KiB. */
+const NAME_CHARS_MAX = 128;
 
 /** As in etcd: the largest request, which is 1.5 MiB by default, and room for what is around it. */
 export function messageBytesFor(valueBytesMax: number): number {
@@ -51,17 +54,21 @@ export class GrpcServer {
       const { encoding } = metadata;
       const call = new GrpcCall(stream, method, encoding === "gzip" ? gzip : identity);
       if (encoding === "identity" || encoding === "gzip") return call.open(metadata);
-      const text = `grpc: Decompressor is not installed for grpc-encoding "${encoding}"`;
+      const text = `grpc: Decompressor is not installed for grpc-encoding "${shown(encoding)}"`;
       call.end(new RpcError(Code.unimplemented, text));
     };
   }
 
   #unknown(path: string): RpcError {
-    const [, service = "", name = ""] = path.split("/");
+    const [, service = "", name = ""] = path.split("/", 3).map(shown);
     const isKnown = [...this.#options.methods.values()].some((each) => each.service === service);
     const text = isKnown
       ? `unknown method ${name} for service ${service}`
       : `unknown service ${service}`;
     return new RpcError(Code.unimplemented, text);
   }
+}
+
+function shown(name: string): string {
+  return printable(name.slice(0, NAME_CHARS_MAX), NAME_CHARS_MAX);
 }
