@@ -48,6 +48,8 @@ export class Http2Server {
   readonly #options: Http2ServerOptions;
   readonly #sessions: Sessions;
   readonly #held = new Set<Socket>();
+  /** Each releases an open connection that waits for the start of the node. */
+  readonly #waiting = new Set<() => void>();
 
   constructor(options: Http2ServerOptions) {
     this.#options = options;
@@ -64,7 +66,7 @@ export class Http2Server {
     let heldBytes = 0;
     let timer: NodeJS.Timeout | undefined;
     const release = () => {
-      if (!this.#held.delete(socket)) return;
+      if (!forget()) return;
       clearTimeout(timer);
       socket
         .off("data", onData)
@@ -72,6 +74,10 @@ export class Http2Server {
         .pause()
         .unshift(Buffer.concat(held.splice(0)));
       this.#serve(socket);
+    };
+    const forget = (): boolean => {
+      this.#waiting.delete(release);
+      return this.#held.delete(socket);
     };
     const hasPlainRequest = plainRequestDetector();
     const onData = (chunk: Buffer) => {
@@ -83,8 +89,11 @@ export class Http2Server {
     const onEnd = () => socket.destroy();
     this.#held.add(socket);
     socket.on("data", onData).on("end", onEnd);
-    socket.once("close", () => this.#held.delete(socket));
-    if (refusalOf(socket) === null) return this.#options.whenStarted(release);
+    socket.once("close", forget);
+    if (refusalOf(socket) === null) {
+      this.#waiting.add(release);
+      return this.#options.whenStarted(this.#releaseNext);
+    }
     // The client may be gone by then, and its address with it.
     const address = addressOf(socket);
     timer = setTimeout(() => this.#refuse(socket, address), REFUSED_MS).unref();
@@ -95,6 +104,9 @@ export class Http2Server {
     for (const socket of this.#held) socket.destroy();
     this.#sessions.shutDown();
   }
+
+  /** Refers to no connection: a start can take hours, while clients reconnect again and again. */
+  readonly #releaseNext = (): void => this.#waiting.values().next().value?.();
 
   #serve(socket: Socket): void {
     if (socket.destroyed) return;

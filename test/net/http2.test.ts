@@ -8,12 +8,13 @@ import { nodeClock } from "../../src/lib/node-clock.ts";
 import { tlsConnectionOf } from "../../src/lib/node-tls.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { clientLimit } from "../../src/net/connection-limits.ts";
-import type { Http2Options } from "../../src/net/http2-server.ts";
+import { type Http2Options, Http2Server } from "../../src/net/http2-server.ts";
 import { Listener } from "../../src/net/listener.ts";
 import type { TlsOptions } from "../../src/net/tls.ts";
 import { closed, eventually } from "../eventually.ts";
 import { Site } from "../http/site.ts";
 import { OK } from "../http2/wire.ts";
+import { collect } from "../memory-in-use.ts";
 import { keyFor, type Lab, type LabNode } from "../service/lab.ts";
 import { selfSignedTls } from "./tls-options.ts";
 
@@ -170,6 +171,29 @@ test("while the node starts, gRPC clients wait, and others are served", async ()
   await eventually(() => expect(waiting).toHaveLength(1));
   expect(await ask(open(), { ":path": "/livez" })).toMatchObject({ status: 200 });
   expect(onSettings).not.toHaveBeenCalled();
+  for (const run of waiting) run();
+  expect(await call).toMatchObject({ body: "grpc" });
+});
+
+test("a connection that closes while the node starts is not kept", async () => {
+  const waiting: (() => void)[] = [];
+  const { open, listener } = await start({ whenStarted: (run) => waiting.push(run) });
+  const sockets: WeakRef<object>[] = [];
+  const { accept } = Http2Server.prototype;
+  onTestFinished(() => void (Http2Server.prototype.accept = accept));
+  Http2Server.prototype.accept = function (socket) {
+    sockets.push(new WeakRef(socket));
+    accept.call(this, socket);
+  };
+  const gone = open();
+  const call = ask(open(), GRPC, "");
+  await eventually(() => expect(waiting).toHaveLength(2));
+  gone.destroy();
+  await eventually(() => expect(listener.connectionCount).toBe(1));
+  await eventually(() => {
+    collect();
+    expect(sockets.filter((socket) => socket.deref() !== undefined)).toHaveLength(1);
+  });
   for (const run of waiting) run();
   expect(await call).toMatchObject({ body: "grpc" });
 });
