@@ -128,7 +128,7 @@ export const settings = {
   },
   initialClusterState: {
     value: "state",
-    help: "Whether --initial-cluster is new, or is existing and has added this node's peer URL.",
+    help: "Whether to found a cluster (new), or join one that has added this node (existing).",
     byDefault: "new",
     parse: oneOf(["new", "existing"]),
   },
@@ -182,7 +182,7 @@ export const settings = {
   autoTls: aSwitch("Use TLS for clients, with a self-signed certificate."),
   peerCertFile: file("The TLS certificate for connections between nodes."),
   peerKeyFile: file("The private key of --peer-cert-file."),
-  peerClientCertFile: file("The certificate to connect to other nodes with, if it is another one."),
+  peerClientCertFile: file("A separate certificate for outgoing connections to other nodes."),
   peerClientKeyFile: file("The private key of --peer-client-cert-file."),
   peerTrustedCaFile: file("The certificate authorities that other nodes are verified against."),
   peerCertAllowedCn: names("Accept only peer certificates with one of these common names."),
@@ -246,7 +246,7 @@ export const settings = {
   diskQuotaBytes: {
     value: "bytes",
     help: "The maximum size of the data directory, near which writes that add data are refused.",
-    byDefault: "all that its file system has",
+    byDefault: "the size of its file system",
     parse: size(16 * 1024 * 1024, 1024 ** 5),
     unset: null,
   },
@@ -312,7 +312,7 @@ export const settings = {
   },
   clientWatches: {
     value: "count",
-    help: "The maximum number of watches from one address, with a tenth more for all others.",
+    help: "The maximum number of watches per address. The node's total is a tenth higher.",
     byDefault: "100000",
     parse: wholeNumber(10, 100_000_000),
   },

@@ -114,7 +114,7 @@ export interface Check {
 
 /** The memory of a watch besides the bounds of its range. */
 const WATCH_BYTES = 1024;
-const ALARMED = "an operator has raised the NOSPACE alarm: etcdctl alarm disarm ends it";
+const ALARMED = "an operator has raised the NOSPACE alarm: etcdctl alarm disarm clears it";
 
 /**
  * All operations that a node offers to clients. Every promise settles by the deadline of its call.

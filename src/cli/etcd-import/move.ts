@@ -248,7 +248,7 @@ class Move {
     const { prefix, account } = this.#options;
     const options = { replaces: prefix === "", spared: this.#spared, warn: this.#warn };
     const changed = await copyUsers(auth, this.#target, options);
-    if (changed > 0) this.#warn(`copied ${changed} users and roles`);
+    if (changed > 0) this.#warn(`users and roles copied: ${changed}`);
     this.#auth = auth;
     // The keys should not be open to everyone meanwhile. Without a password, `finish` does this.
     if (prefix !== "" || !auth.isEnabled || account === null) return;

@@ -119,9 +119,9 @@ class Conversion {
     await this.#writeOrigin(found);
     const { keys, leases, auth } = data.database;
     log.info(
-      `converted etcd's data: revision ${keys.revision}, ${keys.liveKeys} keys, ${leases.size} ` +
-        `leases, ${auth.users.length} users. ${this.#paths.member} is unchanged, and is not ` +
-        "needed once all members run",
+      `converted etcd's data: revision ${keys.revision}, keys: ${keys.liveKeys}, ` +
+        `leases: ${leases.size}, users: ${auth.users.length}. ${this.#paths.member} is ` +
+        "unchanged, and is not needed once all members run",
     );
   }
 
