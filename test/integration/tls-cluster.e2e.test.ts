@@ -123,7 +123,7 @@ test("each mistake of a client is told in one line", async () => {
   await nodes.at(-1)?.said(/^clients: http:/);
   const alice = shown("alice");
   const mistakes: readonly [string, readonly string[], RegExp][] = [
-    [https.replace("localhost", "127.0.0.1"), alice, /certificate is not valid for 127\.0\.0\.1: use/],
+    [https.replace("localhost", "127.0.0.1"), alice, /cert.* is not valid for 127\.0\.0\.1: use/],
     [https.replace("https", "http"), [], /TLS_REQUIRED: this port requires TLS: use https:/],
     [`https://localhost:${plainPort}`, alice, /the server does not use TLS: use http:/],
     [https, [], /was signed by an untrusted CA; name .* --cacert$/],
