@@ -10,12 +10,13 @@ import { WatchClient } from "./watch-client.ts";
 
 const WRITERS = 4;
 const MIB = 1024 * 1024;
-/** History that is larger is forgotten, however young. */
+/** Half of the quota. More history is compacted, however recent it is. */
 const HISTORY_BYTES = 64 * MIB;
 
 let cluster: Cluster;
 beforeEach(async () => {
-  cluster = await Cluster.start({ settings: { "snapshot-entries": 50 } });
+  const settings = { "snapshot-entries": 50, "quota-bytes": 2 * HISTORY_BYTES };
+  cluster = await Cluster.start({ settings });
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 

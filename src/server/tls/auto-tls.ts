@@ -1,6 +1,6 @@
 /** Certificates that a node makes for itself. They encrypt, but do not say who is there. */
-import { X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { hostIn, isFor } from "../../lib/node-tls.ts";
 import type { Config } from "../config.ts";
@@ -35,8 +35,13 @@ function isUsable(
   { cert, key }: Pick<TlsFiles, "cert" | "key">,
   hosts: readonly string[],
 ): boolean {
-  if (!existsSync(cert) || !existsSync(key)) return false;
-  const certificate = new X509Certificate(readFileSync(cert));
-  const isLong = Date.parse(certificate.validTo) - Date.now() > LEFT_DAYS * DAY_MS;
-  return isLong && hosts.every((host) => isFor(certificate, [host]));
+  try {
+    const certificate = new X509Certificate(readFileSync(cert));
+    if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) return false;
+    const isLong = Date.parse(certificate.validTo) - Date.now() > LEFT_DAYS * DAY_MS;
+    return isLong && hosts.every((host) => isFor(certificate, [host]));
+  } catch {
+    // A file is missing, or a power loss has left it incomplete.
+    return false;
+  }
 }
