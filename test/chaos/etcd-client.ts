@@ -65,6 +65,7 @@ export class EtcdClient {
 /** What became of a write whose call has failed. Null: nobody answered. */
 function outcomeOf(status: Status | null): Unserved {
   if (status === null || status.message.includes("timed out")) return "unknown";
+  if (status.code === Code.deadlineExceeded) return "unknown";
   if (NOT_DONE.has(status.code)) return "failed";
   throw new UnexpectedAnswer(`${status.code} ${status.message}`);
 }

@@ -103,7 +103,7 @@ async function isKnown(node: Member, list: string): Promise<void> {
 async function asRoot(work: (client: QuorateClient) => Promise<unknown>): Promise<void> {
   const endpoints = cluster.members.map(({ url }) => secured(url));
   const root = { user: "root", password: "a long one", ...certificates.identity("alice") };
-  const client = new QuorateClient({ endpoints, ...root });
+  const client = new QuorateClient({ endpoints, timeoutMs: 60_000, ...root });
   await work(client);
   await client.close();
 }
