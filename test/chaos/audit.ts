@@ -77,8 +77,8 @@ export function truthOf(store: KvStore, keys: readonly string[]): Truth {
   const since = store.compactRevision;
   const changes = new Map<string, Change[]>();
   for (const key of keys) {
-    const first = store["keyspace"].getAt(keyOf(new TextEncoder().encode(key)), since);
-    changes.set(key, first === null ? [] : [changeOf(first)]);
+    const first = store.getAt(keyOf(new TextEncoder().encode(key)), since);
+    changes.set(key, first === null ? [] : [changeOf({ ...first, stored: first.value })]);
   }
   for (const version of singly(store.changesFrom(since + 1))) {
     changes.get(textOf(version.key))?.push(changeOf(version));
@@ -86,7 +86,11 @@ export function truthOf(store: KvStore, keys: readonly string[]): Truth {
   return { since, changes };
 }
 
-function changeOf({ modRevision: revision, stored, version }: Version): Change {
+function changeOf({
+  modRevision: revision,
+  stored,
+  version,
+}: Pick<Version, "modRevision" | "stored" | "version">): Change {
   return { revision, value: stored === null ? null : textOf(stored), version };
 }
 
