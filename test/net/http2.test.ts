@@ -179,7 +179,7 @@ test("a connection that closes while the node starts is not kept", async () => {
   const waiting: (() => void)[] = [];
   const { open, listener } = await start({ whenStarted: (run) => waiting.push(run) });
   const sockets: WeakRef<object>[] = [];
-  const { accept } = Http2Server.prototype;
+  const accept = Reflect.get(Http2Server.prototype, "accept");
   onTestFinished(() => void (Http2Server.prototype.accept = accept));
   Http2Server.prototype.accept = function (socket) {
     sockets.push(new WeakRef(socket));
