@@ -209,6 +209,8 @@ const FINER: Readonly<Record<string, readonly unknown[]>> = {
   // Which URLs there are, and that a change has something to change, no schema says.
   "addMember.peer_url": ["text", "", "keep", "1", "1.5", "0", "1e3", "5s", "utf8", "base64"],
   "changeMembers.add": [[]],
+  // A permission names a key, a prefix or a range.
+  "patchRole.revoke": [{}],
   "takeLock.ttl": ["0"],
   "renewLock.ttl": ["0"],
 };

@@ -27,8 +27,8 @@ export const ELECTION_TIMEOUT_MS = 1_000;
 const AGREEMENT_MS = 10_000;
 const ATTEMPT_MS = 2_000;
 const LEADER_POLLS = 10;
-/** Requests wait for each other for 2 ms at most, so a node that runs has answered by then. */
-const SUBMIT_MS = 5;
+/** Longer than a node gathers writes. */
+const SUBMIT_MS = 10;
 const SMALL_SEGMENT_BYTES = 500;
 const TRACE_LINES = 60;
 const TEST_MS = 120_000;

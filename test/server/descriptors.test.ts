@@ -10,7 +10,7 @@ test.each([64, 256, 1_024, 4_096])("of %i files, half are not for clients", (fil
   expect(clients).toBeGreaterThan(0);
   expect(clients + refusedMax(clients)).toBeLessThanOrEqual(files - Math.min(1_024, files / 2));
   expect(peers).toBe(Math.min(512, files / 4));
-  expect(fewFilesLine(wanted, files)).toContain(`only ${files} files`);
+  expect(fewFilesLine(wanted, files)).toContain(`limited to ${files} open files`);
 });
 
 test("where there are enough, nothing is taken away, and nothing is said", () => {
