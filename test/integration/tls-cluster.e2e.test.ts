@@ -126,7 +126,7 @@ test("each mistake of a client is told in one line", async () => {
     [https.replace("localhost", "127.0.0.1"), alice, /cert.* is not valid for 127\.0\.0\.1: use/],
     [https.replace("https", "http"), [], /TLS_REQUIRED: this port requires TLS: use https:/],
     [`https://localhost:${plainPort}`, alice, /the server does not use TLS: use http:/],
-    [https, [], /was signed by an untrusted CA; name .* --cacert$/],
+    [https, [], /was signed by an untrusted CA; specify .* --cacert$/],
     [https, alice.slice(0, 2), /CERTIFICATE_REFUSED: this port requires a client certificate/],
     [https, alice.slice(0, 4), /--cert needs its private key: add --key/],
     [

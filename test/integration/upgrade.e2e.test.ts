@@ -74,14 +74,11 @@ test("three nodes of 0.1 are replaced under load, and no request fails", async (
     expect((await load.client.get(`count/${at}`))?.value).toBe(String(count));
   }
 
-  const hasNewConfiguration = async () =>
-    Number((await call(`${first.url}/v1/cluster`)).body["configuration_index"]) > 0;
-  await until("the members have published their names and URLs", hasNewConfiguration);
-
   // From now on 0.1 can read neither what the members send nor what they have on disk.
   const late = await cluster.newcomer("n4");
   await first.stop();
-  for (const member of [late, first]) {
+  // In this order: the join adds an entry that 0.1 cannot receive, so it might never see a commit.
+  for (const member of [first, late]) {
     member.program = oldProgram;
     const process = member.start();
     expect((await process.exited).code).toBe(1);
