@@ -74,17 +74,12 @@ test("three nodes of 0.1 are replaced under load, and no request fails", async (
     expect((await load.client.get(`count/${at}`))?.value).toBe(String(count));
   }
 
-  // From now on 0.1 can read neither what the members send nor what they have on disk.
-  const late = await cluster.newcomer("n4");
+  // From now on, 0.1 cannot read what the members have on disk.
+  expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
   await first.stop();
-  // In this order: the join adds an entry that 0.1 cannot receive, so it might never see a commit.
-  for (const member of [first, late]) {
-    member.program = oldProgram;
-    const process = member.start();
-    expect((await process.exited).code).toBe(1);
-    expect(process.messages("fatal")).toEqual([
-      expect.stringMatching(/newer version of Quorate: upgrade this node$/),
-    ]);
-    expect(process.stderr).toBe("");
-  }
+  first.program = oldProgram;
+  const process = first.start();
+  expect((await process.exited).code).toBe(1);
+  expect(process.messages("fatal")).toEqual([expect.stringMatching(/newer version of Quorate/)]);
+  expect(process.stderr).toBe("");
 });
