@@ -109,8 +109,23 @@ export class ServerCluster {
   async ready(nodes: readonly number[] = NODES): Promise<void> {
     for (const at of nodes) {
       const isReady = async () => (await this.request(at, "/readyz")) !== null;
-      await until(`${this.urls[at]} is ready`, isReady);
+      await until(`${this.urls[at]} is ready`, isReady).catch(async (cause: unknown) => {
+        throw new Error(`${this.kind.name} is not ready: ${await this.#readiness()}`, { cause });
+      });
     }
+  }
+
+  /** What each node says of its readiness, or why it does not respond. */
+  async #readiness(): Promise<string> {
+    const texts = this.urls.map(async (url) => {
+      const options = { dispatcher: this.#agent, signal: AbortSignal.timeout(10_000) };
+      const text = await request(`${url}/readyz?verbose`, options).then(
+        ({ body }) => body.text(),
+        String,
+      );
+      return `${url}: ${text}`;
+    });
+    return (await Promise.all(texts)).join("; ");
   }
 
   /** Returns whether the node acknowledged a write in time. */
