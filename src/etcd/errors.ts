@@ -124,7 +124,7 @@ export function textOf({ code, message }: RpcError): string {
   return `rpc error: code = ${goName} desc = ${message}`;
 }
 
-/** What a client is told of an error. Null: it is a bug. */
+/** The error that the client receives. Null: it is a bug. */
 export function asRpcError(error: unknown): RpcError | null {
   if (error instanceof RpcError) return error;
   if (!(error instanceof ServiceError)) return null;

@@ -58,7 +58,7 @@ export type PlainCommand =
   | { readonly type: "compact"; readonly revision: number }
   /** Makes a lease. `id` 0: the next free one. */
   | { readonly type: "grant"; readonly id: LeaseId; readonly ttlMs: number }
-  /** `renew`: deadlines begin anew. `expire`: leases whose deadline has come are ended. */
+  /** `renew` restarts their TTLs. `expire` revokes those whose deadline has passed. */
   | { readonly type: "renew" | "expire"; readonly ids: readonly LeaseId[] }
   /** Ends a lease, and deletes its keys. */
   | { readonly type: "revoke"; readonly id: LeaseId }
