@@ -60,7 +60,7 @@ export type Operation =
 export interface Txn {
   /** If all hold, `success` is done, and else `failure`. */
   readonly compare?: readonly Compare[];
-  /** At most 128 operations, together with `failure`. */
+  /** At most 128 operations; `failure` can have as many. */
   readonly success?: readonly Operation[];
   readonly failure?: readonly Operation[];
 }

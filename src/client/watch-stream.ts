@@ -51,8 +51,8 @@ export interface Batch {
   readonly events: readonly WatchEvent[];
 }
 
-/** More than the largest event: two values of 1 MiB, of which JSON writes each byte as `\u0000`. */
-const LINE_CHARS_MAX = 16 * 1024 * 1024;
+/** More than the largest event: two values of 8 MiB, of which JSON writes each byte as `\u0000`. */
+const LINE_CHARS_MAX = 100 * 1024 * 1024;
 
 /** The HTTP statuses that the error events of a stream stand for. */
 const STATUS_GONE = 410;

@@ -16,6 +16,7 @@ import {
   wholeNumber,
 } from "../../src/client/values.ts";
 import { type Batch, batchesIn } from "../../src/client/watch-stream.ts";
+import { FIXED } from "../../src/kv/rules.ts";
 
 describe("the retry budget", () => {
   test("lets a hundred go at once, and then one for ten requests", () => {
@@ -121,6 +122,15 @@ describe("events", () => {
         [8, ["put"]],
       ]);
     }
+  });
+
+  test("an event can hold the largest value and the previous one, fully escaped", async () => {
+    const size = FIXED.valueBytesMax;
+    const value = `"value":"${"\\u0000".repeat(size)}"`;
+    const parts = ['id: 9\nevent: put\ndata: {"key":"k",', value, ',"prev":{', value, "}}", "\n\n"];
+    const [batch] = await batches(parts.map((part) => Buffer.from(part)));
+    const [event] = batch.events;
+    expect([event.bytes.length, event.previous.bytes.length]).toEqual([size, size]);
   });
 
   test("an error event says whether the watch can go on", async () => {
