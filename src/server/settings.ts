@@ -222,7 +222,7 @@ export const settings = {
   },
   leaseDrift: {
     value: "percent",
-    help: "Let the leader serve reads from a lease, if clock rates differ by at most this much.",
+    help: "Let the leader serve reads from a lease, if clock rates differ by up to this percentage.",
     byDefault: "off",
     parse: z
       .string()
@@ -233,13 +233,13 @@ export const settings = {
   },
   snapshotEntries: {
     value: "count",
-    help: "The number of log entries after which a snapshot is written.",
+    help: "The number of log entries after which a snapshot is due.",
     byDefault: "100000",
     parse: wholeNumber(1, 100_000_000),
   },
   snapshotBytes: {
     value: "bytes",
-    help: "The size of the log after which a snapshot is written.",
+    help: "The size of the log after which a snapshot is due.",
     byDefault: String(64 * 1024 * 1024),
     parse: size(1024 * 1024, 1024 * 1024 * 1024),
   },
@@ -318,7 +318,7 @@ export const settings = {
   },
   strictReconfigCheck: {
     value: "bool",
-    help: "Refuse changes of voters through the etcd API until a leader has been stable for 5 s.",
+    help: "In the etcd API, add members or remove live voters only after 5 s with a stable leader.",
     byDefault: "true",
     parse: yesOrNo(),
   },
@@ -330,7 +330,7 @@ export const settings = {
   },
   authTokenTtl: {
     value: "seconds",
-    help: "How long a simple token stays valid after its last use.",
+    help: "How long a simple token is valid. Using it in the second half of that time renews it.",
     byDefault: "300",
     parse: timeIn("s", 1, 366 * 86_400),
   },
