@@ -89,10 +89,32 @@ async function take(page: Page, view: string): Promise<void> {
       if (name === undefined) continue;
       await page.setViewportSize(viewport);
       await page.emulateMedia({ colorScheme });
-      await page.screenshot({ path: join(FOLDER, `${name}.png`) });
+      const fullPage = reviewFolder !== undefined && !(await page.isVisible("dialog"));
+      await page.screenshot({ path: join(FOLDER, `${name}.png`), fullPage });
     }
   }
   await page.setViewportSize(SIZES.desktop);
+}
+
+/** Takes the dialog that the first button with this name opens, in the element `within`. */
+async function takeDialog(page: Page, view: string, name: string, within = "main"): Promise<void> {
+  await page.locator(within).getByRole("button", { name, exact: true }).first().click();
+  await take(page, `dialog-${view}`);
+  await page.keyboard.press("Escape");
+}
+
+/** Enables authentication, and signs out. */
+async function takeSignIn(page: Page): Promise<void> {
+  await page.getByRole("button", { name: "Enable…" }).click();
+  await page.getByLabel("New password for root").fill("a long password");
+  await page.getByLabel("Repeat the password").fill("a long password");
+  await take(page, "dialog-enable-auth");
+  await page.keyboard.press("Enter");
+  await page.getByText("this session").waitFor();
+  await take(page, "signed-in");
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.locator(".sign-in").waitFor();
+  await take(page, "sign-in");
 }
 
 async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<void> {
@@ -106,22 +128,33 @@ async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<
   await show("cluster", "#/cluster", ".health.green");
   await page.getByRole("switch").click();
   await show("keys", "#/keys?prefix=app/", ".listing table");
+  await takeDialog(page, "delete-prefix", "Delete all…");
+  await page.getByLabel("Search keys").fill("flag");
+  await show("search", "#/keys?prefix=app/", ".tree mark");
+  await page.getByLabel("Search keys").fill("");
   await show("kubernetes", `#/keys?key=${POD_KEY}`, ".kubernetes");
   await show("hex", `#/keys?key=${POD_KEY}&view=hex`, ".hex");
   await show("history", "#/keys?key=app/config&view=history", ".view table");
   await show("key", "#/keys?key=app/config", ".json");
+  await takeDialog(page, "delete-key", "Delete…");
   await click("Edit");
   await show("editor", "#/keys?key=app/config", ".cm-line");
+  await show("earlier", `#/keys?prefix=app/&revision=${revision}`, ".listing table");
   await show("restore", `#/keys?prefix=app/&revision=${revision}&view=compare`, ".comparison");
+  await takeDialog(page, "restore", "Restore…");
+  await show("compare", `#/keys?key=app/config&revision=${revision}&view=compare`, ".facts");
   await show("lease", "#/leases?lease=1", ".lease table");
   await show("leases", "#/leases", "[aria-label=Locks] table");
+  await takeDialog(page, "release-lock", "Release…");
   await show("users", "#/users", "[aria-label=Tokens] table");
-  await page.locator("[aria-label=Roles]").getByRole("button", { name: "Edit" }).first().click();
-  await take(page, "role");
-  await click("Cancel");
+  await takeDialog(page, "user", "New user");
+  await takeDialog(page, "role", "Edit", "[aria-label=Roles]");
+  await takeDialog(page, "token", "New token");
   await page.evaluate('location.hash = "#/cluster"');
   await (await cluster.leader()).kill();
   await show("election", "#/cluster", ".ring .vote text");
+  await page.evaluate('location.hash = "#/users"');
+  await takeSignIn(page);
 }
 
 async function run(page: Page, cluster: Cluster, signal: AbortSignal): Promise<void> {

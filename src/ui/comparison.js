@@ -70,7 +70,7 @@ export function Comparison({ left, right, titles }) {
   return html`
     <div class="comparison" tabindex="0" role="group" aria-label="Comparison">
       ${[left, right].map((value, side) => {
-        return html`<h3>${titles[side]} <small>${value === null && "does not exist"}</small></h3>`;
+        return html`<h3>${titles[side]} <small>${value === null && "(no key)"}</small></h3>`;
       })}
       ${shown.map(({ lines, isChanged, skipped }) => {
         if (skipped) return html`<p class="skipped">${plural(skipped, "unchanged line")}</p>`;

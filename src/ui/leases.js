@@ -139,7 +139,7 @@ const LOCK_COLUMNS = [
 function releaseButton({ name, holder }) {
   const ask = () => {
     openDialog({
-      title: `Release the lock ${visible(name)}?`,
+      title: `Release lock ${visible(name)}?`,
       text: `Its holder, ${visible(holder.owner)}, may still be working and is not notified.`,
       action: "Release",
       isDanger: true,

@@ -76,7 +76,7 @@ function Outage() {
 }
 
 function Footer() {
-  const { overview, origin } = state;
+  const { needsUser, overview, origin } = state;
   const node = overview?.members.find(({ name }) => name === overview.answered_by);
   return html`<footer class="foot">
     ${
@@ -85,7 +85,7 @@ function Footer() {
     }
     ${overview && html`<span>Cluster ID ${overview.cluster.id}</span>`}
     <a href="${origin}/docs">API reference</a>
-    <span class="keyboard">Press <kbd>/</kbd> to search keys</span>
+    ${!needsUser && html`<span class="keyboard">Press <kbd>/</kbd> to search keys</span>`}
   </footer>`;
 }
 

@@ -43,7 +43,7 @@ export function Users() {
 
 function Authentication({ auth: { enabled }, isAdmin }) {
   const limited = "You can see your own account. Only the root role can manage users.";
-  const on = isAdmin ? "Every request needs a user." : limited;
+  const on = isAdmin ? "Clients must present credentials." : limited;
   return html`
     <section class="health ${enabled ? "green" : "amber"}">
       <span class="lamp" aria-hidden="true"></span>
@@ -121,7 +121,7 @@ function UserList({ users, roles, isAdmin }) {
 function editUser(user, { users, roles }) {
   const hint = user
     ? "Leave it empty to keep the current one."
-    : "Optional for tokens and certificates.";
+    : "Not needed to sign in with a token or a certificate.";
   const choices = [...new Set([ROOT, ...roles.map(({ name }) => name)])];
   openDialog({
     title: user ? `Edit user ${visible(user.name)}` : "New user",
