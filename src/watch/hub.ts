@@ -230,7 +230,10 @@ export class WatchHub {
   }
 
   #roundDueMs(): number {
-    return this.#roundAt + this.#limits.roundMs - this.#deps.clock.now();
+    if (this.#live.isSending) return 0;
+    const { roundMs, messageMs, roundMsMax } = this.#limits;
+    const pauseMs = Math.max(roundMs, Math.min(this.#live.messages * messageMs, roundMsMax));
+    return this.#roundAt + pauseMs - this.#deps.clock.now();
   }
 
   /** Without watchers, no timer runs. */

@@ -4,6 +4,12 @@ export interface WatchLimits {
   readonly watchersMax: number;
   /** The shortest time between two rounds of sending. The changes of a round share a write. */
   readonly roundMs: number;
+  /**
+   * After a round for many watchers, the time grows by this for each message, up to `roundMsMax`.
+   * Events that share a message cost the node and its clients much less.
+   */
+  readonly messageMs: number;
+  readonly roundMsMax: number;
   /** How many watchers are sent something in one turn of the event loop. */
   readonly writesPerTurn: number;
   /** How many changes of the history are read in one turn. */
@@ -33,8 +39,10 @@ export interface WatchLimits {
 export const watchLimits: WatchLimits = {
   // A balancer in front of all clients can have 10,000 of them.
   watchersMax: 11_000,
-  // A write to a socket costs some microseconds: 100 rounds a second leave room for a thousand.
   roundMs: 10,
+  // Several times what a message costs, so watches leave most of the time for other work.
+  messageMs: 0.1,
+  roundMsMax: 30,
   // This takes a few milliseconds, so that heartbeats are not delayed.
   writesPerTurn: 500,
   // With fewer than the node applies in one turn, a watcher might never catch up.

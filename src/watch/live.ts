@@ -21,6 +21,8 @@ export interface WatchContext {
  * sent. If there are too many for one round, the watchers read them from the history instead.
  */
 export class Live {
+  /** The number of messages in the last round. */
+  messages = 0;
   readonly #context: WatchContext;
   /** Changes up to this revision are pending or sent. */
   #appliedTo: number;
@@ -115,6 +117,7 @@ export class Live {
     const changed = this.#changed;
     this.#changed = new Set();
     this.#pendingCount = 0;
+    this.messages = 0;
     return { steps: this.#sendAll(changed), to: this.#appliedTo };
   }
 
@@ -134,6 +137,7 @@ export class Live {
         for (const watcher of group.synced) {
           encoded += this.#send(watcher, batch);
           count += 1;
+          this.messages += 1;
           if (count < limits.writesPerTurn && encoded < limits.sliceBytes) continue;
           yield;
           count = 0;

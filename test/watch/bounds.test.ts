@@ -102,6 +102,32 @@ describe("changes", () => {
     expect(Math.max(...client.sizes)).toBeLessThan(2 * sliceBytes);
   });
 
+  test.for([
+    { watchers: 50, pauseMs: 10 },
+    { watchers: 200, pauseMs: 20 },
+    { watchers: 1_200, pauseMs: 30 },
+  ])(
+    "$watchers watchers of a busy key get a message every $pauseMs ms",
+    ({ watchers, pauseMs }) => {
+      const world = new World();
+      const clients = Array.from({ length: watchers }, () => new Scale());
+      for (const client of clients) world.openFor(client, { since: world.store.revision });
+      world.clock.pass(SOME_MS);
+      const all = (count: number) => clients.every((client) => client.count === count);
+      world.put("busy", "first");
+      world.clock.pass(1);
+      expect(all(1)).toBe(true);
+      for (let ms = 0; ms < 60; ms++) {
+        world.put("busy", "v");
+        world.clock.pass(1);
+      }
+      expect(all(61)).toBe(true);
+      expect(new Set(clients.map(({ sizes }) => sizes.length))).toEqual(
+        new Set([1 + 60 / pauseMs]),
+      );
+    },
+  );
+
   test("who wants larger messages gets more events at once", () => {
     const world = new World();
     for (let at = 0; at < 8; at++) world.put("large", "v".repeat(VALUE_BYTES / 5));
