@@ -9,6 +9,7 @@ import type { AccessRules } from "../http/access.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
 import { type ClientServer, createClientServer } from "../http/server.ts";
+import type { Listener } from "../net/listener.ts";
 import type { TlsOptions } from "../net/tls.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "./config.ts";
@@ -37,7 +38,7 @@ const HEALTHY_MS = 5_000;
 
 export class ClientListener {
   readonly #http: ClientServer;
-  readonly #metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
+  #metrics: Listener | null = null;
   readonly #drain: (timeoutMs: number) => Promise<void>;
 
   constructor(gate: Gate, options: ClientListenerOptions) {
@@ -85,6 +86,8 @@ export class ClientListener {
   /** Throws StartError if an address cannot be used. */
   async listen({ clientListen, metricsListen }: Config, tls: TlsOptions | null): Promise<void> {
     await listen(this.#http.listener, withTls(clientListen, tls), "--client-listen");
+    if (metricsListen.length === 0) return;
+    this.#metrics = metricsListener((...exchange) => this.#http.app.routing(...exchange));
     await listen(this.#metrics, withTls(metricsListen, tls), "--metrics-listen");
   }
 
@@ -98,8 +101,8 @@ export class ClientListener {
     const closed = this.#http.listener.close();
     const timer = setTimeout(() => this.cut(), timeoutMs);
     await this.#drain(timeoutMs);
-    this.#metrics.cut();
-    await Promise.all([closed, this.#metrics.close()]);
+    this.#metrics?.cut();
+    await Promise.all([closed, this.#metrics?.close()]);
     clearTimeout(timer);
   }
 }
