@@ -40,12 +40,14 @@ export const TIMEOUT_MAX_MS = 60_000;
 /** How long a read may wait for a change. This is shorter than `socketTimeoutMs`. */
 export const WAIT_MAX_MS = 60_000;
 
-/** Requests of one connection in progress at once: a response may have some MiB. */
-export const PIPELINED_MAX = 8;
-/** Waiting requests of one connection: far more than clients send ahead. */
-export const PIPELINED_AHEAD_MAX = 256;
-/** Waiting requests of all connections: to begin all of them at once takes 15 ms. */
-export const PIPELINED_WAITING_MAX = 1_024;
+export const PIPELINES = {
+  /** Requests of one connection in progress at once: a response may have some MiB. */
+  atWorkMax: 8,
+  /** Waiting requests of one connection: far more than clients send ahead. */
+  aheadMax: 256,
+  /** Waiting requests of all connections: to begin all of them at once takes 15 ms. */
+  waitingMax: 1_024,
+};
 
 /** The longest key in a path. Request bodies can have longer ones. */
 export const PATH_KEY_BYTES_MAX = 1_024;

@@ -10,6 +10,7 @@ import type { Author } from "../kv/auth/users.ts";
 import { type Key, keyOf } from "../kv/key.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import type { Call } from "../request/call.ts";
+import type { RequestScope } from "../request/scope.ts";
 import { credentialsIn } from "../service/auth/credentials.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
@@ -18,7 +19,6 @@ import { noRoute } from "./errors.ts";
 import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
 import type { Millis } from "../lib/clock.ts";
 import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
-import type { RequestScope } from "../request/scope.ts";
 
 /** The URL as it was sent: nothing is decoded, and no path is resolved. */
 export function urlOf({ raw }: FastifyRequest): string {
@@ -39,7 +39,6 @@ export function pathOf(url: string): string {
 
 /** A path that needs no decoding. */
 const PLAIN = /^[!-$&-~]+$/;
-const PERCENT = 0x25;
 
 /**
  * Reads the key from a path, after `prefix`. One slash at the end is not part of the key. Escapes
@@ -62,20 +61,9 @@ export function keyFromPath(path: string, prefix: string): Key {
 
 /** The bytes of a text with escapes. All other characters of a URL are ASCII. */
 function unescaped(text: string): Uint8Array {
-  const bytes = new Uint8Array(text.length);
-  let length = 0;
-  for (let at = 0; at < text.length; at++) {
-    const code = text.charCodeAt(at);
-    if (code !== PERCENT) {
-      bytes[length++] = code;
-      continue;
-    }
-    const digits = text.slice(at + 1, at + 3);
-    if (!/^[0-9a-f]{2}$/i.test(digits)) throw notText("a % must be followed by two hex digits");
-    bytes[length++] = Number.parseInt(digits, 16);
-    at += 2;
-  }
-  const key = bytes.subarray(0, length);
+  if (/%(?![0-9a-f]{2})/i.test(text)) throw notText("a % must be followed by two hex digits");
+  const byteOf = (_: string, digits: string) => String.fromCharCode(Number.parseInt(digits, 16));
+  const key = Buffer.from(text.replace(/%(..)/g, byteOf), "latin1");
   if (!isUtf8(key)) throw notText("it is not UTF-8");
   return key;
 }
@@ -149,11 +137,7 @@ export async function authorOf(
  */
 export function callOf(
   { method, headers }: FastifyRequest,
-  {
-    author,
-    client,
-    scope,
-  }: { readonly author: Author | null; readonly client: string; readonly scope: RequestScope },
+  { author, client, scope }: Pick<Call, "author" | "client"> & { readonly scope: RequestScope },
   { timeout, checksKey }: { readonly timeout: number | undefined; readonly checksKey: boolean },
 ): Call {
   const forward = headers["quorate-forward"];

@@ -22,9 +22,12 @@ export interface Answer {
   readonly body: string | Uint8Array | LargeJson | null;
 }
 
+/** The headers of a response in plain text. */
+export const TEXT = { "content-type": "text/plain; charset=utf-8" };
+
 /** A response of success whose body is JSON. */
-export function jsonAnswer(body: unknown): Answer {
-  return { status: 200, headers: {}, body: JSON.stringify(body) };
+export function jsonAnswer(body: unknown, headers: Headers = {}): Answer {
+  return { status: 200, headers, body: JSON.stringify(body) };
 }
 
 /** As `jsonAnswer`, for a body with a LazyArray of any size. */
@@ -281,7 +284,7 @@ export function readHeaders(reading: Omit<Reading<null>, "found">): Headers {
 }
 
 /** Marks the result of an earlier request with the same idempotency key. */
-export function replayHeaders({ isReplay }: { readonly isReplay: boolean }): Headers {
+export function replayHeaders({ isReplay }: { readonly isReplay?: boolean }): Headers {
   return isReplay ? { "idempotency-replayed": "true" } : {};
 }
 
@@ -295,6 +298,6 @@ export function writeHeaders(done: WithExpiry<Done>): Headers {
   };
   // Every write calls this, and most have neither of the last two.
   Object.assign(headers, keyHeaders(done.current));
-  if (done.isReplay === true) Object.assign(headers, replayHeaders({ isReplay: true }));
+  if (done.isReplay === true) Object.assign(headers, replayHeaders(done));
   return done.expiry === undefined ? headers : Object.assign(headers, expiryHeaders(done));
 }

@@ -17,6 +17,7 @@ import {
   type Success,
 } from "./openapi/parts.ts";
 import type { RequestHeader, ResponseHeader } from "./headers.ts";
+import { anyParams } from "./params.ts";
 import { acceptsEvents, authorOf, callOf, invalid, pathOf, queryOf, urlOf } from "./request.ts";
 import type { Answer, Responder } from "./responses.ts";
 import type { RequestScope } from "../request/scope.ts";
@@ -94,11 +95,15 @@ export type Values<Shape extends z.core.$ZodLooseShape> = z.output<
 type BodyOf<Schema> = Schema extends z.ZodType ? z.output<Schema> : undefined;
 
 interface Declaration<Shape extends z.core.$ZodLooseShape, Schema>
-  extends Omit<Description, "headers"> {
+  extends Omit<Description, "tag" | "methods" | "headers" | "example"> {
+  /** Left out: GET. */
+  readonly methods?: Description["methods"];
   /** Left out: the usual ones of a read, or of a write with an `Idempotency-Key`. */
   readonly headers?: Description["headers"];
-  /** The query parameters. Any other one is refused. */
-  readonly query: Shape;
+  /** Left out: the path, without a body. */
+  readonly example?: Example;
+  /** The query parameters. Any other one is refused. Left out: only `timeout`. */
+  readonly query?: Shape;
   /** The schema of the JSON body. Left out: the route takes no body. */
   readonly body?: Schema;
   /** Serves clients that accept `text/event-stream`: a watch of what the route reads. */
@@ -114,19 +119,23 @@ export interface Route extends Description {
   readonly handle: Handler;
 }
 
+/** Its tag comes from `SERVICE_ROUTES` in server.ts. */
 export function route<
-  const Shape extends z.core.$ZodLooseShape,
+  const Shape extends z.core.$ZodLooseShape = typeof anyParams,
   Schema extends z.ZodType | undefined = undefined,
->(declared: Declaration<Shape, Schema>): Route {
-  const isRead = declared.methods[0] === "get";
-  const whole = { headers: isRead ? REQUEST : NAMED_WRITE, ...declared };
+>(declared: Declaration<Shape, Schema>): Omit<Route, "tag"> {
+  const { path, methods = ["get"], query = anyParams } = declared;
+  const headers = methods[0] === "get" ? REQUEST : NAMED_WRITE;
+  const whole = { methods, headers, example: { url: path }, ...declared };
   const errors = [...declared.errors, ...inputErrors(whole), ...AUTH_ERRORS];
   // Its handler only ever gets what these schemas have checked.
-  return { ...whole, errors, query: z.strictObject(declared.query) } as unknown as Route;
+  return { ...whole, errors, query: z.strictObject(query) } as unknown as Route;
 }
 
+type Input = Pick<Route, "methods" | "path" | "headers" | "body">;
+
 /** The errors that follow from where a route has its input: in its path, headers and body. */
-function inputErrors({ methods, path, headers, body }: Description & { readonly body?: unknown }) {
+function inputErrors({ methods, path, headers, body }: Input) {
   const errors: Code[] = [];
   if (/\{(key|name)\}/.test(path)) errors.push("INVALID_KEY", "KEY_TOO_LONG", "ROUTE_NOT_FOUND");
   if (headers.includes("Idempotency-Key")) errors.push("IDEMPOTENCY_CONFLICT");

@@ -21,9 +21,7 @@ import {
   type ClientServerLimits,
   HEADER_BYTES_MAX,
   JSON_BODY_BYTES_MAX,
-  PIPELINED_AHEAD_MAX,
-  PIPELINED_MAX,
-  PIPELINED_WAITING_MAX,
+  PIPELINES,
   URL_CHARS_MAX,
 } from "./limits.ts";
 import { pathOf, urlOf } from "./request.ts";
@@ -73,12 +71,6 @@ export interface ClientServerOptions {
 
 /** Responds to a request that the access rules forbid, and returns whether it did. */
 type IsRefused = (request: FastifyRequest, reply: FastifyReply) => boolean;
-
-const PIPELINES = {
-  atWorkMax: PIPELINED_MAX,
-  aheadMax: PIPELINED_AHEAD_MAX,
-  waitingMax: PIPELINED_WAITING_MAX,
-};
 
 export interface ClientServer {
   readonly app: FastifyInstance;
@@ -152,25 +144,27 @@ function listenerOf(
   });
 }
 
+/** The routes that need the service, by their tags in the OpenAPI document. */
+const SERVICE_ROUTES = {
+  values: keyRoutes,
+  keys: kvRoutes,
+  "many keys": [...manyRoutes, ...txnRoutes, ...watchRoutes],
+  leases: leaseRoutes,
+  locks: lockRoutes,
+  "the cluster": clusterRoutes,
+  administration: [...adminRoutes, ...importRoutes],
+  users: userRoutes,
+};
+
 /** All routes, in the order of the OpenAPI document. */
 export function routesOf(
   gate: Gate,
   about: About,
 ): { readonly ofService: readonly Route[]; readonly ofNode: readonly NodeRoute[] } {
   return {
-    ofService: [
-      ...keyRoutes,
-      ...kvRoutes,
-      ...manyRoutes,
-      ...txnRoutes,
-      ...watchRoutes,
-      ...leaseRoutes,
-      ...lockRoutes,
-      ...clusterRoutes,
-      ...adminRoutes,
-      ...importRoutes,
-      ...userRoutes,
-    ],
+    ofService: Object.entries(SERVICE_ROUTES).flatMap(([tag, routes]) =>
+      routes.map((route) => ({ ...route, tag })),
+    ),
     ofNode: [
       ...statusRoutes(gate, about),
       overviewRoute(gate, about),

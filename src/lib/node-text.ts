@@ -21,9 +21,14 @@ function encodingOf([first, second]: Uint8Array): "UTF-8" | "UTF-16LE" | "UTF-16
   return "UTF-8";
 }
 
+/** The same memory as a Buffer, which `Buffer.from(bytes)` would copy. */
+export function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
 /** Converts UTF-16 and drops a byte order mark. Other bytes are not checked. Throws InputError. */
 export function uncheckedUtf8(bytes: Uint8Array, source: string): Buffer {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const buffer = bufferOf(bytes);
   const encoding = encodingOf(buffer);
   if (encoding === "UTF-8") return withoutBom(buffer);
   const units = Buffer.from(buffer.subarray(0, buffer.length - (buffer.length % 2)));

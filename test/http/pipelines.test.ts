@@ -4,7 +4,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { connect } from "node:net";
 import Fastify from "fastify";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { PIPELINED_MAX } from "../../src/http/limits.ts";
+import { PIPELINES } from "../../src/http/limits.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitPipelines } from "../../src/net/pipelining.ts";
@@ -47,7 +47,7 @@ test("for whom does not read, no more answers are made than fit", async () => {
   const { length } = list.mock.calls;
   socket.destroy();
   await eventually(async () => expect(await connectionsOf(site.listener)).toBe(0));
-  expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINED_MAX);
+  expect(list.mock.calls.length - length).toBeLessThanOrEqual(PIPELINES.atWorkMax);
   list.mockRestore();
 });
 
@@ -67,8 +67,8 @@ test("requests that wait share a listener, and no warning tells of many", async 
   process.on("warning", warned);
   const connection = await site.connect();
   const { revision } = node.store;
-  connection.send(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINED_MAX));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINED_MAX));
+  connection.send(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
   connection.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
   process.off("warning", warned);
@@ -131,8 +131,8 @@ test("a connection whose client leaves while a request waits is closed", async (
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
-  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINED_MAX + 1));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINED_MAX));
+  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax + 1));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
   socket.destroy();
   await eventually(() => expect(node.service.watches.count).toBe(0));
 });
@@ -171,8 +171,8 @@ test("a connection whose requests wait is not read any further", async () => {
   const socket = connect(await site.listen(), "127.0.0.1");
   await once(socket, "connect");
   const { revision } = node.store;
-  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINED_MAX));
-  await eventually(() => expect(node.service.watches.count).toBe(PIPELINED_MAX));
+  socket.write(get(`/v1/kv/k?since=${revision}&wait=60s`).repeat(PIPELINES.atWorkMax));
+  await eventually(() => expect(node.service.watches.count).toBe(PIPELINES.atWorkMax));
   // More than the buffers of the system have room for; 64 KiB of it are some hundred requests.
   const long = `GET /livez HTTP/1.1\r\nhost: x\r\nx: ${"y".repeat(500)}\r\n\r\n`;
   const sent = long.repeat(200);

@@ -64,41 +64,11 @@ export const READ_ERRORS: readonly Code[] = [
 
 export const WRITE_ERRORS: readonly Code[] = [...DATA_ERRORS, "COMMIT_TIMEOUT", "FORWARD_FAILED"];
 
-const CONDITION_ERRORS: readonly Code[] = [
-  "KEY_NOT_FOUND",
-  "VERSION_MISMATCH",
-  "PRECONDITION_FAILED",
-];
-
-export const KEY_CHANGE_ERRORS: readonly Code[] = [...WRITE_ERRORS, ...CONDITION_ERRORS];
-export const PUT_ERRORS: readonly Code[] = [
-  ...KEY_CHANGE_ERRORS,
-  "INVALID_VALUE",
-  "LEASE_NOT_FOUND",
-  "NO_SPACE",
-];
-export const KEY_GET_ERRORS: readonly Code[] = [
-  ...READ_ERRORS,
-  "TOO_MANY_WATCHERS",
-  "KEY_NOT_FOUND",
-  "PRECONDITION_FAILED",
-  "NOT_ACCEPTABLE",
-];
-
 const ANY: readonly RequestHeader[] = ["Request-Id"];
 export const REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Forward", "Quorate-Timeout-Ms"];
 /** For changes of the members, which every node forwards. */
 export const CHANGE_REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Timeout-Ms"];
 export const NAMED_WRITE: readonly RequestHeader[] = [...REQUEST, "Idempotency-Key"];
-export const KEY_WRITE: readonly RequestHeader[] = [...NAMED_WRITE, "If-Match", "If-None-Match"];
-export const KEY_READ: readonly RequestHeader[] = [
-  ...REQUEST,
-  "Accept",
-  "If-Match",
-  "If-None-Match",
-  "Last-Event-ID",
-  "Prefer",
-];
 export const NODE_REQUEST = ANY;
 
 const STORE: readonly ResponseHeader[] = ["Quorate-Store-Revision", "Quorate-Consistency"];
@@ -113,11 +83,36 @@ export const DELETE_ANSWER: readonly ResponseHeader[] = [
   "Quorate-Deleted",
 ];
 export const TXN_ANSWER: readonly ResponseHeader[] = [...STORE, "Quorate-Revision"];
-/** These errors have the headers of the read that found the key missing or different. */
-export const KEY_READ_ERRORS = {
-  KEY_NOT_FOUND: [...READ_ANSWER, "Quorate-Version"],
-  PRECONDITION_FAILED: KEY_ANSWER,
-} as const satisfies Partial<Record<Code, readonly ResponseHeader[]>>;
+
+/** What the reads of a single key declare, at `/keys` and at `/v1/kv`. */
+export const KEY_READ = {
+  texts: { since: "wait for a change after this revision, or start an event stream after it" },
+  headers: [...REQUEST, "Accept", "If-Match", "If-None-Match", "Last-Event-ID", "Prefer"],
+  errors: [
+    ...READ_ERRORS,
+    "TOO_MANY_WATCHERS",
+    "KEY_NOT_FOUND",
+    "PRECONDITION_FAILED",
+    "NOT_ACCEPTABLE",
+  ],
+  // These errors have the headers of the read that found the key missing or different.
+  errorHeaders: {
+    KEY_NOT_FOUND: [...READ_ANSWER, "Quorate-Version"],
+    PRECONDITION_FAILED: KEY_ANSWER,
+  },
+} as const;
+
+export const KEY_DELETE = {
+  methods: ["delete"],
+  headers: [...NAMED_WRITE, "If-Match", "If-None-Match"],
+  errors: [...WRITE_ERRORS, "KEY_NOT_FOUND", "VERSION_MISMATCH", "PRECONDITION_FAILED"],
+} as const;
+
+export const KEY_PUT = {
+  methods: ["put", "post"],
+  headers: KEY_DELETE.headers,
+  errors: [...KEY_DELETE.errors, "INVALID_VALUE", "LEASE_NOT_FOUND", "NO_SPACE"],
+} as const;
 
 const STREAM: readonly ResponseHeader[] = [
   "Quorate-Cluster-Id",

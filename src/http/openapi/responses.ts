@@ -22,6 +22,10 @@ const expiry = {
   lease: leaseId.optional(),
   ttl_ms: z.int().nonnegative().optional().describe("the remaining TTL"),
 };
+const cursor = z
+  .string()
+  .nullable()
+  .describe("the cursor for the next page; null on the last page");
 const named = {
   key: z.string(),
   key_encoding: z.literal("base64").optional(),
@@ -73,7 +77,7 @@ export const list = component("List", "Keys in bytewise order, at one revision."
   prefixes: z.array(
     z.union([z.string(), z.strictObject({ key: z.string(), encoding: z.literal("base64") })]),
   ),
-  cursor: z.string().nullable().describe("the cursor for the next page; null on the last page"),
+  cursor,
   revision,
   count: z.int().nonnegative().nullable().describe("null if there are more pages: use count_only"),
 });
@@ -124,11 +128,6 @@ export const lease = component(
   "A lease: its keys exist as long as it is renewed.",
   leaseFields,
 );
-
-const cursor = z
-  .string()
-  .nullable()
-  .describe("the cursor for the next page; null on the last page");
 
 export const leaseList = component("LeaseList", "Leases, sorted by id.", {
   items: z.array(lease),

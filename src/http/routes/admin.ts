@@ -1,7 +1,7 @@
 /** Routes for operators: backups, snapshots, compaction and hashes. */
 import { z } from "zod";
 import { TIMEOUT_MAX_MS } from "../limits.ts";
-import { anyParams, readParams, wholeNumber } from "../params.ts";
+import { readParams, wholeNumber } from "../params.ts";
 import {
   ANY_ERRORS,
   component,
@@ -21,9 +21,7 @@ export const adminRoutes = [
     id: "compact",
     methods: ["post"],
     path: "/v1/admin/compact",
-    tag: "administration",
     summary: "Compact history",
-    query: anyParams,
     body: component("CompactRequest", "The revision to compact to.", {
       revision: z.int().min(1).describe("the oldest revision that stays readable"),
     }),
@@ -33,15 +31,12 @@ export const adminRoutes = [
     async handle({ service, call, body: { revision } }) {
       const done = await service.write({ type: "compact", revision }, call);
       const body = { compact_revision: revision, revision: done.revision };
-      const headers = replayHeaders({ isReplay: done.isReplay === true });
-      return { status: 200, headers, body: JSON.stringify(body) };
+      return jsonAnswer(body, replayHeaders(done));
     },
   }),
   route({
     id: "backup",
-    methods: ["get"],
     path: "/v1/admin/backup",
-    tag: "administration",
     summary: "Download a backup",
     description:
       "The whole state at one revision, with checksums. A download without the final checksum " +
@@ -58,7 +53,6 @@ export const adminRoutes = [
       },
     },
     errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
-    example: { url: "/v1/admin/backup" },
     isStream: true,
     async handle(context) {
       const { service, scope, request, reply, responder } = context;
@@ -83,9 +77,7 @@ export const adminRoutes = [
   }),
   route({
     id: "hash",
-    methods: ["get"],
     path: "/v1/admin/hash",
-    tag: "administration",
     summary: "Hash the keyspace",
     description:
       "To compare nodes, request the hash from one, then from the others at the revision that " +
@@ -93,32 +85,28 @@ export const adminRoutes = [
     query: { ...readParams, revision: wholeNumber().optional() },
     successes: { 200: json(contentHash, READ_ANSWER) },
     errors: [...READ_ERRORS, "NOT_ACCEPTABLE"],
-    example: { url: "/v1/admin/hash" },
     async handle(context) {
       const { service, query } = context;
       const reading = await service.reads.hash(query.revision ?? null, readCall(context));
       const { revision, found: hash } = reading;
       const { compactRevision } = service.storeStatus();
       const body = { revision, hash, compact_revision: compactRevision };
-      return { status: 200, headers: readHeaders(reading), body: JSON.stringify(body) };
+      return jsonAnswer(body, readHeaders(reading));
     },
   }),
   route({
     id: "snapshot",
     methods: ["post"],
     path: "/v1/admin/snapshot",
-    tag: "administration",
     summary: "Save a snapshot on this node",
     description:
       "The snapshot includes everything that this node had applied at the time of the request. " +
       "Nodes save snapshots automatically; a manual one shortens the next start. The default " +
       "timeout is 60 seconds.",
     timeoutMs: TIMEOUT_MAX_MS,
-    query: anyParams,
     headers: ["Request-Id", "Quorate-Timeout-Ms"],
     successes: { 200: json(savedSnapshot) },
     errors: [...ANY_ERRORS, ...NOT_SERVED, "READ_TIMEOUT"],
-    example: { url: "/v1/admin/snapshot" },
     async handle({ service, call }) {
       const { index, bytes } = await service.backups.save(call);
       return jsonAnswer({ index, bytes });

@@ -13,7 +13,6 @@ import {
 } from "../../cluster/member-changes.ts";
 import type { MemberChanges } from "../../cluster/members.ts";
 import { type Code, noRoute } from "../errors.ts";
-import { anyParams } from "../params.ts";
 import {
   ANY_ERRORS,
   CHANGE_REQUEST,
@@ -79,8 +78,8 @@ const CHANGE_ERRORS: readonly Code[] = [
 ];
 const AT_LEADER =
   "Only the leader reports replication progress; on other nodes these fields are null.";
-const shown = { methods: ["get"], tag: "the cluster", query: {}, headers: NODE_REQUEST } as const;
-const changed = { tag: "the cluster", query: anyParams, headers: CHANGE_REQUEST } as const;
+const shown = { query: {}, headers: NODE_REQUEST };
+const changed = { headers: CHANGE_REQUEST };
 const NAMED_ERRORS: readonly Code[] = [...CHANGE_ERRORS, "MEMBER_NOT_FOUND", "ROUTE_NOT_FOUND"];
 
 export const clusterRoutes = [
@@ -92,7 +91,6 @@ export const clusterRoutes = [
     description: AT_LEADER,
     successes: { 200: json(cluster) },
     errors: SHOW_ERRORS,
-    example: { url: "/v1/cluster" },
     handle: async (context) => whole(context),
   }),
   route({
@@ -103,7 +101,6 @@ export const clusterRoutes = [
     description: AT_LEADER,
     successes: { 200: json(members) },
     errors: SHOW_ERRORS,
-    example: { url: MEMBERS },
     handle: async (context) => jsonAnswer({ members: membersOf(context) }),
   }),
   route({
@@ -203,7 +200,6 @@ export const clusterRoutes = [
     summary: "Get the leader",
     successes: { 200: json(leader) },
     errors: [...SHOW_ERRORS, "NO_LEADER"],
-    example: { url: LEADER },
     handle: async ({ service }) => leaderOf(service),
   }),
   route({
@@ -233,7 +229,17 @@ function whole(context: RouteContext): Answer {
   const id = context.clusterId();
   const { foundingId } = context.service;
   const founding = foundingId !== null && foundingId !== id && { founding_id: foundingId };
-  return jsonAnswer({ cluster_id: id, ...founding, ...describe(context) });
+  const view = context.service.members.view();
+  return jsonAnswer({
+    cluster_id: id,
+    ...founding,
+    leader: view.leader,
+    term: view.term,
+    configuration_index: view.configurationIndex,
+    committed: view.committed,
+    changing: view.changing,
+    members: membersOf(context),
+  });
 }
 
 async function change(context: RouteContext, changes: MemberChanges): Promise<Answer> {
@@ -277,18 +283,6 @@ function nameIn(path: string, end = ""): string {
   const named = end === "" ? text : text.slice(0, -end.length);
   if (named.includes("/") || !text.endsWith(end)) throw noRoute();
   return memberName(named);
-}
-
-function describe(context: RouteContext) {
-  const view = context.service.members.view();
-  return {
-    leader: view.leader,
-    term: view.term,
-    configuration_index: view.configurationIndex,
-    committed: view.committed,
-    changing: view.changing,
-    members: membersOf(context),
-  };
 }
 
 /** Who knows an incarnation could speak for that member, so it is only for operators. */

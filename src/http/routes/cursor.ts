@@ -12,6 +12,7 @@ import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { isKeySize, type Key, keyOf } from "../../kv/key.ts";
 import type { ListRange } from "../../kv/range.ts";
+import { bufferOf } from "../../lib/node-text.ts";
 import type { ServiceError } from "../../request/errors.ts";
 import { invalid } from "../request.ts";
 
@@ -98,8 +99,4 @@ function checksumOf({ start, end, isReverse, since, grouping }: ListRange): numb
   out.varint(grouping?.prefixBytes ?? 0);
   out.sizedString(grouping?.delimiter ?? "");
   return crc32c(out.finish());
-}
-
-function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }

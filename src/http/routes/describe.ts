@@ -2,22 +2,12 @@
 import { isUtf8 } from "node:buffer";
 import type { Key } from "../../kv/key.ts";
 import type { Item } from "../../kv/range.ts";
+import { bufferOf } from "../../lib/node-text.ts";
 import type { Expiry } from "../../service/reads.ts";
-import {
-  bytesOfStored,
-  type KeyValue,
-  type LeaseId,
-  type Metadata,
-  type Stored,
-} from "../../kv/version.ts";
+import { bytesOfStored, type LeaseId, type Metadata, type Stored } from "../../kv/version.ts";
 
-/** A key with its value and metadata. */
-export function describe(found: Omit<KeyValue, "value"> & { readonly value: Stored }) {
-  return { ...describeKey(found.key), ...describeValue(found.value), ...describeMetadata(found) };
-}
-
-/** As `describe`, but without the value if the request wanted only keys. */
-export function describeItem(item: Item) {
+/** A key with its metadata, and with its value unless the request wanted only keys. */
+export function describe(item: Metadata & { readonly key: Key; readonly value: Stored | null }) {
   return {
     ...describeKey(item.key),
     ...(item.value !== null && describeValue(item.value)),
@@ -77,18 +67,14 @@ function describeValue(stored: Stored) {
   return { value: text, encoding };
 }
 
-function bufferOf(stored: Stored): Buffer {
-  const { buffer, byteOffset, length } = bytesOfStored(stored);
-  return Buffer.from(buffer, byteOffset, length);
-}
-
 /** Printable ASCII, as in most keys and values. */
 const PLAIN = /^[ -~]*$/;
 
 /** Bytes as text if they are UTF-8, otherwise as base64. */
 function readable(stored: Stored): { text: string; encoding: "utf8" | "base64" } {
   if (typeof stored === "string" && PLAIN.test(stored)) return { text: stored, encoding: "utf8" };
-  const bytes = typeof stored === "string" ? Buffer.from(stored, "latin1") : bufferOf(stored);
+  const bytes =
+    typeof stored === "string" ? Buffer.from(stored, "latin1") : bufferOf(bytesOfStored(stored));
   const encoding = isUtf8(bytes) ? "utf8" : "base64";
   return { text: bytes.toString(encoding), encoding };
 }

@@ -4,8 +4,8 @@
 import { z } from "zod";
 import { assetOf, documentOf, FILE_HEADERS, PAGE_HEADERS, page } from "../documents.ts";
 import { ANY_ERRORS, json, text } from "../openapi/parts.ts";
+import { TEXT } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
-import { TEXT } from "./status.ts";
 
 const PAGE = `<!doctype html>
 <html lang="en">

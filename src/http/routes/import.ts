@@ -7,7 +7,7 @@ import { type Key, keyOf } from "../../kv/key.ts";
 import type { KeyRange } from "../../kv/query.ts";
 import { importUsers } from "../../service/auth/import-users.ts";
 import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
-import { anyParams, leaseId } from "../params.ts";
+import { leaseId } from "../params.ts";
 import { jsonAnswer, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { valueFrom } from "../body.ts";
@@ -67,12 +67,10 @@ export const importRoutes = [
     id: "importChanges",
     methods: ["post"],
     path: "/v1/admin/import",
-    tag: "administration",
     summary: "Import changes from another cluster",
     description:
       "Keys keep their version and creation revision. A revision keeps its number if this " +
       "cluster has not reached it yet, and gets the next one otherwise. For root only.",
-    query: anyParams,
     body: changesBody,
     successes: {
       200: json(component("Imported", "The changes were applied.", { revision: z.int() })),
@@ -89,18 +87,15 @@ export const importRoutes = [
         return { revision, changes: changes.map(changeFrom) };
       });
       const done = await service.write({ type: "import", leases, revisions }, call);
-      const headers = replayHeaders({ isReplay: done.isReplay === true });
-      return { status: 200, headers, body: JSON.stringify({ revision: done.revision }) };
+      return jsonAnswer({ revision: done.revision }, replayHeaders(done));
     },
   }),
   route({
     id: "importUsers",
     methods: ["post"],
     path: "/v1/admin/import/users",
-    tag: "administration",
     summary: "Import an etcd role, or a user with its password hash",
     description: "For root only.",
-    query: anyParams,
     headers: REQUEST,
     body: usersBody,
     successes: {

@@ -4,37 +4,26 @@ import type { Done } from "../../kv/result.ts";
 import { valueFrom } from "../body.ts";
 import type { Headers } from "../errors.ts";
 import { jsonOf } from "../json-pieces.ts";
-import {
-  anyParams,
-  deleteParams,
-  flag,
-  readParams,
-  waitParams,
-  wholeNumber,
-  writeParams,
-} from "../params.ts";
+import { deleteParams, flag, readParams, waitParams, wholeNumber, writeParams } from "../params.ts";
 import {
   component,
   DELETE_ANSWER,
   json,
   KEY_ANSWER,
-  KEY_CHANGE_ERRORS,
-  KEY_GET_ERRORS,
+  KEY_DELETE,
+  KEY_PUT,
   KEY_READ,
-  KEY_READ_ERRORS,
-  KEY_WRITE,
   notModified,
   PUT_ANSWER,
-  PUT_ERRORS,
   WRITE_ERRORS,
 } from "../openapi/parts.ts";
 import { acceptsOnlyBytes, keyFromPath } from "../request.ts";
-import { type Answer, expiryHeaders, keyHeaders, writeHeaders } from "../responses.ts";
+import { type Answer, expiryHeaders, jsonAnswer, keyHeaders, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { counter, deleteResult, keyValue, putResult } from "../openapi/responses.ts";
 import { describe, describeExpiry, describeMetadata, textOf } from "./describe.ts";
 import { readOrWait } from "./long-poll.ts";
-import { deleteOf, noSuchKey, putFields, putOf, SINCE_TEXT, SLASHES } from "./keys.ts";
+import { deleteOf, noSuchKey, putFields, putOf, SLASHES } from "./keys.ts";
 import { runOperation, txnHeaders } from "./txn.ts";
 import { encoding, incrementFields } from "./txn-body.ts";
 import { keyWatch } from "./watch.ts";
@@ -52,16 +41,13 @@ const kvBody = component("PutRequest", "Like Value, but accepts any bytes in bas
 
 export const kvRoutes = [
   route({
+    ...KEY_READ,
     id: "getKey",
-    methods: ["get"],
     path: PATH,
-    tag: "keys",
     summary: "Read a key with its metadata",
     description: SLASHES,
     query: { ...readParams, ...waitParams, raw: flag(), revision: wholeNumber().optional() },
-    texts: SINCE_TEXT,
     watch: keyWatch(PREFIX),
-    headers: KEY_READ,
     successes: {
       200: {
         description: "the key, its bytes, or a watch of it",
@@ -80,8 +66,6 @@ export const kvRoutes = [
       },
       304: notModified(KEY_ANSWER),
     },
-    errors: KEY_GET_ERRORS,
-    errorHeaders: KEY_READ_ERRORS,
     example: { url: "/v1/kv/app/color" },
     async handle(context) {
       const { path, query, request } = context;
@@ -95,27 +79,24 @@ export const kvRoutes = [
     },
   }),
   route({
+    ...KEY_PUT,
     id: "putKey",
-    methods: ["put", "post"],
     path: PATH,
-    tag: "keys",
     summary: "Write a key",
     description: `A body that is not of type JSON is stored unchanged. ${SLASHES}`,
     query: { ...writeParams, prev: flag() },
-    headers: KEY_WRITE,
     body: kvBody,
     bytes: { [BYTES_TYPE]: bytes, "text/plain": bytes },
     successes: {
       200: json(putResult, PUT_ANSWER, "the key was updated"),
       201: json(putResult, PUT_ANSWER, "the key was created"),
     },
-    errors: PUT_ERRORS,
     example: { url: "/v1/kv/app/color", body: { value: "blue" } },
-    async handle({ service, call, path, query, body, raw, request }) {
+    async handle(context) {
+      const { service, call, path, query, body, raw } = context;
       const key = keyFromPath(path, PREFIX);
       const value = raw ?? valueFrom(body.value, body.encoding);
-      const wanted = { key, value, returnPrevious: query.prev };
-      const done = await service.write(putOf(wanted, request.headers, { query, body }), call);
+      const done = await service.write(putOf(key, value, context), call);
       const { current, previous } = done;
       const answer = () => ({
         key: textOf(key),
@@ -130,19 +111,16 @@ export const kvRoutes = [
     },
   }),
   route({
+    ...KEY_DELETE,
     id: "deleteKey",
-    methods: ["delete"],
     path: PATH,
-    tag: "keys",
     summary: "Delete a key",
     query: { ...deleteParams, prev: flag() },
-    headers: KEY_WRITE,
     successes: { 200: json(deleteResult, DELETE_ANSWER) },
-    errors: KEY_CHANGE_ERRORS,
     example: { url: "/v1/kv/app/color" },
-    async handle({ service, call, path, query, request }) {
-      const key = keyFromPath(path, PREFIX);
-      const done = await service.write(deleteOf(key, request.headers, query), call);
+    async handle(context) {
+      const { service, call, path, query } = context;
+      const done = await service.write(deleteOf(keyFromPath(path, PREFIX), context), call);
       const { deleted, revision, previous } = done;
       const headers = { ...writeHeaders(done), "quorate-deleted": String(deleted) };
       const answer = () => ({ deleted, revision, ...(query.prev && describePrevious(done)) });
@@ -153,11 +131,9 @@ export const kvRoutes = [
     id: "incrementKey",
     methods: ["post"],
     path: `${PATH}${INCREMENT}`,
-    tag: "keys",
     summary: "Count",
     description:
       "Adds to the integer stored in the key, or to `initial` if the key does not exist.",
-    query: anyParams,
     body: z.strictObject(incrementFields),
     mayLackBody: true,
     successes: { 200: json(counter, PUT_ANSWER) },
@@ -173,8 +149,7 @@ export const kvRoutes = [
         ...keyHeaders(current),
         ...expiryHeaders(service.reads.withExpiry(current)),
       };
-      const answer = JSON.stringify({ value, ...describeMetadata(current) });
-      return { status: 200, headers, body: answer };
+      return jsonAnswer({ value, ...describeMetadata(current) }, headers);
     },
   }),
 ];

@@ -23,9 +23,7 @@ const LEASE = `${LEASES}/{id}`;
 export const leaseRoutes = [
   route({
     id: "listLeases",
-    methods: ["get"],
     path: LEASES,
-    tag: "leases",
     summary: "List leases",
     description: "Sorted by id; the leases of single keys with a ttl come last.",
     query: { ...anyParams, ...pageParams },
@@ -47,12 +45,10 @@ export const leaseRoutes = [
     id: "grantLease",
     methods: ["post"],
     path: LEASES,
-    tag: "leases",
     summary: "Grant a lease",
     description:
       "Keys written with ?lease= are deleted when the lease expires or is revoked. Its timer " +
       "pauses while there is no leader.",
-    query: anyParams,
     body: component("LeaseRequest", "A lease to grant.", {
       ttl,
       id: leaseId.optional().describe("the id to use; by default, the server chooses one"),
@@ -63,21 +59,13 @@ export const leaseRoutes = [
     async handle({ service, call, body }) {
       const done = await service.write({ type: "grant", id: body.id ?? 0, ttlMs: body.ttl }, call);
       const granted = must(done.leases?.[0], "a lease that was granted is told");
-      return {
-        status: 201,
-        headers: {
-          ...replayHeaders({ isReplay: done.isReplay === true }),
-          location: `${LEASES}/${granted.id}`,
-        },
-        body: JSON.stringify(describeLease(service, granted)),
-      };
+      const headers = { ...replayHeaders(done), location: `${LEASES}/${granted.id}` };
+      return { ...jsonAnswer(describeLease(service, granted), headers), status: 201 };
     },
   }),
   route({
     id: "getLease",
-    methods: ["get"],
     path: LEASE,
-    tag: "leases",
     summary: "Get a lease and its remaining TTL",
     description:
       "With ?keys=true, also returns its keys in order: at most 1,000 keys and 256 KiB per " +
@@ -111,9 +99,7 @@ export const leaseRoutes = [
     id: "renewLease",
     methods: ["put"],
     path: LEASE,
-    tag: "leases",
     summary: "Renew a lease",
-    query: anyParams,
     headers: REQUEST,
     successes: { 200: json(lease) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LEASE_NOT_FOUND", "INVALID_KEY"],
@@ -128,17 +114,13 @@ export const leaseRoutes = [
     id: "revokeLease",
     methods: ["delete"],
     path: LEASE,
-    tag: "leases",
     summary: "Revoke a lease and delete its keys",
-    query: anyParams,
     successes: { 200: json(deleteResult) },
     errors: [...WRITE_ERRORS, "LEASE_NOT_FOUND", "INVALID_KEY"],
     example: { url: "/v1/leases/7" },
     async handle({ service, call, path }) {
       const done = await service.write({ type: "revoke", id: idOf(path) }, call);
-      const { deleted, revision } = done;
-      const headers = replayHeaders({ isReplay: done.isReplay === true });
-      return { status: 200, headers, body: JSON.stringify({ deleted, revision }) };
+      return jsonAnswer({ deleted: done.deleted, revision: done.revision }, replayHeaders(done));
     },
   }),
 ];

@@ -38,9 +38,7 @@ const wait = z
 export const lockRoutes = [
   route({
     id: "listLocks",
-    methods: ["get"],
     path: LOCKS,
-    tag: "locks",
     summary: "List locks and their holders",
     query: { ...anyParams, ...pageParams },
     successes: { 200: json(lockList) },
@@ -58,11 +56,8 @@ export const lockRoutes = [
   }),
   route({
     id: "getLock",
-    methods: ["get"],
     path: LOCK,
-    tag: "locks",
     summary: "Get the holder of a lock",
-    query: anyParams,
     successes: { 200: json(lockState) },
     errors: READ_ERRORS,
     example: { url: "/v1/locks/deploy" },
@@ -75,14 +70,12 @@ export const lockRoutes = [
     id: "takeLock",
     methods: ["post"],
     path: LOCK,
-    tag: "locks",
     summary: "Acquire a lock",
     description:
       "Each holder gets a higher fencing token. To guard a write, use a transaction that " +
       "compares the create_revision of the lock's key with the token. A retry with the same " +
       "owner, or without an owner but with the same Idempotency-Key, resumes the earlier " +
       "request.",
-    query: anyParams,
     body: component("LockRequest", "A lock request.", {
       owner: z
         .string()
@@ -104,16 +97,14 @@ export const lockRoutes = [
       const { owner = nameFor(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
       const wanted = { name: nameIn(path), owner, ttlMs, waitMs };
       const held = await service.locks.acquire(wanted, call);
-      return { ...jsonAnswer(describeLock(held)), headers: replayHeaders(held) };
+      return jsonAnswer(describeLock(held), replayHeaders(held));
     },
   }),
   route({
     id: "renewLock",
     methods: ["put"],
     path: LOCK,
-    tag: "locks",
     summary: "Renew a lock",
-    query: anyParams,
     headers: REQUEST,
     body: component("LockRenewal", "A lock to renew.", { token: z.int().min(1), ttl }),
     successes: { 200: json(lock) },
@@ -128,7 +119,6 @@ export const lockRoutes = [
     id: "releaseLock",
     methods: ["delete"],
     path: LOCK,
-    tag: "locks",
     summary: "Release a lock",
     query: { ...anyParams, token: wholeNumber().optional() },
     successes: { 200: json(released) },
@@ -142,7 +132,7 @@ export const lockRoutes = [
         );
       }
       const result = await service.locks.release({ name, token }, call);
-      return { ...jsonAnswer({ released: result.released }), headers: replayHeaders(result) };
+      return jsonAnswer({ released: result.released }, replayHeaders(result));
     },
   }),
 ];

@@ -24,11 +24,11 @@ import {
   REQUEST,
 } from "../openapi/parts.ts";
 import { invalid, preferredWaitMs } from "../request.ts";
-import { type Answer, readHeaders } from "../responses.ts";
+import { type Answer, jsonAnswer, readHeaders } from "../responses.ts";
 import { type RouteContext, route, type Values } from "../route.ts";
 import { batch, list } from "../openapi/responses.ts";
 import { cursorFor, placeOf } from "./cursor.ts";
-import { describe, describedBytes, describeExpiry, describeItem, describeKey } from "./describe.ts";
+import { describe, describedBytes, describeExpiry, describeKey } from "./describe.ts";
 import { changeOrQuiet, readCall, renewed } from "./long-poll.ts";
 import { encoding } from "./txn-body.ts";
 
@@ -65,9 +65,7 @@ interface Wanted {
 export const manyRoutes = [
   route({
     id: "listKeys",
-    methods: ["get"],
     path: "/v1/kv",
-    tag: "many keys",
     summary: "List keys in bytewise order",
     description:
       "Pass a page's cursor to get the next page at the same revision. With since and wait, " +
@@ -92,7 +90,6 @@ export const manyRoutes = [
     id: "getKeys",
     methods: ["post"],
     path: "/v1/batch/get",
-    tag: "many keys",
     summary: "Read several keys at one revision",
     query: { ...readParams, revision: wholeNumber().optional() },
     headers: REQUEST,
@@ -164,7 +161,7 @@ async function countAnswer(service: KvService, { range, revision, call }: Wanted
   const reading = await service.reads.count({ range, revision }, call);
   const { revision: at, found: count } = reading;
   const body = { items: [], prefixes: [], cursor: null, revision: at, count };
-  return { status: 200, headers: readHeaders(reading), body: JSON.stringify(body) };
+  return jsonAnswer(body, readHeaders(reading));
 }
 
 /** The response has a count only if the page is the whole list, as counting may take long. */
@@ -182,7 +179,7 @@ async function pageAnswer(
   const { items, prefixes, next } = found;
   const isWhole = cursor === undefined && next === null;
   const answer = () => ({
-    items: new LazyArray(items, (item) => ({ ...describeItem(item), ...describeExpiry(item) })),
+    items: new LazyArray(items, (item) => ({ ...describe(item), ...describeExpiry(item) })),
     prefixes: prefixes.map(describePrefix),
     cursor: next === null ? null : cursorFor(range, { revision, position: next }),
     revision,

@@ -7,10 +7,8 @@ import { type Probe, probeQueryOf, readinessWithout, runProbe } from "../../serv
 import { text } from "../openapi/parts.ts";
 import { flag } from "../params.ts";
 import { urlOf } from "../request.ts";
-import type { Answer } from "../responses.ts";
+import { type Answer, TEXT } from "../responses.ts";
 import { type NodeRoute, nodeRoute } from "../route.ts";
-
-const headers = { "content-type": "text/plain; charset=utf-8" };
 
 export function probeRoutes(
   gate: Gate,
@@ -25,7 +23,7 @@ export function probeRoutes(
       isEtcd ? "" : url.replace(/(?<=[?&])exclude(=[^&]*)?(?=&|$)/g, ""),
   } as const;
   const asEtcd = async (probe: Probe, request: FastifyRequest): Promise<Answer> => {
-    return { headers, ...(await runProbe(gate, { probe }, probeQueryOf(urlOf(request)))) };
+    return { headers: TEXT, ...(await runProbe(gate, { probe }, probeQueryOf(urlOf(request)))) };
   };
   return [
     nodeRoute("/livez", "Check liveness", {
@@ -59,5 +57,5 @@ function readiness(
     return `[${ok ? "+" : "-"}] ${name}${why ? `: ${why}` : ""}`;
   });
   const all = isVerbose ? [...lines, word] : [word];
-  return { status: isReady ? 200 : 503, headers, body: `${all.join("\n")}\n` };
+  return { status: isReady ? 200 : 503, headers: TEXT, body: `${all.join("\n")}\n` };
 }

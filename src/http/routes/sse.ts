@@ -4,7 +4,7 @@ import { keyValueOf } from "../../kv/version.ts";
 import type { Encoder } from "../../watch/batch.ts";
 import type { WatchEvent } from "../../watch/selection.ts";
 import type { WatchFailure } from "../../watch/watcher.ts";
-import { describe, describeItem, describeKey } from "./describe.ts";
+import { describe, describeKey } from "./describe.ts";
 
 /** The start of a stream. A client that loses it reconnects after a second. */
 export const STREAM_START = Buffer.from("retry: 1000\n\n");
@@ -29,7 +29,7 @@ export const encodeEvents: Encoder = ({ events, endsRevision }) => {
 
 /** The keys that exist when a watch starts. They have no id, as a watch cannot resume there. */
 export function encodeKeys(items: readonly Item[]): Uint8Array {
-  const events = items.map((item) => `event: put\ndata: ${JSON.stringify(describeItem(item))}\n\n`);
+  const events = items.map((item) => `event: put\ndata: ${JSON.stringify(describe(item))}\n\n`);
   return Buffer.from(events.join(""));
 }
 

@@ -36,9 +36,6 @@ function versionOf({ version: own, etcdVersion, isEtcd }: About) {
   return isEtcd ? ofEtcd : { version: own, api: "v1", ...ofEtcd };
 }
 
-/** The headers of a response in plain text. */
-export const TEXT = { "content-type": "text/plain; charset=utf-8" };
-
 export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {
   return [
     ...probeRoutes(gate, about),

@@ -1,9 +1,8 @@
 /** The JSON of transactions: its schemas, and how it becomes operations. */
 import { z } from "zod";
-import { prefixEnd } from "../../kv/key.ts";
 import type { Compare } from "../../kv/compare.ts";
 import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/operation.ts";
-import type { KeyRange } from "../../kv/query.ts";
+import { type KeyRange, prefixRange } from "../../kv/query.ts";
 import { validateTxn } from "../../kv/txn-shape.ts";
 import { keyFrom, prefixFrom, valueFrom } from "../body.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
@@ -149,8 +148,7 @@ function rangeFrom({ key, key_encoding, prefix }: z.output<typeof getSchema>): K
 
 /** The range of all keys with this prefix. */
 export function prefixed(prefix: string, of?: z.output<typeof encoding>): KeyRange {
-  const key = prefixFrom(prefix, of);
-  return { key, end: prefixEnd(key) };
+  return prefixRange(prefixFrom(prefix, of));
 }
 
 type Named = z.output<z.ZodObject<typeof named>>;

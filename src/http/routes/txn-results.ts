@@ -1,7 +1,7 @@
 /** Describes the results of operations in JSON. */
 import type { OperationResult } from "../../kv/result.ts";
 import { unreachable } from "../../lib/assert.ts";
-import { describe, describeItem, describeMetadata } from "./describe.ts";
+import { describe, describeMetadata } from "./describe.ts";
 import { LazyArray } from "../json-pieces.ts";
 
 /** Describes the results of a transaction, which are as large as the store allows. */
@@ -23,7 +23,7 @@ function describeResult(result: OperationResult): unknown {
     }
     case "get": {
       const { items, count, more } = result;
-      return { get: { items: new LazyArray(items, describeItem), count, more } };
+      return { get: { items: new LazyArray(items, describe), count, more } };
     }
     case "increment":
       return { increment: { value: result.value, ...describeMetadata(result.current) } };

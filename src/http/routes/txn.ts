@@ -10,7 +10,7 @@ import { jsonOf } from "../json-pieces.ts";
 import { anyParams, flag } from "../params.ts";
 import { json, TXN_ANSWER, WRITE_ERRORS } from "../openapi/parts.ts";
 import { invalid } from "../request.ts";
-import { writeHeaders } from "../responses.ts";
+import { jsonAnswer, writeHeaders } from "../responses.ts";
 import { route } from "../route.ts";
 import { deleteResult, txnResult } from "../openapi/responses.ts";
 import { encoding, prefixed, txnBody, txnFrom } from "./txn-body.ts";
@@ -21,7 +21,6 @@ export const txnRoutes = [
     id: "deleteKeys",
     methods: ["delete"],
     path: "/v1/kv",
-    tag: "many keys",
     summary: "Delete keys by prefix, in one revision",
     description: "Requires a non-empty prefix, or all=true.",
     query: {
@@ -45,14 +44,13 @@ export const txnRoutes = [
       const { done, result } = await runOperation(service, call, operation);
       const { deleted } = result;
       const headers = { ...txnHeaders(done), "quorate-deleted": String(deleted) };
-      return { status: 200, headers, body: JSON.stringify({ deleted, revision: done.revision }) };
+      return jsonAnswer({ deleted, revision: done.revision }, headers);
     },
   }),
   route({
     id: "transact",
     methods: ["post"],
     path: "/v1/txn",
-    tag: "many keys",
     summary: "Run a transaction",
     description:
       "Runs the success operations if all compares hold, otherwise the failure operations, as " +

@@ -10,7 +10,7 @@ import type { TokenView } from "../../service/auth/users.ts";
 import { type Call, userOf } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
-import { anyParams, ttl } from "../params.ts";
+import { ttl } from "../params.ts";
 import {
   ANY_ERRORS,
   component,
@@ -33,35 +33,26 @@ const TOKENS = "/v1/tokens";
 const AUTH = "/v1/auth";
 const TOKEN_DAYS = 90;
 
-const shown = {
-  methods: ["get"],
-  tag: "users",
-  query: anyParams,
-  headers: REQUEST,
-} as const;
-const changed = { tag: "users", query: anyParams, headers: REQUEST } as const;
 const gone = json(component("Nothing", "It was deleted.", {}));
 
 export const userRoutes = [
   route({
-    ...shown,
     id: "getAuth",
     path: AUTH,
     summary: "Get the current user",
     successes: { 200: json(shapes.auth) },
     errors: [...ANY_ERRORS, ...NOT_SERVED],
-    example: { url: AUTH },
     async handle({ service, call }) {
       return jsonAnswer({ enabled: service.users.status.isEnabled, user: ownName(call) });
     },
   }),
   route({
-    ...changed,
     id: "setAuth",
     methods: ["put"],
     path: AUTH,
     summary: "Enable or disable authentication",
     description: "With a password, the user root is created in the same step.",
+    headers: REQUEST,
     body: component("AuthPut", "Whether authentication is required.", {
       enabled: z.boolean(),
       password: z
@@ -80,20 +71,17 @@ export const userRoutes = [
     },
   }),
   route({
-    ...shown,
     id: "listUsers",
     path: USERS,
     summary: "List users",
     successes: { 200: json(shapes.users) },
     errors: READ_ERRORS,
-    example: { url: USERS },
     async handle({ service, call }) {
       const found = await service.users.list(call, ({ users }) => users);
       return listAnswer({ users: new LazyArray(found, describeUser) });
     },
   }),
   route({
-    ...shown,
     id: "getUser",
     path: `${USERS}/{name}`,
     summary: "Get a user",
@@ -105,11 +93,11 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "putUser",
     methods: ["put"],
     path: `${USERS}/{name}`,
     summary: "Create a user, or change its password or roles",
+    headers: REQUEST,
     body: shapes.userPut,
     successes: { 200: json(shapes.user) },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED", "TOO_MANY_USERS"],
@@ -120,11 +108,11 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "patchUser",
     methods: ["patch"],
     path: `${USERS}/{name}`,
     summary: "Grant or revoke one role",
+    headers: REQUEST,
     body: shapes.userPatch,
     successes: { 200: json(shapes.user) },
     errors: [
@@ -143,11 +131,11 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "deleteUser",
     methods: ["delete"],
     path: `${USERS}/{name}`,
     summary: "Delete a user and its tokens",
+    headers: REQUEST,
     successes: { 200: gone },
     errors: [...WRITE_ERRORS, "USER_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${USERS}/ann` },
@@ -158,20 +146,17 @@ export const userRoutes = [
     },
   }),
   route({
-    ...shown,
     id: "listRoles",
     path: ROLES,
     summary: "List roles",
     successes: { 200: json(shapes.roles) },
     errors: READ_ERRORS,
-    example: { url: ROLES },
     async handle({ service, call }) {
       const found = await service.users.list(call, ({ roles }) => roles);
       return listAnswer({ roles: new LazyArray(found, describeRole) });
     },
   }),
   route({
-    ...shown,
     id: "getRole",
     path: `${ROLES}/{name}`,
     summary: "Get a role",
@@ -183,11 +168,11 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "putRole",
     methods: ["put"],
     path: `${ROLES}/{name}`,
     summary: "Create a role, or replace its permissions",
+    headers: REQUEST,
     body: shapes.rolePut,
     successes: { 200: json(shapes.role) },
     errors: [...WRITE_ERRORS, "KEY_TOO_LONG", "TOO_MANY_USERS"],
@@ -202,12 +187,12 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "patchRole",
     methods: ["patch"],
     path: `${ROLES}/{name}`,
     summary: "Grant or revoke one permission",
     description: "A granted permission replaces an existing one for the same keys.",
+    headers: REQUEST,
     body: shapes.rolePatch,
     successes: { 200: json(shapes.role) },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "PERMISSION_NOT_GRANTED", "TOO_MANY_USERS"],
@@ -222,11 +207,11 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "deleteRole",
     methods: ["delete"],
     path: `${ROLES}/{name}`,
     summary: "Delete a role and revoke it from its users",
+    headers: REQUEST,
     successes: { 200: gone },
     errors: [...WRITE_ERRORS, "ROLE_NOT_FOUND", "ROOT_PROTECTED"],
     example: { url: `${ROLES}/app` },
@@ -237,23 +222,21 @@ export const userRoutes = [
     },
   }),
   route({
-    ...shown,
     id: "listTokens",
     path: TOKENS,
     summary: "List your tokens, or all tokens as root",
     successes: { 200: json(shapes.tokens) },
     errors: READ_ERRORS,
-    example: { url: TOKENS },
     async handle({ service, call }) {
       return listAnswer({ tokens: new LazyArray(await service.users.tokens(call), describeToken) });
     },
   }),
   route({
-    ...changed,
     id: "createToken",
     methods: ["post"],
     path: TOKENS,
     summary: "Create an API token",
+    headers: REQUEST,
     body: component("TokenRequest", "The token's user and lifetime.", {
       user: z.string().min(1).optional().describe("the current user by default"),
       purpose: z.string().max(256).default("").describe("a label shown in the list of tokens"),
@@ -271,11 +254,11 @@ export const userRoutes = [
     },
   }),
   route({
-    ...changed,
     id: "revokeToken",
     methods: ["delete"],
     path: `${TOKENS}/{id}`,
     summary: "Revoke a token",
+    headers: REQUEST,
     successes: { 200: gone },
     errors: [...WRITE_ERRORS, "TOKEN_NOT_FOUND"],
     example: { url: `${TOKENS}/unknown` },

@@ -1,6 +1,6 @@
 /** `/v1/watch`, and watches of single keys where a client accepts events. */
 import { z } from "zod";
-import { FIRST_KEY, type Key, keyAfter } from "../../kv/key.ts";
+import { type Key, keyAfter } from "../../kv/key.ts";
 import { type KeyRange, prefixRange } from "../../kv/query.ts";
 import type { Item, ListRange } from "../../kv/range.ts";
 import { parseList } from "../../lib/parse.ts";
@@ -45,9 +45,7 @@ const stream = z.string().meta({
 export const watchRoutes = [
   route({
     id: "watch",
-    methods: ["get"],
     path: "/v1/watch",
-    tag: "many keys",
     summary: "Watch for changes",
     description: "Requires a key or a prefix; an empty prefix matches all keys.",
     query: { ...watchParams, key: z.string().optional(), prefix: z.string().optional() },
@@ -167,7 +165,6 @@ function targetOf({
 }): KeyRange {
   if (key !== undefined && prefix !== undefined) throw invalid("give a key or a prefix, not both");
   if (key !== undefined) return { key: keyFrom(key) };
-  if (prefix === "") return prefixRange(FIRST_KEY);
   if (prefix !== undefined) return prefixRange(prefixFrom(prefix));
   throw invalid("specify what to watch: key=… or prefix=…; an empty prefix matches all keys");
 }
