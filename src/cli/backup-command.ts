@@ -5,6 +5,7 @@
 import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import type { Command } from "commander";
+import { syncDirectory } from "../lib/node-files.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
 import type { Output } from "./output.ts";
 import { Progress } from "./progress.ts";
@@ -133,15 +134,5 @@ async function onDisk<Result>(file: string, work: () => Promise<Result>): Promis
     return await work();
   } catch (error) {
     throw new CommandError(`cannot write ${file}: ${reason(error)}`, EXIT.failed);
-  }
-}
-
-/** Makes the new name of the file survive a power failure. */
-async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
   }
 }

@@ -37,9 +37,9 @@ export function addDeleteCommand(program: Command): void {
     }
     await withSession(flags, "write", async (session) => {
       if (key !== undefined) return deleteKey(session, key);
-      if (flags.prefix !== undefined) return deletePrefix(session, flags.prefix);
-      if (flags.yes !== true) await confirm(session);
-      return deleteAll(session);
+      const { prefix } = flags;
+      if (prefix === undefined && flags.yes !== true) await confirm(session);
+      return deleteMany(session, prefix);
     });
   });
 }
@@ -51,16 +51,12 @@ async function deleteKey({ client, output }: Session, key: string): Promise<void
   output.say(said, { key, deleted, revision }, [count]);
 }
 
-async function deletePrefix({ client, output }: Session, prefix: string): Promise<void> {
-  const { deleted, revision } = await client.deletePrefix(prefix);
+/** Without a prefix, deletes all keys. */
+async function deleteMany({ client, output }: Session, prefix: string | undefined): Promise<void> {
+  const deletion = prefix === undefined ? client.deleteAll() : client.deletePrefix(prefix);
+  const { deleted, revision } = await deletion;
   const text = `${counted(deleted, "key")} deleted: revision ${revision}`;
   output.say(text, { prefix, deleted, revision }, [deleted]);
-}
-
-async function deleteAll({ client, output }: Session): Promise<void> {
-  const { deleted, revision } = await client.deleteAll();
-  const text = `${counted(deleted, "key")} deleted: revision ${revision}`;
-  output.say(text, { deleted, revision }, [deleted]);
 }
 
 /** Rejects with CommandError unless the user says yes. */

@@ -2,7 +2,8 @@
 import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent, fetch, type Response } from "undici";
-import type { Endpoint } from "../client/endpoint.ts";
+import type { CallerOptions } from "../client/caller.ts";
+import { type Endpoint, endpointOf } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/index.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -25,6 +26,11 @@ export interface KeyRange {
 export function rangeOf(prefix: string): KeyRange {
   const key = byteString(Buffer.from(prefix));
   return { key: btoa(key || "\0"), range_end: btoa(endOfPrefix(key) ?? "\0") };
+}
+
+/** Where the next page begins. */
+export function keyAfter({ key }: GatewayKey): string {
+  return btoa(`${atob(key)}\0`);
 }
 
 /** A page of keys, in the order that was asked for. */
@@ -52,6 +58,12 @@ type Body = Readonly<Record<string, unknown>>;
 /** How often a request is sent, to one endpoint after the other. */
 const ATTEMPTS = 20;
 const PAUSE_MS = 250;
+
+/** The gateway of the cluster that a command is connected to. */
+export function gatewayOf(access: CallerOptions): EtcdGateway {
+  const endpoints = access.endpoints.map((url) => endpointOf(url, access));
+  return new EtcdGateway(endpoints, access);
+}
 
 export class EtcdGateway {
   readonly #endpoints: readonly Endpoint[];

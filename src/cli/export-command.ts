@@ -2,8 +2,14 @@
 import { Buffer } from "node:buffer";
 import type { Command } from "commander";
 import type { QuorateClient } from "../client/index.ts";
-import { endpointOf } from "../client/endpoint.ts";
-import { EtcdGateway, type GatewayKey, type KeysPage, rangeOf } from "./etcd-gateway.ts";
+import {
+  type EtcdGateway,
+  type GatewayKey,
+  gatewayOf,
+  keyAfter,
+  type KeysPage,
+  rangeOf,
+} from "./etcd-gateway.ts";
 import { EXIT_CODES, interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
 import { cut, type Line, Output, valueData } from "./output.ts";
@@ -47,8 +53,7 @@ async function exportKeys(
   signal: AbortSignal,
 ): Promise<void> {
   // Only this API says for each key of a list which lease it has.
-  const endpoints = access.endpoints.map((url) => endpointOf(url, access));
-  const pages = pagesOf(new EtcdGateway(endpoints, access), prefix);
+  const pages = pagesOf(gatewayOf(access), prefix);
   const progress = new Progress(new Output(process.stderr));
   let leases: ReadonlyMap<string, number> | null = null;
   let count = 0;
@@ -87,7 +92,7 @@ async function* pagesOf(
     if (page.more !== true || last === undefined) return;
     count += kvs.length;
     for (const { key: name, value = "" } of kvs) bytes += name.length + value.length;
-    key = Buffer.concat([Buffer.from(last.key, "base64"), Buffer.of(0)]).toString("base64");
+    key = keyAfter(last);
   }
 }
 

@@ -6,7 +6,7 @@ import { withScheme } from "../lib/node-url.ts";
 import { CommandError, EXIT_CODES } from "./exit.ts";
 import { accountOf } from "./identity.ts";
 import { readEndpoints } from "./readers.ts";
-import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import { type CommonOptions, inSession, type Session, withCommonOptions } from "./session.ts";
 import { readTlsFiles } from "./tls-flags.ts";
 
 interface ImportFlags extends CommonOptions {
@@ -52,9 +52,7 @@ export function addEtcdImport(group: Command): void {
     .option("--prefix <text>", "only keys with this prefix", "")
     .option("--follow", "keep copying changes until Ctrl-C")
     .option("--delete-extra", "delete keys of this cluster that etcd never had");
-  withCommonOptions(command)
-    .addHelpText("after", NOTES)
-    .action((flags: ImportFlags) => withSession(flags, "write", (session) => run(session, flags)));
+  withCommonOptions(command).addHelpText("after", NOTES).action(inSession("write", run));
 }
 
 async function run(session: Session, flags: ImportFlags): Promise<void> {

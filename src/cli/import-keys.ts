@@ -1,7 +1,7 @@
 /** Sets the keys of a file, many in one transaction, and says what was left out. */
 import { Buffer } from "node:buffer";
-import type { Caller } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
+import { bufferOf } from "../lib/node-text.ts";
 import type { Found, FoundKey } from "./dumps/found.ts";
 import { EXIT } from "./exit.ts";
 import { Progress } from "./progress.ts";
@@ -17,7 +17,7 @@ const LINES_MAX = 20;
 /** The cluster refuses what is in the transaction. */
 const REFUSALS = [400, 413, 414];
 
-type ImportSession = Pick<Session, "access" | "output" | "warn">;
+type ImportSession = Pick<Session, "caller" | "output" | "warn">;
 
 /**
  * Resolves to the exit code. Rejects with CommandError or QuorateError if the rest of the file
@@ -28,15 +28,12 @@ export async function importKeys(
   found: AsyncIterable<Found>,
   signal: AbortSignal,
 ): Promise<number> {
-  const { Caller } = await import("../client/caller.ts");
-  const caller = new Caller(session.access);
-  const work = new Import(session, caller, signal);
+  const work = new Import(session, signal);
   try {
     for await (const one of found) await work.take(one);
     await work.send();
   } finally {
     work.end();
-    await caller.close();
   }
   const { imported, leftOut } = work;
   // A failed export leaves an empty file.
@@ -50,7 +47,6 @@ class Import {
   imported = 0;
   leftOut = 0;
   readonly #session: ImportSession;
-  readonly #caller: Caller;
   readonly #signal: AbortSignal;
   readonly #progress: Progress;
   /** By the key in base64, as a transaction can set each key once. */
@@ -58,9 +54,8 @@ class Import {
   #bytes = 0;
   #warnings = 0;
 
-  constructor(session: ImportSession, caller: Caller, signal: AbortSignal) {
+  constructor(session: ImportSession, signal: AbortSignal) {
     this.#session = session;
-    this.#caller = caller;
     this.#signal = signal;
     this.#progress = new Progress(session.output);
   }
@@ -102,7 +97,7 @@ class Import {
     const call = { kind: "write", method: "POST", path: "/v1/txn" } as const;
     try {
       const json = { success: keys.map(putOf) };
-      await this.#caller.call({ ...call, json }, { signal: this.#signal });
+      await this.#session.caller.call({ ...call, json }, { signal: this.#signal });
       this.imported += keys.length;
       return null;
     } catch (error) {
@@ -132,5 +127,5 @@ function putOf({ key, value, ttlMs }: FoundKey) {
 }
 
 function base64(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
+  return bufferOf(bytes).toString("base64");
 }

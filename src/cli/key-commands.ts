@@ -5,7 +5,13 @@ import { entryData, entryLine, oneLine, shownValue, valueData } from "./output.t
 import { CommandError, EXIT } from "./exit.ts";
 import { readAll, standardInput } from "./input.ts";
 import { keyArgument, readTtl, wholeNumber } from "./readers.ts";
-import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import {
+  type CommonOptions,
+  inSession,
+  type Session,
+  withExamples,
+  withSession,
+} from "./session.ts";
 
 interface GetFlags extends CommonOptions {
   readonly revision?: number;
@@ -46,9 +52,7 @@ function addGet(program: Command): void {
     "quorate get greeting --raw > greeting.txt",
     "quorate get session/7 --ttl",
     "quorate get greeting --consistency stale",
-  ).action((key: string, flags: GetFlags) => {
-    return withSession(flags, "read", (session) => get(session, key, flags));
-  });
+  ).action(inSession("read", get));
 }
 
 function addPut(program: Command): void {
@@ -91,9 +95,7 @@ function addIncrement(program: Command): void {
     .addArgument(keyArgument())
     .argument("[by]", "an integer (default: 1)", wholeNumber(Number.MIN_SAFE_INTEGER));
   withExamples(command, "quorate increment visits", "quorate increment stock/apples -5").action(
-    (key: string, by: number | undefined, flags: CommonOptions) => {
-      return withSession(flags, "write", (session) => increment(session, key, by));
-    },
+    inSession("write", increment),
   );
 }
 
@@ -101,7 +103,7 @@ function addIncrement(program: Command): void {
 async function get(
   { client, output }: Session,
   key: string,
-  { revision, consistency, ttl = false }: Omit<GetFlags, keyof CommonOptions>,
+  { revision, consistency, ttl = false }: GetFlags,
 ): Promise<void> {
   const found = await client.get(key, { revision, consistency });
   if (found === null) {
@@ -117,7 +119,7 @@ async function get(
 async function put(
   { client, output }: Session,
   { key, value }: { readonly key: string; readonly value: Value },
-  { ttl: ttlMs, lease, ifVersion, ifRevision, prev: previous }: Omit<PutFlags, keyof CommonOptions>,
+  { ttl: ttlMs, lease, ifVersion, ifRevision, prev: previous }: PutFlags,
 ): Promise<void> {
   const options = { ttlMs, lease, ifVersion, ifRevision, previous };
   const result = await client.put(key, value, options);

@@ -1,8 +1,8 @@
 /** `quorate leader`: shows the leader, and transfers leadership. */
-import { Argument, type Command } from "commander";
+import type { Command } from "commander";
 import type { LeaderStatus } from "../client/index.ts";
 import { readMember } from "./readers.ts";
-import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { inSession, type Session, withExamples } from "./session.ts";
 
 export function addLeaderCommand(program: Command): void {
   const leader = program
@@ -10,22 +10,13 @@ export function addLeaderCommand(program: Command): void {
     .description("Show the leader, or transfer leadership.")
     .addHelpText("after", "\nExamples:\n  quorate leader\n  quorate leader transfer n2");
   const showCommand = leader.command("show", { isDefault: true }).description("Show the leader.");
-  withExamples(showCommand, "quorate leader").action((flags: CommonOptions) =>
-    withSession(flags, "read", show),
-  );
+  withExamples(showCommand, "quorate leader").action(inSession("read", show));
   const transferCommand = leader
     .command("transfer")
     .description("Transfer leadership, without waiting for an election timeout.")
-    .addArgument(
-      new Argument(
-        "[target]",
-        "the new leader; by default, the most up-to-date follower",
-      ).argParser(readMember),
-    );
+    .argument("[target]", "the new leader; by default, the most up-to-date follower", readMember);
   withExamples(transferCommand, "quorate leader transfer", "quorate leader transfer n2").action(
-    (target: string | undefined, flags: CommonOptions) => {
-      return withSession(flags, "members", (session) => transfer(session, target));
-    },
+    inSession("members", transfer),
   );
 }
 

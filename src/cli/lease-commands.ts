@@ -1,10 +1,10 @@
 /** `quorate lease …` */
-import { Argument, type Command } from "commander";
+import type { Command } from "commander";
 import type { LeaseState } from "../client/index.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
 import { readTtl, timeText, wholeNumber } from "./readers.ts";
-import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { inSession, type Session, withExamples } from "./session.ts";
 import { timeLeft } from "./units.ts";
 
 /** Adds `lease` with its commands. */
@@ -23,30 +23,22 @@ Examples:
   const grantCommand = lease
     .command("grant")
     .description("Grant a new lease.")
-    .addArgument(new Argument("<ttl>", "time to live, such as 30s").argParser(readTtl));
-  withExamples(grantCommand, "quorate lease grant 30s").action(
-    (ttlMs: number, flags: CommonOptions) => {
-      return withSession(flags, "write", (session) => grant(session, ttlMs));
-    },
-  );
+    .argument("<ttl>", "time to live, such as 30s", readTtl);
+  withExamples(grantCommand, "quorate lease grant 30s").action(inSession("write", grant));
   const listCommand = lease
     .command("list")
     .alias("ls")
     .description("List all leases. Those created by put --ttl come last.");
-  withExamples(listCommand, "quorate lease list").action((flags: CommonOptions) =>
-    withSession(flags, "read", list),
-  );
+  withExamples(listCommand, "quorate lease list").action(inSession("read", list));
   for (const [name, about, purpose, work] of [
     ["renew", "Restart the time to live of a lease.", "write", renew],
     ["revoke", "Revoke a lease and delete its keys.", "write", revoke],
     ["get", "Show a lease and its keys.", "read", show],
     ["keep-alive", "Renew a lease until Ctrl-C.", "read", keepAlive],
   ] as const) {
-    const argument = new Argument("<id>", "the lease ID").argParser(wholeNumber(1));
-    const command = lease.command(name).description(about).addArgument(argument);
-    withExamples(command, `quorate lease ${name} 7`).action((id: number, flags: CommonOptions) => {
-      return withSession(flags, purpose, (session) => work(session, id));
-    });
+    const command = lease.command(name).description(about);
+    command.argument("<id>", "the lease ID", wholeNumber(1));
+    withExamples(command, `quorate lease ${name} 7`).action(inSession(purpose, work));
   }
 }
 

@@ -4,7 +4,7 @@ import { type Command, Option } from "commander";
 import type { ListOptions, Page } from "../client/index.ts";
 import { entryLine, type Line } from "./output.ts";
 import { readName, wholeNumber } from "./readers.ts";
-import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { type CommonOptions, inSession, type Session, withExamples } from "./session.ts";
 
 interface ListFlags extends CommonOptions {
   readonly limit?: number;
@@ -46,30 +46,20 @@ export function addListCommand(program: Command): void {
     "quorate list app/ --delimiter /",
     "quorate list app/ --reverse --limit 1",
     "quorate list app/ --count",
-  ).action((prefix: string | undefined, flags: ListFlags) => {
-    return withSession(flags, "read", (session) => {
-      return flags.count === true ? count(session, prefix, flags) : list(session, prefix, flags);
-    });
-  });
+  ).action(inSession("read", list));
 }
 
-/** Prints the number of keys. */
-async function count(
-  { client, output }: Session,
-  prefix: string | undefined,
-  { revision }: Pick<ListFlags, "revision">,
-): Promise<void> {
-  const found = await client.count({ prefix, revision });
-  output.say(String(found), { count: found });
-}
-
-/** Prints keys, and the groups that a delimiter makes, page by page. */
+/** Prints the number of keys, or keys and the groups that a delimiter makes, page by page. */
 async function list(
   { client, output }: Session,
   prefix: string | undefined,
-  { limit = Number.POSITIVE_INFINITY, ...flags }: Omit<ListFlags, keyof CommonOptions>,
+  { limit = Number.POSITIVE_INFINITY, ...flags }: ListFlags,
 ): Promise<void> {
   const { reverse = false, keysOnly = false, ttl = false, delimiter, revision } = flags;
+  if (flags.count === true) {
+    const count = await client.count({ prefix, revision });
+    return output.say(String(count), { count });
+  }
   const options: ListOptions = { prefix, reverse, keysOnly, delimiter, revision };
   let cursor: string | undefined;
   let left = limit;

@@ -4,7 +4,7 @@ import type { ClusterStatus, Member } from "../client/index.ts";
 import { replace } from "./member-replacement.ts";
 import type { Line } from "./output.ts";
 import { readMember, readUrl } from "./readers.ts";
-import { type CommonOptions, type Session, withExamples, withSession } from "./session.ts";
+import { inSession, type Session, withExamples } from "./session.ts";
 import { span } from "./units.ts";
 
 /** A command that changes the members, without options of its own. */
@@ -42,9 +42,7 @@ Examples:
   const listCommand = member
     .command("list")
     .description("List the members with their replication lag.");
-  withExamples(listCommand, "quorate member list").action((flags: CommonOptions) => {
-    return withSession(flags, "read", list);
-  });
+  withExamples(listCommand, "quorate member list").action(inSession("read", list));
   for (const each of changes) addChange(member, each);
 }
 
@@ -105,13 +103,14 @@ function addMemberAdd(member: Command): void {
     command,
     "quorate member add n4 http://10.0.0.4:5001",
     "quorate member add n4 http://10.0.0.4:5001 --learner",
-  ).action((name: string, peerUrl: string, flags: CommonOptions & { learner?: boolean }) => {
-    const role = flags.learner === true ? "learner" : "voter";
-    return withSession(flags, "members", async (session) => {
+  ).action(
+    inSession("members", async (session, ...given: [string, string, { learner?: boolean }]) => {
+      const [name, peerUrl, flags] = given;
+      const role = flags.learner === true ? "learner" : "voter";
       const status = await session.client.cluster.add({ name, peerUrl, role });
-      return printChange(session, `${name} is added: start it with --join`, status);
-    });
-  });
+      printChange(session, `${name} is added: start it with --join`, status);
+    }),
+  );
 }
 
 /** Prints a row for each member. */
@@ -157,12 +156,9 @@ function printChange({ output }: Session, text: string, { members }: ClusterStat
 function addChange(member: Command, { name, about, args, example, work, said }: Change): void {
   const command = member.command(name).description(about);
   for (const each of args) command.addArgument(each);
-  withExamples(command, example).action((...given: unknown[]) => {
-    // Commander passes the arguments, and then the options.
-    const flags = given[args.length] as CommonOptions;
-    const [first = "", second = ""] = given.slice(0, args.length) as string[];
-    return withSession(flags, "members", async (session) => {
+  withExamples(command, example).action(
+    inSession("members", async (session, first: string, second: string) => {
       printChange(session, said(first, second), await work(session, first, second));
-    });
-  });
+    }),
+  );
 }

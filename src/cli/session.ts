@@ -1,6 +1,6 @@
 /** Runs a command with a client, and turns its errors into a line of text and an exit code. */
 import type { Command, Option } from "commander";
-import type { CallerOptions } from "../client/caller.ts";
+import type { Caller, CallerOptions } from "../client/caller.ts";
 import { QuorateError } from "../client/error.ts";
 import { isForeign } from "../client/tls-problem.ts";
 import type { QuorateClient } from "../client/index.ts";
@@ -22,6 +22,8 @@ export interface CommonOptions extends TlsFlags, IdentityFlags, OutputFlags {
 
 export interface Session {
   readonly client: QuorateClient;
+  /** For requests that the client has no method for. */
+  readonly caller: Caller;
   /** Where the cluster is, and who the client is there. */
   readonly access: CallerOptions;
   /** Tells programs that the command runs how to reach the same cluster. */
@@ -109,8 +111,9 @@ export async function withSession(
   purpose: Purpose,
   work: (session: Session) => Promise<number | void>,
 ): Promise<void> {
-  // Imported here, as the server and --help start faster without it.
+  // Imported here, as the server and --help start faster without them.
   const { QuorateClient } = await import("../client/index.ts");
+  const { Caller } = await import("../client/caller.ts");
   process.stdout.on("error", (error) => endWithoutOutput(error, purpose));
   checkArguments();
   const passwords = new Passwords(flags);
@@ -120,6 +123,7 @@ export async function withSession(
   const endpoints = flags.endpoints.map((endpoint) => withScheme(endpoint, scheme));
   const access = { endpoints, timeoutMs, ...tls, ...(await identityOf(flags, passwords)) };
   const client = new QuorateClient(access);
+  const caller = new Caller(access);
   const environment = {
     QUORATE_ENDPOINTS: endpoints.join(","),
     ...tlsEnvironment(flags),
@@ -127,13 +131,23 @@ export async function withSession(
   };
   const output = new Output(process.stdout, flags.output);
   try {
-    const session = { client, access, environment, output, passwords, warn };
+    const session = { client, caller, access, environment, output, passwords, warn };
     process.exitCode = (await work(session)) ?? EXIT.done;
   } catch (error) {
     throw error instanceof QuorateError ? commandError(error, purpose) : error;
   } finally {
-    await client.close();
+    await Promise.all([client.close(), caller.close()]);
   }
+}
+
+/** The action of a command. After the session, `work` gets the arguments and then the options. */
+export function inSession<Args extends unknown[]>(
+  purpose: Purpose,
+  work: (session: Session, ...args: Args) => Promise<number | void>,
+) {
+  return function (this: Command, ...args: Args): Promise<void> {
+    return withSession(this.opts<CommonOptions>(), purpose, (session) => work(session, ...args));
+  };
 }
 
 /** The error in one line, with what to do about it. */

@@ -3,13 +3,7 @@ import type { Command } from "commander";
 import type { EndpointStatus, NodeStatus } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import type { Row } from "./output.ts";
-import {
-  type CommonOptions,
-  type Session,
-  withAdvice,
-  withCommonOptions,
-  withSession,
-} from "./session.ts";
+import { inSession, type Session, withAdvice, withCommonOptions } from "./session.ts";
 
 export function addStatusCommand(program: Command): void {
   const command = program.command("status").description("Show the status of each endpoint.");
@@ -23,7 +17,7 @@ Examples:
 
 Exit codes: 0 all endpoints respond; 6 some do not; 3 none does; 2 usage error.`,
     )
-    .action((flags: CommonOptions) => withSession(flags, "read", status));
+    .action(inSession("read", status));
 }
 
 /** Prints a row for each endpoint. Returns another exit code if one does not answer. */

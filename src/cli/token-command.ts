@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import type { Token } from "../client/index.ts";
 import { readName, readTtl, timeText } from "./readers.ts";
-import { addSubcommand, type CommonOptions, type Session, withSession } from "./session.ts";
+import { addSubcommand, type CommonOptions, inSession, type Session } from "./session.ts";
 
 interface TokenFlags extends CommonOptions {
   readonly for?: string;
@@ -18,23 +18,21 @@ export function addTokenCommands(program: Command): void {
     .option("--purpose <text>", "a description, shown by token list")
     .option("--ttl <time>", "time to live (default: 90d)", readTtl)
     .addOption(new Option("--raw", "print only the token").implies({ output: "raw" }))
-    .action(({ for: user, purpose, ttl: ttlMs, ...flags }: TokenFlags) => {
-      return withSession(flags, "write", async ({ client, output }) => {
-        const { token, ...made } = await client.users.createToken({ user, purpose, ttlMs });
-        output.say(token, { token, ...dataOf(made) }, [token]);
-      });
-    });
-  addSubcommand(tokens, "list", ["List your tokens, or all tokens for root.", "list"]).action(
-    (flags: CommonOptions) => withSession(flags, "read", list),
-  );
+    .action(inSession("write", create));
+  const lists = "List your tokens, or all tokens for root.";
+  addSubcommand(tokens, "list", [lists, "list"]).action(inSession("read", list));
   addSubcommand(tokens, "revoke <id>", ["Revoke a token.", "revoke 3q2-7wAAbcde"]).action(
-    (id: string, flags: CommonOptions) => {
-      return withSession(flags, "write", async ({ client, output }) => {
-        await client.users.revokeToken(readName(id));
-        output.say(`${id} is revoked`, { id });
-      });
-    },
+    inSession("write", async ({ client, output }, id: string) => {
+      await client.users.revokeToken(readName(id));
+      output.say(`${id} is revoked`, { id });
+    }),
   );
+}
+
+async function create({ client, output }: Session, flags: TokenFlags): Promise<void> {
+  const { for: user, purpose, ttl: ttlMs } = flags;
+  const { token, ...made } = await client.users.createToken({ user, purpose, ttlMs });
+  output.say(token, { token, ...dataOf(made) }, [token]);
 }
 
 async function list({ client, output }: Session): Promise<void> {

@@ -5,7 +5,7 @@ import type { Caller } from "../client/caller.ts";
 import { isTransient, QuorateError } from "../client/error.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine, Output } from "./output.ts";
-import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
+import { inSession, type Session, withCommonOptions } from "./session.ts";
 import { type Overview, printOverview } from "./top-screen.ts";
 
 const REDRAW_MS = 1_000;
@@ -39,21 +39,15 @@ Examples:
 
 Exit codes: 0 success; 3 no node responds; 2 usage error.`,
     )
-    .action((flags: CommonOptions) => withSession(flags, "read", top));
+    .action(inSession("read", top));
 }
 
-async function top({ access, output }: Session): Promise<void> {
-  const { Caller } = await import("../client/caller.ts");
-  const caller = new Caller(access);
+async function top({ caller, output }: Session): Promise<void> {
   const overviews = new OverviewReader(caller);
-  try {
-    const first = await overviews.read();
-    if (output.format !== "table") output.say("", { ...first }, [first.health.state]);
-    else if (output.isTerminal) await interruptible((signal) => show(first, overviews, signal));
-    else printOverview(first, output, ROWS_DEFAULT);
-  } finally {
-    await caller.close();
-  }
+  const first = await overviews.read();
+  if (output.format !== "table") output.say("", { ...first }, [first.health.state]);
+  else if (output.isTerminal) await interruptible((signal) => show(first, overviews, signal));
+  else printOverview(first, output, ROWS_DEFAULT);
 }
 
 /** Asks the endpoints, and if none answers, the nodes that they have told of. */

@@ -56,12 +56,10 @@ export function addTxnCommand(program: Command): void {
  * could only differ from theirs. Returns EXIT.no if a compare did not hold.
  */
 async function txn(
-  { access, output }: Session,
+  { caller, output }: Session,
   body: Uint8Array,
   { file = "-" }: TxnFlags,
 ): Promise<number> {
-  const { Caller } = await import("../client/caller.ts");
-  const caller = new Caller(access);
   const headers = { "content-type": "application/json" };
   const call = { kind: "write", method: "POST", path: "/v1/txn", headers, body } as const;
   try {
@@ -73,7 +71,5 @@ async function txn(
     const where = file === "-" ? "standard input" : file;
     const text = `${where} is not a valid transaction: ${error.message}`;
     throw new CommandError(`${text}; quorate txn --help shows an example`, EXIT.usage);
-  } finally {
-    await caller.close();
   }
 }

@@ -3,7 +3,13 @@ import { Argument, type Command, InvalidArgumentError, Option } from "commander"
 import type { Permission, PermissionRange, Role, User } from "../client/index.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { readName } from "./readers.ts";
-import { addSubcommand, type CommonOptions, type Session, withSession } from "./session.ts";
+import {
+  addSubcommand,
+  type CommonOptions,
+  inSession,
+  type Session,
+  withSession,
+} from "./session.ts";
 
 interface UserFlags extends CommonOptions {
   readonly password?: true;
@@ -31,39 +37,35 @@ function addUsers(users: Command): void {
   addSubcommand(users, "set <name>", ["Create or update a user.", "set ann --password --role app"])
     .option("--password", "prompt for a new password")
     .option("--role <name>", "replace the user's roles; may be repeated", several)
-    .action((name: string, { password, role: roles, ...flags }: UserFlags) => {
-      return withSession(flags, "write", async (session) => {
+    .action(
+      inSession("write", async (session, name: string, { password, role: roles }: UserFlags) => {
         const { client, passwords, warn } = session;
         commaWarnings("--role", roles).forEach(warn);
         const given = password ? await passwords.readNew(`a new password for ${name}`) : undefined;
         printUser(session, await client.users.put(readName(name), { password: given, roles }));
-      });
-    });
+      }),
+    );
   addSubcommand(users, "get <name>", ["Show a user.", "get ann"]).action(
-    (name: string, flags: CommonOptions) => {
-      return withSession(flags, "read", async (session) => {
-        printUser(session, (await session.client.users.get(readName(name))) ?? none("user", name));
-      });
-    },
+    inSession("read", async (session, name: string) => {
+      printUser(session, (await session.client.users.get(readName(name))) ?? none("user", name));
+    }),
   );
-  addSubcommand(users, "list", ["List all users.", "list"]).action((flags: CommonOptions) => {
-    return withSession(flags, "read", async ({ client, output }) => {
+  addSubcommand(users, "list", ["List all users.", "list"]).action(
+    inSession("read", async ({ client, output }) => {
       const lines = (await client.users.list()).map((user) => {
         return { row: { name: user.name, roles: user.roles.join(" ") }, data: { ...user } };
       });
       output.lines(lines);
-    });
-  });
+    }),
+  );
   for (const [verb, about, method] of [
     ["grant", "Add one role to a user.", "grantRole"],
     ["revoke", "Remove one role from a user.", "revokeRole"],
   ] as const) {
     addSubcommand(users, `${verb} <name> <role>`, [about, `${verb} ann app`]).action(
-      (name: string, role: string, flags: CommonOptions) => {
-        return withSession(flags, "write", async (session) => {
-          printUser(session, await session.client.users[method](readName(name), readName(role)));
-        });
-      },
+      inSession("write", async (session, name: string, role: string) => {
+        printUser(session, await session.client.users[method](readName(name), readName(role)));
+      }),
     );
   }
   addDelete(users, "ann", ({ client }, name) => client.users.delete(name));
@@ -72,22 +74,20 @@ function addUsers(users: Command): void {
 function addRoles(roles: Command): void {
   addRoleSet(roles);
   addSubcommand(roles, "get <name>", ["Show a role.", "get app"]).action(
-    (name: string, flags: CommonOptions) => {
-      return withSession(flags, "read", async (session) => {
-        const role = await session.client.users.getRole(readName(name));
-        printRole(session, role ?? none("role", name));
-      });
-    },
+    inSession("read", async (session, name: string) => {
+      const role = await session.client.users.getRole(readName(name));
+      printRole(session, role ?? none("role", name));
+    }),
   );
-  addSubcommand(roles, "list", ["List all roles.", "list"]).action((flags: CommonOptions) => {
-    return withSession(flags, "read", async ({ client, output }) => {
+  addSubcommand(roles, "list", ["List all roles.", "list"]).action(
+    inSession("read", async ({ client, output }) => {
       const lines = (await client.users.roles()).map((role) => {
         const row = { name: role.name, rights: rightsOf(role) };
         return { row, data: { ...role }, raw: Object.values(row) };
       });
       output.lines(lines);
-    });
-  });
+    }),
+  );
   addPermissionChanges(roles);
   addDelete(roles, "app", ({ client }, name) => client.users.deleteRole(name));
 }
@@ -163,12 +163,12 @@ function addDelete(
 ): void {
   addSubcommand(parent, "delete <name>", [`Delete a ${parent.name()}.`, `delete ${example}`])
     .aliases(["rm", "del"])
-    .action((name: string, flags: CommonOptions) => {
-      return withSession(flags, "write", async (session) => {
+    .action(
+      inSession("write", async (session, name: string) => {
         await remove(session, readName(name));
         session.output.say(`${name} is deleted`, { name });
-      });
-    });
+      }),
+    );
 }
 
 function none(kind: "user" | "role", name: string): never {

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { keysOfLines } from "../../src/cli/dumps/json-lines.ts";
 import { importKeys } from "../../src/cli/import-keys.ts";
 import { Output } from "../../src/cli/output.ts";
+import { Caller } from "../../src/client/caller.ts";
 import { clusterAndClient, urlsOf } from "../client/faces.ts";
 
 test("a repeated key gets its last valid value, and each entry is counted", async () => {
@@ -17,8 +18,10 @@ test("a repeated key gets its last valid value, and each entry is counted", asyn
     '{"key":"b","value":"refused","ttl":1e15}',
   ];
   let printed = "";
+  const caller = new Caller({ endpoints: urlsOf(cluster), timeoutMs: 60_000 });
+  onTestFinished(() => caller.close());
   const session = {
-    access: { endpoints: urlsOf(cluster), timeoutMs: 60_000 },
+    caller,
     output: new Output({ write: (text) => (printed += String(text)) }),
     warn: () => {},
   };

@@ -1,8 +1,8 @@
 /** Sends changes to the cluster in order: many revisions in one request, and each one whole. */
-import { Buffer } from "node:buffer";
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import { IMPORT_PARTS_MAX } from "../../kv/import.ts";
 import { keyAfter } from "../../kv/key.ts";
+import { bufferOf } from "../../lib/node-text.ts";
 import { type HeldLeases, leaseJson } from "./leases.ts";
 import type { Target } from "./target.ts";
 
@@ -107,7 +107,7 @@ function jsonOf({ key, value, version, createRevision, lease }: KeyRecord): obje
   if (value === null) return { delete: { key: btoa(key) } };
   return {
     key: btoa(key),
-    value: Buffer.from(value.buffer, value.byteOffset, value.length).toString("base64"),
+    value: bufferOf(value).toString("base64"),
     version,
     create_revision: createRevision,
     ...(lease !== 0 && { lease: leaseJson(lease) }),

@@ -117,7 +117,7 @@ class Move {
     this.#output.say(`copied ${copied} keys of revision ${revision}`, { copied, revision });
     signal.throwIfAborted();
     if (!this.#options.follows) return;
-    this.#warn(`following from revision ${revision} on; Ctrl-C ends it, and compares both sides`);
+    this.#warn(`following from revision ${revision}; Ctrl-C stops and compares both sides`);
     this.#setPatience(Number.POSITIVE_INFINITY);
     signal.addEventListener("abort", () => this.#setPatience(PATIENCE_MS));
     try {

@@ -5,11 +5,12 @@
  */
 import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Endpoint, endpointOf } from "../../client/endpoint.ts";
+import type { Endpoint } from "../../client/endpoint.ts";
 import {
   EtcdGateway,
-  type GatewayEvent,
   type GatewayKey,
+  gatewayOf,
+  keyAfter,
   type KeyRange,
   type KeysPage,
   rangeOf,
@@ -61,9 +62,8 @@ export async function copyPlainly(
 }
 
 function sidesOf({ access }: Session, { endpoints, prefix }: PlainOptions): Sides {
-  const own = access.endpoints.map((url) => endpointOf(url, access));
-  const [from, to] = [new EtcdGateway(endpoints, access), new EtcdGateway(own, access)];
-  return { from, to, range: rangeOf(prefix) };
+  const from = new EtcdGateway(endpoints, access);
+  return { from, to: gatewayOf(access), range: rangeOf(prefix) };
 }
 
 /** Copies the keys as they are at one revision, which it returns. */
@@ -151,14 +151,12 @@ async function copyEvents(
     throw new CommandError(text, EXIT.failed);
   }
   const { events = [] } = message;
-  for (const event of events) await apply(event, to, from);
+  for (const { type, kv } of events) {
+    if (type === "DELETE") await to.call("kv/deleterange", { key: kv.key });
+    else await put(to, from, [kv]);
+  }
   const last = events.at(-1)?.kv.mod_revision;
   return last === undefined ? next : Number(last) + 1;
-}
-
-async function apply({ type, kv }: GatewayEvent, to: EtcdGateway, from: EtcdGateway) {
-  if (type === "DELETE") await to.call("kv/deleterange", { key: kv.key });
-  else await put(to, from, [kv]);
 }
 
 /** Compares keys and values, in the order of the keys. */
@@ -182,7 +180,7 @@ async function compare({ from, to, range }: Sides, { output }: Session): Promise
     compared += kvs.length;
     const last = kvs.at(-1);
     if (isLast || last === undefined) break;
-    key = Buffer.concat([Buffer.from(last.key, "base64"), Buffer.of(0)]).toString("base64");
+    key = keyAfter(last);
   }
   const names = differing.slice(0, 10).map((key) => Buffer.from(key, "base64").toString());
   if (differing.length > 0) {

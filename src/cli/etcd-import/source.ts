@@ -145,7 +145,7 @@ export class Source {
     let failingSince = performance.now();
     let hasWarned = false;
     for (let attempt = 1; ; attempt++) {
-      if (this.#isClosed) throw new CommandError("the import has ended", EXIT.failed);
+      if (this.#isClosed) throw new CommandError("the import was stopped", EXIT.failed);
       const turn = this.#turn;
       const connection = this.#connections[turn % this.#connections.length] as Connection;
       const startedAt = performance.now();
@@ -164,7 +164,7 @@ export class Source {
       const text = [...problems].map(([url, problem]) => `${url}: ${problem}`).join("; ");
       if (now - failingSince >= this.patienceMs) throw new AccessError(text);
       if (!hasWarned && now - failingSince > this.#options.timeoutMs) {
-        this.#options.warn(`etcd cannot be reached, and is tried again: ${text}`);
+        this.#options.warn(`cannot reach etcd, retrying: ${text}`);
         hasWarned = true;
       }
       await sleep(PAUSE_MS);

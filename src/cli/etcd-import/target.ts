@@ -3,13 +3,13 @@ import { Buffer } from "node:buffer";
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Call, Caller, type CallerOptions } from "../../client/caller.ts";
-import { endpointOf, type Identity } from "../../client/endpoint.ts";
+import type { Identity } from "../../client/endpoint.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { listAll, listPage } from "../../client/lists.ts";
 import { Users } from "../../client/users.ts";
 import type { Key } from "../../kv/key.ts";
 import type { KeyValue } from "../../kv/version.ts";
-import { EtcdGateway } from "../etcd-gateway.ts";
+import { gatewayOf } from "../etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
 
 /** A large batch on a busy cluster takes longer than a usual write. */
@@ -71,9 +71,8 @@ export class Target {
 
   /** `end` is exclusive. */
   async count(key: Key, end: Key): Promise<number> {
-    const endpoints = this.#access.endpoints.map((url) => endpointOf(url, this.#access));
     const range = { key: btoa(key), range_end: btoa(end), count_only: true };
-    const gateway = new EtcdGateway(endpoints, this.#access);
+    const gateway = gatewayOf(this.#access);
     return Number((await gateway.call<{ count?: string }>("kv/range", range)).count ?? 0);
   }
 
