@@ -51,24 +51,22 @@ export function isLearnerIn({ learners }: Configuration, { id, isJoining }: Memb
 export const ETCD_VERSION = "3.7.4";
 
 export class Backend {
-  readonly #options: BackendOptions;
+  readonly gate: Gate;
+  readonly settings: MemberSettings;
+  readonly warn: (line: string) => void;
+  readonly #cluster: () => string | null;
   #ids: Ids | null = null;
 
-  constructor(options: BackendOptions) {
-    this.#options = options;
+  constructor({ gate, cluster, settings, warn }: BackendOptions) {
+    this.gate = gate;
+    this.settings = settings ?? { isEtcd: false, maxLearners: 1 };
+    this.warn = warn ?? (() => {});
+    this.#cluster = cluster;
   }
 
   /** Throws ServiceError if this node cannot serve now. */
   get service(): KvService {
-    return this.#options.gate.open();
-  }
-
-  warn(line: string): void {
-    this.#options.warn?.(line);
-  }
-
-  get gate(): Gate {
-    return this.#options.gate;
+    return this.gate.open();
   }
 
   /** Also while this node stops, as requests that it has carried out still get their answers. */
@@ -81,10 +79,6 @@ export class Backend {
   /** The id of this node. */
   get name(): NodeId {
     return this.#answering.members.self;
-  }
-
-  get settings(): MemberSettings {
-    return this.#options.settings ?? { isEtcd: false, maxLearners: 1 };
   }
 
   /** `revision`: that of the store, unless the answer is about another one. */
@@ -146,7 +140,7 @@ export class Backend {
   #currentIds(): Ids {
     const { members } = this.#answering;
     const { configuration } = members.current();
-    const cluster = this.#options.cluster() ?? "";
+    const cluster = this.#cluster() ?? "";
     const known = this.#ids;
     if (known?.configuration === configuration && known.cluster === cluster) return known;
     const member = configuration.members.find(({ id }) => id === members.self);

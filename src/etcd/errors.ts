@@ -117,11 +117,15 @@ const OF_SERVICE: Partial<Readonly<Record<ErrorCode, keyof typeof texts>>> = {
   CORRUPT: "corrupt",
 };
 
+/** As gRPC's own libraries spell it: `invalidArgument` is `InvalidArgument`, and `ok` is `OK`. */
+export function nameOfCode(code: Code): string {
+  const [name = ""] = Object.entries(Code).find(([, each]) => each === code) ?? [];
+  return name === "ok" ? "OK" : `${name.charAt(0).toUpperCase()}${name.slice(1)}`;
+}
+
 /** The error as one text, as programs in Go print it. */
 export function textOf({ code, message }: RpcError): string {
-  const [name = ""] = Object.entries(Code).find(([, each]) => each === code) ?? [];
-  const goName = `${name.slice(0, 1).toUpperCase()}${name.slice(1)}`;
-  return `rpc error: code = ${goName} desc = ${message}`;
+  return `rpc error: code = ${nameOfCode(code)} desc = ${message}`;
 }
 
 /** The error that the client receives. Null: it is a bug. */

@@ -25,18 +25,15 @@ export function healthHandlers({ gate, settings }: Backend): Handlers<typeof Hea
 
     watch(exchange) {
       let last: Status | null = null;
+      const send = (status: Status) =>
+        exchange.send(encoded(HealthCheckResponseSchema, { status }));
       const tell = () => {
         const status = now();
-        if (status === last) return;
+        if (status !== last) send(status);
         last = status;
-        exchange.send(encoded(HealthCheckResponseSchema, { status }));
       };
       exchange.receive(({ service }) => {
-        if (service !== "") {
-          return exchange.send(
-            encoded(HealthCheckResponseSchema, { status: Status.SERVICE_UNKNOWN }),
-          );
-        }
+        if (service !== "") return send(Status.SERVICE_UNKNOWN);
         const timer = setInterval(() => exchange.scope.run(tell), LOOK_MS);
         exchange.onClose(() => clearInterval(timer));
         return tell();

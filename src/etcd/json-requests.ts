@@ -23,7 +23,7 @@ const BOM = [0xef, 0xbb, 0xbf];
  */
 export function requestIn(schema: DescMessage, body: Uint8Array, messageBytesMax: number): unknown {
   const message = refusingInvalid(() => {
-    const bytes = toUtf8(Buffer.from(body.buffer, body.byteOffset, body.length), "the body");
+    const bytes = toUtf8(body, "the body");
     const excess = excessOf(bytes, OUTLINE_MAX);
     if (excess !== null) throw new Error(excess);
     const splitter = new ObjectSplitter();

@@ -2,6 +2,7 @@
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { AssertionError, must } from "../lib/assert.ts";
+import { bufferOf } from "../lib/node-text.ts";
 
 /** A message whose closing brace is not written yet. */
 interface Open {
@@ -85,8 +86,7 @@ function scalarOf(field: DescField, reader: BinaryReader): string {
   if (type !== ScalarType.BYTES && type !== ScalarType.STRING) {
     throw new AssertionError(`no JSON for the type of the field ${field.name}`);
   }
-  const { buffer, byteOffset, length } = reader.bytes();
-  const bytes = Buffer.from(buffer, byteOffset, length);
+  const bytes = bufferOf(reader.bytes());
   return type === ScalarType.STRING
     ? JSON.stringify(bytes.toString())
     : `"${bytes.toString("base64")}"`;

@@ -1,6 +1,6 @@
 /** Turns messages of etcd into what the service knows, and back. */
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import type { Uint64 } from "../lib/bytes.ts";
+import { type Uint64, uint64Of } from "../lib/bytes.ts";
 import { type Key, keyOf } from "../kv/key.ts";
 import { type LeaseChoice, NO_LEASE, type ValueChoice } from "../kv/operation.ts";
 import { type KeyRange, type Order, type Query, queryOver } from "../kv/query.ts";
@@ -20,7 +20,6 @@ const TARGETS: Readonly<Record<number, Order["by"]>> = {
   [SortTarget.MOD]: "modRevision",
   [SortTarget.VALUE]: "value",
 };
-const TWO_64 = 1n << 64n;
 
 export function encoded<Of extends DescMessage>(schema: Of, message: MessageInitShape<Of>) {
   return toBinary(schema, create(schema, message));
@@ -28,8 +27,7 @@ export function encoded<Of extends DescMessage>(schema: Of, message: MessageInit
 
 /** Numbers of clients are signed, and those of leases can be negative: these are the high ids. */
 export function leaseIdOf(id: bigint): Uint64 {
-  const unsigned = id < 0n ? id + TWO_64 : id;
-  return unsigned <= Number.MAX_SAFE_INTEGER ? Number(unsigned) : unsigned;
+  return uint64Of(BigInt.asUintN(64, id));
 }
 
 export function int64Of(id: Uint64): bigint {

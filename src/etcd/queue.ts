@@ -19,7 +19,7 @@ import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
 import { readCallOf } from "./kv.ts";
 import { freeId } from "./lease.ts";
-import { int64Of, leaseIdOf } from "./messages.ts";
+import { leaseIdOf } from "./messages.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { failure } from "./errors.ts";
 import { takeTurn } from "../request/slices.ts";
@@ -49,7 +49,7 @@ export async function enter(
   const { service } = backend;
   const id = lease === 0n ? await grant(backend, call) : leaseIdOf(lease);
   const prefix = prefixOf(name);
-  const key = `${prefix}${BigInt.asUintN(64, int64Of(id)).toString(16)}` as Key;
+  const key = `${prefix}${id.toString(16)}` as Key;
   const isNew = { key, target: "createRevision", relation: "=", number: 0 } as const;
   const put = { key, value, lease: { kind: "lease", id }, returnPrevious: false } as const;
   const get = { key, limit: 1, keysOnly: false, countOnly: false } as const;

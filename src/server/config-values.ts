@@ -134,7 +134,7 @@ export function listenPorts() {
 
 export function listenAddresses() {
   // The path of a single socket may contain commas.
-  const parse = (text: string) => {
+  const parse = (text: string): readonly Listen<Address | SocketFile, boolean | null>[] | null => {
     const whole = /^unix:[^:]+$/.test(text) ? listenAddressIn(text) : null;
     return whole === null ? parseList(text, listenAddressIn) : [whole];
   };

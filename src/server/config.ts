@@ -4,7 +4,6 @@
  */
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
-import type { z } from "zod";
 import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts";
 import { urlIn, withScheme } from "../lib/node-url.ts";
 import { nearestName } from "../lib/parse.ts";
@@ -18,15 +17,15 @@ import {
   listenText,
 } from "./config-values.ts";
 import { portsWithTls, tlsSettingsProblem } from "./tls/tls-settings.ts";
-import { flagOf, type Key, keys, settings, settingsByFlag, variableOf } from "./settings.ts";
-
-type Settings = typeof settings;
-type Unset<S> = S extends { readonly unset: infer Value } ? Value : never;
-
-/** The value of each setting, as it was given. */
-type Values = {
-  readonly [K in Key]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
-};
+import {
+  flagOf,
+  type Key,
+  keys,
+  settings,
+  settingsByFlag,
+  type Values,
+  variableOf,
+} from "./settings.ts";
 
 /** The values that are completed from other settings. */
 interface Derived {
@@ -66,6 +65,11 @@ export class ConfigError extends InputError {
 export interface Given {
   readonly text: string;
   readonly where: string;
+}
+
+/** `must` says what is valid. */
+export function invalidValue({ text, where }: Given, must: string | undefined): ConfigError {
+  return new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${must}`);
 }
 
 interface ConfigFile {
@@ -144,9 +148,7 @@ function valueOf(key: Key, given: Given | null): unknown {
   const { text, where } = given ?? { text: byDefault, where: `--${flagOf(key)}` };
   const parsed = parse.safeParse(text);
   if (parsed.success) return parsed.data;
-  throw new ConfigError(
-    `${where} cannot be ${JSON.stringify(text)}: ${parsed.error.issues[0]?.message}`,
-  );
+  throw invalidValue({ text, where }, parsed.error.issues[0]?.message);
 }
 
 /** Addresses without a scheme use TLS if the node has a certificate. URLs follow from them. */

@@ -11,11 +11,13 @@ import { failStop } from "./lifetime.ts";
 import type { Log } from "./log.ts";
 import { type LocalIdentity, newIncarnation } from "./members/local-identity.ts";
 
-export interface Found {
-  readonly damage: string | null;
+interface Healing {
+  readonly disk: Disk;
   readonly self: LocalIdentity;
   readonly opened: OpenNode<KvResult>;
 }
+
+type Found = Omit<Healing, "disk"> & { readonly damage: string | null };
 
 /** Logs what was found in the data directory. Throws StorageError if the node must not run. */
 export function logFound({ damage, self, opened }: Found, log: Log): void {
@@ -30,12 +32,6 @@ export function logFound({ damage, self, opened }: Found, log: Log): void {
 export const RECOVERING_LINE =
   "this node is recovering: until it has caught up from the other nodes, it does not vote or " +
   "count toward a quorum";
-
-interface Healing {
-  readonly disk: Disk;
-  readonly self: LocalIdentity;
-  readonly opened: OpenNode<KvResult>;
-}
 
 /**
  * Whether the refusal says that this node has lost data, which it does not know yet: a peer has

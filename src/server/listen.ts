@@ -51,25 +51,20 @@ async function prepareSocket({ path }: SocketFile): Promise<void> {
 }
 
 /**
- * Takes the address without answering there, so it is certain to be free before the node does
- * anything that cannot be undone. Returns how to free it. Throws StartError as `listen` does.
+ * Takes the addresses without responding there, so they are certain to be free before the node does
+ * anything that cannot be undone. Returns how to free them, which may be called more than once.
+ * Throws StartError as `listen` does.
  */
-export async function reserve(address: Address, flag: string): Promise<() => Promise<void>> {
-  const server = createServer((socket) => socket.destroy());
-  server.listen(bindingOf(address));
-  await once(server, "listening").catch((cause: unknown) => {
-    throw refused(address, { flag, cause });
-  });
-  return async () => {
-    server.close();
-    await once(server, "close");
-  };
-}
-
-/** As `reserve`, for all addresses. The result may be called more than once. */
 export async function reserveAll(addresses: readonly Address[], flag: string) {
-  const reserved = await Promise.all(addresses.map((address) => reserve(address, flag)));
-  return () => Promise.all(reserved.splice(0).map((release) => release()));
+  const reserve = async (address: Address) => {
+    const server = createServer((socket) => socket.destroy()).listen(bindingOf(address));
+    await once(server, "listening").catch((cause: unknown) => {
+      throw refused(address, { flag, cause });
+    });
+    return server;
+  };
+  const servers = await Promise.all(addresses.map(reserve));
+  return () => Promise.all(servers.splice(0).map((server) => once(server.close(), "close")));
 }
 
 /** `localhost` may resolve to `::1` first, where clients that use 127.0.0.1 would find nothing. */

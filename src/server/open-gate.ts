@@ -6,9 +6,9 @@
 import { decodeType } from "../kv/command.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { OpenNode } from "../node/open-node.ts";
-import { asIndex } from "../raft/types.ts";
 import type { Gate } from "../service/gate.ts";
 import type { KvService } from "../service/kv-service.ts";
+import { pendingCommands } from "./pending-commands.ts";
 
 interface Started {
   readonly opened: Pick<OpenNode<unknown>, "raft">;
@@ -36,23 +36,13 @@ export function openGate(gate: Gate, { opened, service }: Started, electionMs: n
   };
   const timer = setTimeout(() => {
     const isAlone = service.raftStatus().lastContactMs === null;
-    if (isAlone && !hasUsersAhead(opened)) open();
+    if (isAlone && ![...pendingCommands(opened)].some(isAboutUsers)) open();
     else endWait();
   }, PATIENCE * electionMs).unref();
   gate.catchingUp = () => new Promise((resolve) => waiting.push(resolve));
   gate.whenStarted(endWait);
   gate.waitsFor = "a leader, to confirm current permissions";
   service.whenCaughtUp(open);
-}
-
-/** Whether the log has changes of users that are not applied yet. */
-function hasUsersAhead({ raft }: Started["opened"]): boolean {
-  const { log } = raft.core;
-  for (let at = log.applied + 1; at <= log.lastIndex; at++) {
-    const { kind, data } = log.entryAt(asIndex(at));
-    if (kind === "command" && isAboutUsers(data)) return true;
-  }
-  return false;
 }
 
 function isAboutUsers(bytes: Uint8Array): boolean {

@@ -6,13 +6,13 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { decodeType } from "../kv/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
-import { asIndex } from "../raft/types.ts";
 import { replaceFile, RESERVE } from "../storage/disk.ts";
 import type { Parts } from "./assemble.ts";
 import { type Config, ConfigError } from "./config.ts";
 import { asAddress, isLoopback } from "./config-values.ts";
 import { StartError } from "./lifetime.ts";
 import type { Log } from "./log.ts";
+import { pendingCommands } from "./pending-commands.ts";
 import { flagOf } from "./settings.ts";
 
 /** Keeps the exception across restarts, when the directory no longer looks like one of 0.1.0. */
@@ -58,10 +58,5 @@ function problemOf(config: Config): string | null {
 
 function isFromFirstRelease({ self, store, opened }: Parts): boolean {
   if (!self.joined || !mayHaveFirstRelease(store)) return false;
-  const { log } = opened.raft.core;
-  for (let at = log.applied + 1; at <= log.lastIndex; at++) {
-    const { kind, data } = log.entryAt(asIndex(at));
-    if (kind === "command" && LATER_COMMANDS.has(decodeType(data))) return false;
-  }
-  return true;
+  return ![...pendingCommands(opened)].some((data) => LATER_COMMANDS.has(decodeType(data)));
 }

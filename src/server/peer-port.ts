@@ -1,6 +1,5 @@
 /** Connects the peer port to the parts of a node: who is admitted, and who handles which call. */
 import { admission } from "../cluster/admission.ts";
-import { Joins } from "../cluster/joins.ts";
 import { otherClusterLine } from "../cluster/other-cluster.ts";
 import { Proofs } from "../cluster/proofs.ts";
 import { showsPutBack } from "../cluster/put-back.ts";
@@ -33,7 +32,7 @@ export interface PeerPortOptions extends Pick<PeerTarget, "isRunning"> {
 
 export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
   const { config, log, requests, monitoring, connectionsMax, isRunning, onPutBack } = options;
-  const { self, book, opened, peers, service, transport } = parts;
+  const { self, book, opened, peers, transport } = parts;
   peers.listen();
   const { node } = opened;
   const knows = ({ id, incarnation }: Claim) => {
@@ -56,21 +55,13 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
   return createPeerServer({
     self,
     admission: admissionOf(parts, { proofs, isInUse, onPutBack }),
-    handlers: peerHandlers({
-      self,
+    handlers: peerHandlers(parts, {
       clientUrl: config.clientUrl,
-      book,
-      node,
-      consistencyCheck: service.consistencyCheck,
-      isMember: (from) => memberOf(node.currentMembers().configuration, from) !== undefined,
-      prove: (sender) => proofs.find(sender),
+      report: monitoring.watch(parts),
+      proofs,
+      isInUse,
       knows,
       isRunning,
-      catchUpForPeer: () => service.catchUpForPeer(),
-      joins: joinsOf(parts),
-      report: monitoring.watch(parts),
-      silentMs: (sender) => peers.silentMs(sender),
-      isInUse,
     }),
     format: FORMAT,
     urlsOf: (peer) => peers.urlsOf(peer),
@@ -86,20 +77,7 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
   });
 }
 
-function joinsOf({ self, service, store, transport }: Parts): Joins {
-  return new Joins({
-    self,
-    members: service.members,
-    store,
-    catchUp: () => service.catchUpForPeer(),
-    vouch: (peer, claim) => vouch(transport, peer, claim),
-  });
-}
-
-interface AdmissionParts extends Pick<PeerPortOptions, "onPutBack"> {
-  readonly proofs: Proofs;
-  readonly isInUse: (sender: Sender) => boolean;
-}
+type AdmissionParts = Pick<PeerTarget & PeerPortOptions, "proofs" | "isInUse" | "onPutBack">;
 
 function admissionOf(
   { self, book, peers, service, opened: { node } }: Parts,

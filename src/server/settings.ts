@@ -373,7 +373,15 @@ export const settings = {
   },
 } as const satisfies Record<string, Setting>;
 
-export type Key = keyof typeof settings;
+type Settings = typeof settings;
+type Unset<S> = S extends { readonly unset: infer Value } ? Value : never;
+
+export type Key = keyof Settings;
+
+/** The value of each setting, as it was given. */
+export type Values = {
+  readonly [K in Key]: z.output<Settings[K]["parse"]> | Unset<Settings[K]>;
+};
 
 export const keys = Object.keys(settings) as readonly Key[];
 

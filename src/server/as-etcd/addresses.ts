@@ -3,7 +3,7 @@ import { networkInterfaces } from "node:os";
 import { nodeIdAt, nodeIdFor } from "../../cluster/member-names.ts";
 import { originIn } from "../../lib/node-url.ts";
 import { parseList } from "../../lib/parse.ts";
-import { ConfigError, type Given } from "../config.ts";
+import { ConfigError, type Given, invalidValue } from "../config.ts";
 import type { Translation } from "./translation.ts";
 
 const CLIENT_URL = "http://localhost:2379";
@@ -40,10 +40,8 @@ function urlsOf(given: Given | null): readonly string[] | null {
     PORT_URL.test(url) || SOCKET_URL.test(url) ? url : null,
   );
   if (urls !== null) return [...new Set(urls)].toSorted();
-  throw new ConfigError(
-    `${given.where} cannot be ${JSON.stringify(given.text)}: use URLs with a port and without a ` +
-      "path, such as http://127.0.0.1:2379",
-  );
+  const must = "use URLs with a port and without a path, such as http://127.0.0.1:2379";
+  throw invalidValue(given, must);
 }
 
 function listenText(url: string): string {
@@ -136,8 +134,7 @@ function membersOf(given: Given | null): Map<string, readonly string[]> | null {
     return [name === "" ? nodeIdAt(url) : nodeIdFor(name), url] as const;
   });
   if (pairs === null) {
-    const must = "use name=url,name=url, such as a=http://10.0.0.1:2380";
-    throw new ConfigError(`${given.where} cannot be ${JSON.stringify(given.text)}: ${must}`);
+    throw invalidValue(given, "use name=url,name=url, such as a=http://10.0.0.1:2380");
   }
   const members = new Map<string, readonly string[]>();
   for (const [name, url] of pairs)

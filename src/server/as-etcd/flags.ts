@@ -22,6 +22,11 @@ function mapped(type: FlagType, setting: Key | null, note = "") {
   return { use: "mapped", type, setting, note } as const;
 }
 
+/** The text of the flag is the value of the setting, without a translation. */
+function copied(type: FlagType, setting: Key, note = "") {
+  return { use: "mapped", type, setting, note, isCopied: true } as const;
+}
+
 /** The flag is checked, and has no effect. */
 function accepted(type: FlagType, note: string) {
   return { use: "accepted", type, note } as const;
@@ -101,9 +106,9 @@ const table = {
   "advertise-client-urls": mapped("text", "clientUrl", "Unix sockets are not advertised."),
   "initial-advertise-peer-urls": mapped("text", "peerUrl"),
   "initial-cluster": mapped("text", "initialCluster"),
-  "initial-cluster-state": mapped("text", "initialClusterState"),
-  "initial-cluster-token": mapped("text", "initialClusterToken"),
-  "strict-reconfig-check": mapped("bool", "strictReconfigCheck"),
+  "initial-cluster-state": copied("text", "initialClusterState"),
+  "initial-cluster-token": copied("text", "initialClusterToken"),
+  "strict-reconfig-check": copied("bool", "strictReconfigCheck"),
   "force-new-cluster": mapped("bool", null, "Runs quorate recover before the node starts."),
   "pre-vote": accepted("bool", "Pre-vote is always enabled."),
   "max-learners": mapped("number", "maxLearners"),
@@ -138,33 +143,33 @@ const table = {
   "discovery-password": accepted("text", NO_DISCOVERY),
 
   // Security
-  "cert-file": mapped("text", "certFile"),
-  "key-file": mapped("text", "keyFile"),
+  "cert-file": copied("text", "certFile"),
+  "key-file": copied("text", "keyFile"),
   "client-cert-file": accepted("text", OWN_GATEWAY),
   "client-key-file": accepted("text", OWN_GATEWAY),
-  "trusted-ca-file": mapped("text", "trustedCaFile", "It also makes certificates mandatory."),
+  "trusted-ca-file": copied("text", "trustedCaFile", "It also makes certificates mandatory."),
   "client-cert-auth": mapped("bool", "clientCertAuth", "It also makes common names users."),
-  "client-crl-file": mapped("text", "clientCrlFile"),
-  "client-cert-allowed-hostname": mapped("text", "clientCertAllowedHostname"),
+  "client-crl-file": copied("text", "clientCrlFile"),
+  "client-cert-allowed-hostname": copied("text", "clientCertAllowedHostname"),
   "auto-tls": mapped("bool", "autoTls", "--cert-file takes precedence."),
-  "peer-cert-file": mapped("text", "peerCertFile", "It needs --peer-trusted-ca-file."),
-  "peer-key-file": mapped("text", "peerKeyFile"),
-  "peer-client-cert-file": mapped("text", "peerClientCertFile"),
-  "peer-client-key-file": mapped("text", "peerClientKeyFile"),
-  "peer-trusted-ca-file": mapped("text", "peerTrustedCaFile"),
+  "peer-cert-file": copied("text", "peerCertFile", "It needs --peer-trusted-ca-file."),
+  "peer-key-file": copied("text", "peerKeyFile"),
+  "peer-client-cert-file": copied("text", "peerClientCertFile"),
+  "peer-client-key-file": copied("text", "peerClientKeyFile"),
+  "peer-trusted-ca-file": copied("text", "peerTrustedCaFile"),
   "peer-client-cert-auth": mapped("bool", null, "Always on with --peer-cert-file, which it needs."),
-  "peer-crl-file": mapped("text", "peerCrlFile"),
-  "peer-cert-allowed-cn": mapped("text", "peerCertAllowedCn"),
-  "peer-cert-allowed-hostname": mapped("text", "peerCertAllowedHostname"),
-  "peer-skip-client-san-verification": mapped("bool", "peerSkipNameCheck"),
+  "peer-crl-file": copied("text", "peerCrlFile"),
+  "peer-cert-allowed-cn": copied("text", "peerCertAllowedCn"),
+  "peer-cert-allowed-hostname": copied("text", "peerCertAllowedHostname"),
+  "peer-skip-client-san-verification": copied("bool", "peerSkipNameCheck"),
   "peer-auto-tls": mapped("bool", "peerAutoTls", "--peer-cert-file takes precedence."),
   "self-signed-cert-validity": mapped("number", "autoTlsDays", "It counts years."),
-  "cipher-suites": mapped("text", "cipherSuites", "RC4 and 3DES are never offered."),
-  "tls-min-version": mapped("text", "tlsMinVersion"),
-  "tls-max-version": mapped("text", "tlsMaxVersion"),
+  "cipher-suites": copied("text", "cipherSuites", "RC4 and 3DES are never offered."),
+  "tls-min-version": copied("text", "tlsMinVersion"),
+  "tls-max-version": copied("text", "tlsMaxVersion"),
   cors: mapped("text", "allowOrigin", "The default is *, which also allows writes."),
   "host-whitelist": mapped("text", "allowHost", "The default is *. The node's own names pass."),
-  "auth-token": mapped("text", "authToken"),
+  "auth-token": copied("text", "authToken"),
   "auth-token-ttl": mapped("number", "authTokenTtl"),
   "bcrypt-cost": refused(
     "number",
@@ -218,6 +223,10 @@ const table = {
 } as const satisfies Record<string, EtcdFlag>;
 
 export type FlagName = keyof typeof table;
+
+export const COPIED_FLAGS = Object.entries(table).flatMap(([name, flag]) =>
+  "isCopied" in flag ? [[name as FlagName, flag.setting] as const] : [],
+);
 
 /** Flags that older versions have with the prefix `experimental-`. */
 const WERE_EXPERIMENTAL: readonly FlagName[] = [

@@ -1,7 +1,7 @@
 /** Reads etcd's flags and variables, in Go's syntax and with etcd's precedence. */
 import { variableText } from "../../lib/node-text.ts";
 import { nearestName, parseBoolean, parseDuration } from "../../lib/parse.ts";
-import { ConfigError, type Given } from "../config.ts";
+import { ConfigError, type Given, invalidValue } from "../config.ts";
 import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -28,7 +28,7 @@ const MUST: Readonly<Record<FlagType, string>> = {
 export function normalized(type: FlagType, { text, where }: Given): Given {
   const value = type === "text" ? text : PARSERS[type](text.trim());
   if (value !== null) return { text: String(value), where };
-  throw new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${MUST[type]}`);
+  throw invalidValue({ text, where }, MUST[type]);
 }
 
 const PARSERS = { bool: parseBoolean, number: goInteger, duration: goDurationMs } as const;

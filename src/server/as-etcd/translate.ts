@@ -6,10 +6,10 @@ import { VALUE_BYTES_MAX } from "../../kv/key.ts";
 import { TXN_LENGTH_MAX } from "../../kv/operation.ts";
 import { readTextFile, variableText } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
-import { type Config, ConfigError, configFrom, type Given } from "../config.ts";
+import { type Config, ConfigError, configFrom, type Given, invalidValue } from "../config.ts";
 import { flagOf, type Key, keys, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
-import { etcdFlags, type FlagName } from "./flags.ts";
+import { COPIED_FLAGS, etcdFlags, type FlagName } from "./flags.ts";
 import {
   type Environment,
   type EtcdInput,
@@ -24,31 +24,6 @@ export interface Translated {
   readonly config: Config;
   readonly warnings: readonly string[];
 }
-
-/** Flags whose text is the value of their setting. */
-const UNCHANGED: readonly FlagName[] = [
-  "initial-cluster-state",
-  "initial-cluster-token",
-  "strict-reconfig-check",
-  "cert-file",
-  "key-file",
-  "trusted-ca-file",
-  "client-crl-file",
-  "client-cert-allowed-hostname",
-  "peer-cert-file",
-  "peer-key-file",
-  "peer-client-cert-file",
-  "peer-client-key-file",
-  "peer-trusted-ca-file",
-  "peer-crl-file",
-  "peer-cert-allowed-cn",
-  "peer-cert-allowed-hostname",
-  "peer-skip-client-san-verification",
-  "cipher-suites",
-  "tls-min-version",
-  "tls-max-version",
-  "auth-token",
-];
 
 const ELECTION_MS_MAX = 50_000;
 const PROGRESS_MS = 10 * UNIT_MS.m;
@@ -71,7 +46,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
   to.set("name", nodeIdFor(name), "name");
   to.set("dataDir", dataDir, "data-dir");
   refuseUnsupported(input, to.isFirstStart);
-  for (const flag of UNCHANGED) copy(to, flag);
+  for (const [flag, setting] of COPIED_FLAGS) to.copy(setting, flag);
   const allowedCn = input.values.get(CLIENT_ALLOWED_CN);
   if (allowedCn?.text) to.settings.set("clientCertAllowedCn", allowedCn);
   translateAddresses(to);
@@ -133,14 +108,6 @@ function refuseUnsupported({ values }: EtcdInput, isFirstStart: boolean): void {
   }
 }
 
-function copy(to: Translation, name: FlagName): void {
-  const given = to.get(name);
-  const flag = etcdFlags.get(name);
-  if (given !== null && flag?.use === "mapped" && flag.setting !== null) {
-    to.settings.set(flag.setting, given);
-  }
-}
-
 function translateSecurity(to: Translation): void {
   const has = (flag: FlagName) => to.get(flag) !== null;
   to.set("insecure", true, "listen-client-urls");
@@ -163,7 +130,7 @@ function translateSecurity(to: Translation): void {
   }
   const years = to.number("self-signed-cert-validity");
   if (years !== 0) to.set("autoTlsDays", 365 * Math.min(years, 100), "self-signed-cert-validity");
-  if (to.number("auth-token-ttl") !== 0) copy(to, "auth-token-ttl");
+  if (to.number("auth-token-ttl") !== 0) to.copy("authTokenTtl", "auth-token-ttl");
 }
 
 function translateTimes(to: Translation): void {
@@ -214,7 +181,7 @@ function translateCompaction(to: Translation): void {
   const keep = /^\d+$/.test(text) ? Number(text) * unit : (goDurationMs(text) ?? -1) * perMs;
   if (keep < 0) {
     const must = "use a number of hours or revisions, or a duration such as 30m";
-    throw new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${must}`);
+    throw invalidValue({ text, where }, must);
   }
   to.set("historySeconds", 0, "auto-compaction-retention");
   if (keep === 0) return;

@@ -1,6 +1,6 @@
 /** The state of a translation from etcd's flags to the settings of `quorate serve`. */
 import { parseChoice } from "../../lib/parse.ts";
-import { ConfigError, type Given } from "../config.ts";
+import { type Given, invalidValue } from "../config.ts";
 import type { Key } from "../settings.ts";
 import type { FlagName } from "./flags.ts";
 import type { EtcdInput } from "./sources.ts";
@@ -39,8 +39,7 @@ export class Translation {
     const given = this.get(flag);
     const choice = given && parseChoice(given.text, choices);
     if (given === null || choice !== null) return choice;
-    const must = `use one of ${choices.join(", ")}`;
-    throw new ConfigError(`${given.where} cannot be ${JSON.stringify(given.text)}: ${must}`);
+    throw invalidValue(given, `use one of ${choices.join(", ")}`);
   }
 
   /** `flag` is named if the value is wrong. */
@@ -49,6 +48,12 @@ export class Translation {
       text: String(value),
       where: this.get(flag)?.where ?? `--${flag}`,
     });
+  }
+
+  /** Takes the text of the flag, if it is given, as the value of the setting. */
+  copy(setting: Key, flag: FlagName): void {
+    const given = this.get(flag);
+    if (given !== null) this.settings.set(setting, given);
   }
 
   warn(text: string): void {

@@ -1,10 +1,11 @@
 /** Backups in a folder, which all nodes may share. */
 import { randomUUID } from "node:crypto";
 import { createReadStream, createWriteStream, type Stats } from "node:fs";
-import { mkdir, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
+import { syncDirectory } from "../../lib/node-files.ts";
 import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
 
 const UNFINISHED = ".tmp";
@@ -41,7 +42,7 @@ export class FolderTarget implements BackupTarget {
     } finally {
       await rm(temporary, { force: true });
     }
-    await this.#sync();
+    await syncDirectory(this.text);
   }
 
   async read(name: string): Promise<Readable> {
@@ -75,16 +76,6 @@ export class FolderTarget implements BackupTarget {
       // Nodes that removed each other's files in progress might never finish a backup.
       const stats = await this.#stat(name);
       if (stats !== null && Date.now() - stats.mtimeMs > ABANDONED_MS) await this.remove(name);
-    }
-  }
-
-  /** Makes the new name survive a power failure. */
-  async #sync(): Promise<void> {
-    const folder = await open(this.text, "r");
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
     }
   }
 }

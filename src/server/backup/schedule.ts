@@ -15,6 +15,7 @@ import { durationMs } from "../config-values.ts";
 import { clientMemoryBytes } from "../limits.ts";
 import { publicClusterId } from "../members/cluster-id.ts";
 import type { Log } from "../log.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
 /** How often a node looks at the target, unless the backups come more often. */
@@ -59,7 +60,6 @@ class BackupSchedule {
   readonly #everyMs: number;
   readonly #startedAt = nodeClock.now();
   readonly #stopped = new AbortController();
-  #isBusy = false;
   /** By the monotonic clock, as the other one may be put back. */
   #retryAt = 0;
 
@@ -73,7 +73,8 @@ class BackupSchedule {
   /** Returns how to stop. */
   start(): () => void {
     const lookMs = Math.min(LOOK_MS, this.#everyMs / 2);
-    const stopLooking = nodeClock.every(lookMs, () => void this.#look());
+    const look = oneAtATime(() => this.#look());
+    const stopLooking = nodeClock.every(lookMs, look);
     return () => {
       stopLooking();
       this.#stopped.abort();
@@ -81,15 +82,12 @@ class BackupSchedule {
   }
 
   async #look(): Promise<void> {
-    if (this.#isBusy || nodeClock.now() < this.#retryAt) return;
-    this.#isBusy = true;
+    if (nodeClock.now() < this.#retryAt) return;
     try {
       await this.#makeIfDue();
     } catch (error) {
       if (error instanceof AssertionError) throw error;
       if (!this.#stopped.signal.aborted) this.#fail(error as NodeJS.ErrnoException);
-    } finally {
-      this.#isBusy = false;
     }
   }
 
@@ -103,18 +101,18 @@ class BackupSchedule {
   }
 
   async #makeIfDue(): Promise<void> {
-    const last = newest(await this.#stored());
+    const last = (await this.#stored()).at(-1);
     const rank = this.#rank();
     if (rank === null) return;
     // Where the nodes before this one cannot make a backup, its turn comes an interval later.
     const dueMs = this.#everyMs * (rank + 1);
     const sinceMs =
-      last === null ? nodeClock.now() - this.#startedAt + this.#everyMs : Date.now() - last.at;
+      last === undefined ? nodeClock.now() - this.#startedAt + this.#everyMs : Date.now() - last.at;
     if (sinceMs < dueMs) return;
     await this.#make(rank);
     const { config, log } = this.#options;
     const stored = await this.#stored();
-    const made = newest(stored);
+    const made = stored.at(-1);
     log.info(`backup to ${this.#target.text}: ${made?.name} has ${made?.bytes} bytes`);
     for (const { name } of stored.slice(0, -config.backupKeep)) await this.#prune(name);
   }
@@ -140,9 +138,9 @@ class BackupSchedule {
       return at < latest && name === backupName(cluster, at);
     };
     const stored = all.filter(isOwn).toSorted((one, other) => one.at - other.at);
-    const last = newest(stored);
+    const last = stored.at(-1);
     const to = this.#target.text;
-    service.backups.last = last === null ? null : { at: last.at, bytes: last.bytes, to };
+    service.backups.last = last === undefined ? null : { at: last.at, bytes: last.bytes, to };
     return stored;
   }
 
@@ -160,15 +158,21 @@ class BackupSchedule {
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
     const backup = await service.backups.begin({ ...ownCall(BEGIN_MS), ...read });
     const givenUp = new AbortController();
-    const pieces = new Pieces(backup);
+    let takenAt = performance.now();
+    async function* pieces(): AsyncGenerator<Uint8Array> {
+      for await (const piece of backup.pieces()) {
+        takenAt = performance.now();
+        yield piece;
+      }
+    }
     const timer = setInterval(() => {
-      const why =
-        (this.#rank() ?? rank) > rank ? "another node has taken over the backup" : pieces.problem;
+      const isReplaced = (this.#rank() ?? rank) > rank;
+      const why = isReplaced ? "another node has taken over the backup" : lagOf(backup, takenAt);
       if (why !== null) givenUp.abort(new Error(why));
     }, CHECK_MS);
     try {
       const signal = AbortSignal.any([givenUp.signal, this.#stopped.signal]);
-      const source = Readable.from(pieces.all(), { objectMode: false });
+      const source = Readable.from(pieces(), { objectMode: false });
       await this.#target.write(name, source, signal);
     } finally {
       clearInterval(timer);
@@ -177,32 +181,10 @@ class BackupSchedule {
   }
 }
 
-/** The bytes of a backup, and how its target keeps up. */
-class Pieces {
-  readonly #backup: Backup;
-  #takenAt = performance.now();
-
-  constructor(backup: Backup) {
-    this.#backup = backup;
-  }
-
-  /** Why the backup has to be given up. Null: all is well. */
-  get problem(): string | null {
-    if (performance.now() - this.#takenAt > STALL_MS)
-      return "the destination has stopped accepting data";
-    // The backup keeps in memory what is replaced meanwhile.
-    const isLarge = this.#backup.replacedBytes() > clientMemoryBytes() / 2;
-    return isLarge ? "the upload is too slow for the current write rate" : null;
-  }
-
-  async *all(): AsyncGenerator<Uint8Array> {
-    for await (const piece of this.#backup.pieces()) {
-      this.#takenAt = performance.now();
-      yield piece;
-    }
-  }
-}
-
-function newest(stored: readonly StoredBackup[]): StoredBackup | null {
-  return stored.at(-1) ?? null;
+/** Why the target is too slow, given when it last took a piece. Null: it keeps up. */
+function lagOf(backup: Backup, takenAt: number): string | null {
+  if (performance.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
+  // The backup keeps in memory what is replaced meanwhile.
+  const isLarge = backup.replacedBytes() > clientMemoryBytes() / 2;
+  return isLarge ? "the upload is too slow for the current write rate" : null;
 }

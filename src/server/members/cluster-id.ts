@@ -6,25 +6,20 @@
  */
 import { decodeCommand, decodeType } from "../../kv/command.ts";
 import { type ClusterIds, FORMAT, formatOf } from "../../kv/format.ts";
-import type { RaftLog } from "../../raft/log.ts";
-import { asIndex } from "../../raft/types.ts";
 import type { Parts } from "../assemble.ts";
+import { pendingCommands } from "../pending-commands.ts";
 
 /** It is the founding id if none was drawn, or if the state is a copy of another cluster's. */
 export function publicClusterId(parts: Pick<Parts, "self" | "store" | "opened">): string {
   const { self, store, opened } = parts;
-  const ids = store.commands > 0 ? store.clusterIds : firstIdsIn(opened.raft.core.log);
+  const ids = store.commands > 0 ? store.clusterIds : firstIdsIn(opened);
   return ids?.founding === self.cluster ? ids.drawn : self.cluster;
 }
 
 /** After a start without a snapshot, a node applies nothing until it hears from a leader. */
-function firstIdsIn(log: RaftLog): ClusterIds | null {
-  for (let at = log.applied + 1; at <= log.lastIndex; at++) {
-    const { kind, data } = log.entryAt(asIndex(at));
-    if (kind !== "command") continue;
-    if (formatOf(data) > FORMAT || decodeType(data) !== "format") return null;
-    const command = decodeCommand(data);
-    return command.type === "format" ? (command.clusterIds ?? null) : null;
-  }
-  return null;
+function firstIdsIn(opened: Parts["opened"]): ClusterIds | null {
+  const [data] = pendingCommands(opened);
+  if (data === undefined || formatOf(data) > FORMAT || decodeType(data) !== "format") return null;
+  const command = decodeCommand(data);
+  return command.type === "format" ? (command.clusterIds ?? null) : null;
 }

@@ -74,6 +74,8 @@ type Attempt =
   /** The node that was asked was removed from the cluster. Only another one can help. */
   | { readonly type: "removed"; readonly why: string };
 
+type Accepted = Extract<Attempt, { readonly answer: ClusterAnswer }>;
+
 /** Whether the node is new, and has to join a cluster. */
 export function hasToJoin(disk: Disk, config: Config): boolean {
   const isNew = disk.list().every((name) => name.endsWith(".tmp") || name === JOIN_FILE);
@@ -103,9 +105,7 @@ export async function joinCluster(
   for (;;) {
     for (const url of config.join) {
       const attempt = await ask(url, { config, incarnation, ...asker });
-      const self = { id: config.name, incarnation };
-      if (attempt.type === "taken") return identityFrom(attempt.answer, self);
-      if (attempt.type === "known") return recoveringFrom(attempt.answer, self);
+      if ("answer" in attempt) return identityFrom(attempt, config.name, incarnation);
       if (attempt.type === "removed") removed.add(url);
       else removed.delete(url);
       troubles.add(url, attempt.why);
@@ -140,8 +140,7 @@ export async function tellUnusedJoin(
 export async function clusterAt(url: string, asker: Asker): Promise<ClusterAnswer | null> {
   const response = await request(`${url}/v1/cluster`, { ...asker, timeoutMs: CHECK_MS });
   if (response.type === "later") return null;
-  const parsed = answerSchema.safeParse(jsonOf(response.text));
-  return parsed.success ? parsed.data : null;
+  return answerSchema.safeParse(jsonOf(response.text)).data ?? null;
 }
 
 function allRemoved(urls: readonly string[]): StartError {
@@ -254,12 +253,9 @@ function jsonOf(text: string): unknown {
   }
 }
 
-interface Joining {
-  readonly id: NodeId;
-  readonly incarnation: string;
-}
-
-function identityFrom(answer: ClusterAnswer, { id, incarnation }: Joining): NodeIdentity {
+/** A `known` node has lost its votes and its log, so it must recover before it counts again. */
+function identityFrom({ type, answer }: Accepted, id: NodeId, incarnation: string): NodeIdentity {
+  if (type === "known") return { ...memberIn(answer), id, incarnation, since: null };
   const own = answer.members.find((member) => member.name === id);
   if (own?.incarnation !== incarnation) {
     throw new StartError(
@@ -267,11 +263,6 @@ function identityFrom(answer: ClusterAnswer, { id, incarnation }: Joining): Node
     );
   }
   return { ...memberIn(answer), id, incarnation, since: own.since };
-}
-
-/** The node has lost its votes and its log, so it must recover before it counts again. */
-function recoveringFrom(answer: ClusterAnswer, { id, incarnation }: Joining): NodeIdentity {
-  return { ...memberIn(answer), id, incarnation, since: null };
 }
 
 /** The part of the identity that all new members share. */

@@ -1,5 +1,6 @@
 /** How a node finds the other members after they, or it, have got new addresses. */
 import type { Dispatcher } from "undici";
+import { asCallError } from "../../cluster/leader-calls.ts";
 import type { Config } from "../config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { memberOf } from "../../raft/membership.ts";
@@ -8,6 +9,7 @@ import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../assemble.ts";
 import type { Log } from "../log.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
 import { isFoundedBy, ofAnotherCluster, withToken } from "./first-start.ts";
 import { clusterAt, foundingIdOf, isToJoin } from "./join.ts";
 
@@ -57,10 +59,8 @@ export function findMembers(
     const member = memberOf(opened.node.currentMembers().configuration, self.id);
     return leaders.leader !== null && (member?.peerUrl === self.peerUrl || (isEtcd && !!member));
   };
-  let isAsking = false;
   const look = async (): Promise<void> => {
-    if (isAsking || isFound()) return;
-    isAsking = true;
+    if (isFound()) return;
     const told = await Promise.all(peers.members.map(({ id }) => toldBy(parts, id)));
     for (const { name, peerUrl } of told.flat()) peers.suggest(name, peerUrl);
     // They get the token, and the address of a removed member may be anybody's by now.
@@ -73,17 +73,12 @@ export function findMembers(
       if (answer === null || foundingIdOf(answer) !== self.cluster) continue;
       for (const { name, peer_url: peerUrl } of answer.members) peers.suggest(name, peerUrl);
     }
-    isAsking = false;
   };
-  return nodeClock.every(ASK_MS, () => void look());
+  return nodeClock.every(ASK_MS, oneAtATime(look));
 }
 
 /** The addresses of all members, as this one knows them. Empty: it does not answer. */
 async function toldBy({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
-  try {
-    return (await transport.calls.report(id, null, ANSWER_MS)).members;
-  } catch (error) {
-    if (!(error instanceof PeerCallError)) throw error;
-    return [];
-  }
+  const report = await transport.calls.report(id, null, ANSWER_MS).catch(asCallError);
+  return report instanceof PeerCallError ? [] : report.members;
 }

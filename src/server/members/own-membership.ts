@@ -7,6 +7,7 @@ import type { Gate } from "../../service/gate.ts";
 import type { Parts } from "../assemble.ts";
 import type { Config } from "../config.ts";
 import type { Log } from "../log.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
 import { throttled } from "../report.ts";
 
 /** How often a node checks whether the configuration has its address. */
@@ -23,7 +24,6 @@ const TRANSFERS = 2;
  * Returns how to stop.
  */
 export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): () => void {
-  let isAsking = false;
   let failures = 0;
   const tell = throttled((why: string) => {
     log.warn(`the cluster has not yet recorded that this node is at ${self.peerUrl}: ${why}`);
@@ -31,8 +31,7 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
   const look = async (): Promise<void> => {
     const { configuration } = opened.node.currentMembers();
     const member = memberOf(configuration, self.id);
-    if (isAsking || member === undefined || member.peerUrl === self.peerUrl) return;
-    isAsking = true;
+    if (member === undefined || member.peerUrl === self.peerUrl) return;
     // The configuration may have another member at this address, which has moved too.
     const places = [...peers.moved, self];
     const moves = places.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
@@ -45,9 +44,8 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
       // Members that move together have to wait for each other.
       if (failures > 1) tell(error.message);
     }
-    isAsking = false;
   };
-  return nodeClock.every(LOOK_MS, () => void look());
+  return nodeClock.every(LOOK_MS, oneAtATime(look));
 }
 
 /** Transfers leadership before this node stops, so that nobody has to wait for an election. */

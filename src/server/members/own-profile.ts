@@ -10,6 +10,7 @@ import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Config } from "../config.ts";
+import { oneAtATime } from "../one-at-a-time.ts";
 import type { LocalIdentity } from "./local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
@@ -40,18 +41,15 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
     if (member?.epoch !== self.epoch || !isInPlace) return false;
     return !isJoint(configuration) && !isDone(configuration, change);
   };
-  let isAsking = false;
-  const look = async (): Promise<void> => {
-    if (isAsking || !isDue()) return;
-    isAsking = true;
+  const look = oneAtATime(async () => {
+    if (!isDue()) return;
     try {
       await service.members.change([change], ownCall(CHANGE_MS));
     } catch (error) {
       // The next look tries again.
       if (!(error instanceof ServiceError)) throw error;
     }
-    isAsking = false;
-  };
-  service.whenCaughtUp(() => void look());
-  return nodeClock.every(LOOK_MS, () => void look());
+  });
+  service.whenCaughtUp(look);
+  return nodeClock.every(LOOK_MS, look);
 }

@@ -1,4 +1,5 @@
 /** The requests of clients, by gRPC and by HTTP. */
+import { nameOfCode } from "../../etcd/errors.ts";
 import type { GrpcServer } from "../../grpc/server.ts";
 import type { RpcMethod } from "../../grpc/rpc.ts";
 import { Code } from "../../grpc/status.ts";
@@ -28,7 +29,7 @@ export function addGrpcMetrics(
     };
     return { labels, stats };
   });
-  const codes = Object.entries(Code).map(([name, code]) => [code, nameOf(name)] as const);
+  const codes = Object.values(Code).map((code) => [code, nameOfCode(code)] as const);
   const none = new Histogram(FIRST_MS);
   metrics.counter("grpc_server_started_total", "The number of gRPC calls started.", () => {
     return kinds.map(({ labels, stats }) => ({ labels, value: stats.started }));
@@ -96,9 +97,4 @@ function durationsOf(kinds: readonly Kind[]) {
   return kinds.flatMap(({ labels, stats: { durations } }) => {
     return durations === null ? [] : [{ labels, histogram: durations }];
   });
-}
-
-/** As gRPC's own libraries spell it: `invalidArgument` is `InvalidArgument`, and `ok` is `OK`. */
-function nameOf(name: string): string {
-  return name === "ok" ? "OK" : `${name.charAt(0).toUpperCase()}${name.slice(1)}`;
 }

@@ -1,39 +1,14 @@
 /** What the settings say about TLS, and which of them do not go together. */
+import type { Values } from "../settings.ts";
 import { opensslCiphers } from "./cipher-suites.ts";
 
-interface Listener {
-  readonly isTls: boolean;
-}
-
-/** The settings about TLS, as in Config. */
-export interface TlsSettings {
-  readonly clientListen: readonly Listener[];
-  readonly peerListen: readonly Listener[];
-  readonly metricsListen: readonly Listener[];
-  readonly certFile: string | null;
-  readonly keyFile: string | null;
-  readonly trustedCaFile: string | null;
-  readonly clientCertAuth: boolean;
-  readonly clientCertAllowedCn: readonly string[];
-  readonly clientCertAllowedHostname: readonly string[];
-  readonly clientCrlFile: string | null;
-  readonly autoTls: boolean;
-  readonly peerCertFile: string | null;
-  readonly peerKeyFile: string | null;
-  readonly peerClientCertFile: string | null;
-  readonly peerClientKeyFile: string | null;
-  readonly peerTrustedCaFile: string | null;
-  readonly peerCertAllowedCn: readonly string[];
-  readonly peerCertAllowedHostname: readonly string[];
-  readonly peerCrlFile: string | null;
-  readonly peerAutoTls: boolean;
-  readonly tlsMinVersion: string;
-  readonly tlsMaxVersion: string;
-  readonly cipherSuites: readonly string[];
-  readonly allowPlain: boolean;
+/** The part of Config that is read here. */
+interface TlsSettings extends Omit<Values, "clientUrl" | "peerUrl"> {
   readonly peerUrl: string;
   readonly isEtcd: boolean;
 }
+
+type Listener = Values["clientListen"][number];
 
 /** Whether the node has a certificate for each port. */
 export function portsWithTls(
