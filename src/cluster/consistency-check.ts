@@ -20,7 +20,7 @@ import { callWithin } from "../request/call.ts";
 import { inSlices, takeTurn } from "../request/slices.ts";
 
 export interface ConsistencyCheckDeps {
-  readonly store: Pick<KvStore, "checkRevision" | "digestAt" | "readPage">;
+  readonly store: Pick<KvStore, "problemAt" | "digestAt" | "readPage">;
   readonly scheduler: Scheduler;
   term(): Term;
   capacity(): Capacity;
@@ -132,11 +132,11 @@ export class ConsistencyCheck {
 
 /** Checks the revision when the first slice runs, as it may be compacted until then. */
 function* slicesOf(
-  store: Pick<KvStore, "checkRevision" | "readPage">,
+  store: Pick<KvStore, "problemAt" | "readPage">,
   start: Key,
   revision: number,
 ): IncrementalRead<Page | null> {
-  if (store.checkRevision(revision) !== "ok") return null;
+  if (store.problemAt(revision) !== null) return null;
   const range = { start, end: null, isReverse: false, since: 0, grouping: null };
   return yield* store.readPage({ range, revision, limits: PAGE_LIMITS });
 }

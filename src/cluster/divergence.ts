@@ -5,7 +5,7 @@
  */
 import { bytesOf } from "../lib/bytes.ts";
 import { checkpointFor } from "../kv/state-hash.ts";
-import type { Key } from "../kv/key.ts";
+import { FIRST_KEY, type Key } from "../kv/key.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import { membersOf } from "../raft/membership.ts";
@@ -53,8 +53,6 @@ const ROUNDS_PER_PAGE = 4;
 const NO_REVISION = Number.MAX_SAFE_INTEGER;
 /** A member may have to read a page of large values for its answer. */
 const ANSWER_TIMEOUT_MS = 1_000;
-
-const FIRST = "" as Key;
 
 /** The state of the comparison in one term of this leader. */
 interface Comparison {
@@ -114,7 +112,7 @@ export class DivergenceCheck {
       return null;
     }
     if (before?.term === term) return before;
-    const pages = { start: FIRST, firstPageAt: commands, comparedAt: null };
+    const pages = { start: FIRST_KEY, firstPageAt: commands, comparedAt: null };
     this.#comparison = { term, round: 0, commands, revision, ...pages, majority: null };
     return null;
   }
@@ -154,9 +152,9 @@ export class DivergenceCheck {
     // The next page begins where this leader's own page ends. If its state is corrupt, that may be
     // the wrong key, but then it soon leads no more.
     if (own.page !== null) {
-      if (comparison.start === FIRST) comparison.firstPageAt = question.commandCount;
+      if (comparison.start === FIRST_KEY) comparison.firstPageAt = question.commandCount;
       if (own.next === null) comparison.comparedAt = comparison.firstPageAt;
-      comparison.start = own.next ?? FIRST;
+      comparison.start = own.next ?? FIRST_KEY;
     }
     const isStalemate =
       (chain === null && isContradicted(answers, "chain")) ||

@@ -83,7 +83,7 @@ export function removeRange(
     for (const live of found) removeKey(keys, live, { revision });
     return found.length;
   }
-  const { count } = keyspace.sumsOf(key, end);
+  const { count } = keyspace.sumsOf(range);
   if (count === 0) return 0;
   const deleted = keyspace.deleteRange(
     { start: key, end, lease: null },
@@ -105,7 +105,7 @@ export function endLease(
   if (span !== null && span.count > keyspace.deletedSinglyMax) {
     const range = { start: span.first, end: keyAfter(span.last) };
     // Usually all keys of the span have this lease, and none has to be looked at.
-    const isAlone = keyspace.sumsOf(range.start, range.end).count === span.count;
+    const isAlone = keyspace.sumsOf({ key: range.start, end: range.end }).count === span.count;
     const deleted = keyspace.deleteRange({ ...range, lease: isAlone ? null : id }, about);
     leases.detachLater(deleted.leased());
     leases.remove(id);

@@ -161,8 +161,6 @@ function applyChange(
     );
     return;
   }
-  const { key: start, end } = each.range;
-  const areMany =
-    end !== undefined && keyspace.sumsOf(start, end).count > keyspace.deletedSinglyMax;
+  const areMany = keyspace.sumsOf(each.range).count > keyspace.deletedSinglyMax;
   removeRange(keys, each.range, { revision, areMany });
 }

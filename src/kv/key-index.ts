@@ -73,9 +73,9 @@ export class KeyIndex {
     return this.lastLive;
   }
 
-  /** The live keys from `start` on, in order; valid until the next change. */
-  liveFrom(start: Key): IterableIterator<LiveVersion> {
-    return this.live.from(start);
+  /** The live keys from `start` on and before `end`, in order; valid until the next change. */
+  liveFrom(start: Key, end: Key | null = null): IterableIterator<LiveVersion> {
+    return this.live.from(start, end);
   }
 
   /** The version that the next one of this key follows. */

@@ -13,6 +13,7 @@ import {
   type LeaseId,
   type LiveVersion,
   type Origin,
+  sizeOf,
   type Stored,
   storedKey,
   tombstoneOf,
@@ -27,6 +28,8 @@ export interface PutOptions {
   /** Left out: it follows from what the key was. */
   readonly origin?: Origin | undefined;
 }
+
+export type RevisionProblem = "REVISION_COMPACTED" | "REVISION_IN_FUTURE";
 
 /** So many take some milliseconds. It bounds how many ranges reads of the past look into, too. */
 const DELETED_SINGLY_MAX = 4_096;
@@ -93,11 +96,6 @@ export class Keyspace {
     return this.history.bytesTotal;
   }
 
-  /** How many changes are in memory, compacted ones included that are not yet purged. */
-  get historyLength(): number {
-    return this.history.length;
-  }
-
   get(key: Key): LiveVersion | null {
     return this.index.liveOf(key);
   }
@@ -107,13 +105,18 @@ export class Keyspace {
     return this.index.liveFrom(start);
   }
 
+  /** Why the state at this revision cannot be read; null: it can. */
+  problemAt(revision: number): RevisionProblem | null {
+    if (revision > this.revision) return "REVISION_IN_FUTURE";
+    return revision < this.compactRevision ? "REVISION_COMPACTED" : null;
+  }
+
   /**
    * Does the work of `slices` with all kept that reading at `revision` needs, from the first slice
    * to the last or until the work is given up by `return` or `throw`.
    */
   *pinned<Result>(revision: number, slices: IncrementalRead<Result>): IncrementalRead<Result> {
-    const isKnown = revision >= this.compactRevision && revision <= this.revision;
-    assert(isKnown, "reading a revision that is not there");
+    assert(this.problemAt(revision) === null, "reading a revision that is not there");
     const pin = { revision };
     this.pins.add(pin);
     try {
@@ -125,16 +128,9 @@ export class Keyspace {
 
   /** The keys of a range as they are now, in order. */
   liveIn({ key, end }: KeyRange): LiveVersion[] {
-    const found: LiveVersion[] = [];
-    if (end === undefined) {
-      const live = this.get(key);
-      return live === null ? [] : [live];
-    }
-    for (const live of this.index.liveFrom(key)) {
-      if (end !== null && live.key >= end) break;
-      found.push(live);
-    }
-    return found;
+    if (end !== undefined) return [...this.index.liveFrom(key, end)];
+    const live = this.get(key);
+    return live === null ? [] : [live];
   }
 
   /** Writes at `revision`: the present one, to add to its transaction, or the next. */
@@ -160,9 +156,11 @@ export class Keyspace {
     this.change(tombstoneOf(live, options));
   }
 
-  /** What the keys from `start` on and before `end` are together; null: to the last. */
-  sumsOf(start: Key, end: Key | null): Readonly<Sums> {
-    return this.index.liveSumsOf(start, end);
+  /** The number of present keys in a range, and about their memory. Does not look at each. */
+  sumsOf({ key, end }: KeyRange): Readonly<Pick<Sums, "count" | "bytes">> {
+    if (end !== undefined) return this.index.liveSumsOf(key, end);
+    const live = this.get(key);
+    return live === null ? { count: 0, bytes: 0 } : { count: 1, bytes: sizeOf(live) };
   }
 
   /**

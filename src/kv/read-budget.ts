@@ -187,13 +187,12 @@ export class ReadBudget {
   }
 
   private countIn(range: KeyRange): number {
-    const { start, end } = spanOf(range);
-    return this.keyspace.sumsOf(start, end).count;
+    return this.keyspace.sumsOf(range).count;
   }
 
   /** A transaction that reads any other revision is refused for that reason. */
   private isReadable(revision: number): boolean {
-    return revision >= this.keyspace.compactRevision && revision <= this.keyspace.revision;
+    return this.keyspace.problemAt(revision) === null;
   }
 }
 

@@ -14,7 +14,7 @@ import type { Change } from "./deleted-range.ts";
 import { Digest } from "./digest.ts";
 import { keptResult } from "./kept-result.ts";
 import type { Key } from "./key.ts";
-import { Keyspace } from "./keyspace.ts";
+import { Keyspace, type RevisionProblem } from "./keyspace.ts";
 import { Leases } from "./leases.ts";
 import {
   countRange,
@@ -47,14 +47,11 @@ import { type KeyRange, type Query, spanOf } from "./query.ts";
 import { type Retention, Timeline } from "./retention.ts";
 import { FIXED } from "./rules.ts";
 import { TxnReader } from "./txn-reader.ts";
-import { type KeyValue, keyValueOf, sizeOf } from "./version.ts";
+import { type KeyValue, keyValueOf } from "./version.ts";
 
 export type { KvRefusal, KvResult } from "./result.ts";
 
 export type StoreChange = "applied" | "restored" | "users";
-
-/** Whether the state at a revision can be read. */
-export type RevisionCheck = "ok" | "compacted" | "future";
 
 /** Keys that are taken off their leases at once: so many take about a millisecond. */
 const SETTLED_AT_ONCE = 64;
@@ -217,9 +214,9 @@ export class KvStore {
     return this.time;
   }
 
-  checkRevision(revision: number): RevisionCheck {
-    if (revision > this.revision) return "future";
-    return revision < this.compactRevision ? "compacted" : "ok";
+  /** As in Keyspace. */
+  problemAt(revision: number): RevisionProblem | null {
+    return this.keyspace.problemAt(revision);
   }
 
   get(key: Key): KeyValue | null {
@@ -227,17 +224,17 @@ export class KvStore {
     return live === null ? null : keyValueOf(live);
   }
 
-  /** The key as it was at a revision that `checkRevision` accepts. */
+  /** The key as it was at a revision that `problemAt` accepts. */
   getAt(key: Key, revision: number): KeyValue | null {
-    assert(this.checkRevision(revision) === "ok", "reading a revision that is not there");
+    assert(this.problemAt(revision) === null, "reading a revision that is not there");
     const live = this.keyspace.index.at(key, revision);
     return live === null ? null : keyValueOf(live);
   }
 
   /** The first key from `start` on; null: there is none. */
   firstFrom(start: Key): Key | null {
-    const next = this.keyspace.liveFrom(start)[Symbol.iterator]().next();
-    return next.done === true ? null : next.value.key;
+    const [first] = this.keyspace.liveFrom(start);
+    return first?.key ?? null;
   }
 
   /**
@@ -255,14 +252,9 @@ export class KvStore {
     return select(this.keyspace.liveIn(query), query);
   }
 
-  /** The number of present keys in a range, and about their memory. Does not look at each. */
+  /** As in Keyspace. */
   sumsOf(range: KeyRange): { readonly count: number; readonly bytes: number } {
-    if (range.end === undefined) {
-      const live = this.keyspace.get(range.key);
-      return live === null ? { count: 0, bytes: 0 } : { count: 1, bytes: sizeOf(live) };
-    }
-    const { start, end } = spanOf(range);
-    return this.keyspace.sumsOf(start, end);
+    return this.keyspace.sumsOf(range);
   }
 
   /** To read only. */
@@ -289,7 +281,7 @@ export class KvStore {
   }
 
   /**
-   * Answers a query at a revision that `checkRevision` accepts, a slice at a time; null: the answer
+   * Answers a query at a revision that `problemAt` accepts, a slice at a time; null: the answer
    * has more than `bytesMax` bytes of keys and values.
    */
   answer(query: Query, revision: number, bytesMax: number): IncrementalRead<Selection | null> {
@@ -297,7 +289,7 @@ export class KvStore {
     return keyspace.pinned(revision, readQuery(keyspace.index, { query, revision, bytesMax }));
   }
 
-  /** Reads a part of a range, a slice at a time, at a revision that `checkRevision` accepts. */
+  /** Reads a part of a range, a slice at a time, at a revision that `problemAt` accepts. */
   readPage(query: RangeQuery & { readonly limits: PageLimits }): IncrementalRead<Page> {
     return this.keyspace.pinned(query.revision, readPage(this.keyspace.index, query));
   }

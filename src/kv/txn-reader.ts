@@ -11,7 +11,7 @@ import { type KeyRange, type Query, spanOf } from "./query.ts";
 import { type IncrementalRead, readQuery, scan, SliceBudget, stepsFor } from "./range.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
 import { FIXED } from "./rules.ts";
-import { revisionProblem, type TxnProblem } from "./txn.ts";
+import type { TxnProblem } from "./txn.ts";
 import type { KeyValue } from "./version.ts";
 
 /** The steps that it takes to find a range. */
@@ -71,7 +71,7 @@ export class TxnReader {
     const { revision = this.revision } = query;
     const slices = readQuery(keyspace.index, { query, revision, bytesMax: this.bytesLeft });
     if (revision > this.revision) return "REVISION_IN_FUTURE";
-    const problem = revision === this.revision ? null : revisionProblem(keyspace, revision);
+    const problem = revision === this.revision ? null : keyspace.problemAt(revision);
     if (problem !== null) return problem;
     const found = yield* revision === this.revision ? slices : keyspace.pinned(revision, slices);
     if (found === null) return "TXN_TOO_LARGE";
@@ -87,8 +87,7 @@ export class TxnReader {
 
   /** A range that takes less than a slice does not yield by itself, and there may be thousands. */
   private isSliceDone(range: KeyRange): boolean {
-    const { start, end } = spanOf(range);
-    const count = range.end === undefined ? 1 : this.keyspace.sumsOf(start, end).count;
+    const count = range.end === undefined ? 1 : this.keyspace.sumsOf(range).count;
     return this.budget.spend(SEEK_STEPS + count);
   }
 }

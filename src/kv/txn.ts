@@ -8,7 +8,7 @@ import { bytesOf, byteString } from "../lib/bytes.ts";
 import { answer, itemOf, type RangeResult } from "./answer.ts";
 import { type Keys, problemOfPut, putKey, removeRange } from "./changes.ts";
 import { holds } from "./compare.ts";
-import type { Keyspace } from "./keyspace.ts";
+import type { RevisionProblem } from "./keyspace.ts";
 import type { Operation, Txn } from "./operation.ts";
 import type { Query } from "./query.ts";
 import { complete, readQuery } from "./range.ts";
@@ -23,8 +23,7 @@ export type TxnProblem =
   | "KEY_NOT_FOUND"
   | "LEASE_NOT_FOUND"
   | "NOT_A_NUMBER"
-  | "REVISION_COMPACTED"
-  | "REVISION_IN_FUTURE";
+  | RevisionProblem;
 
 /** A transaction whose compares are judged. */
 interface Plan {
@@ -66,7 +65,7 @@ function deletesIn({ keyspace }: Keys, leaves: readonly Leaf[]): number {
   let count = 0;
   for (const leaf of leaves) {
     if (leaf.type !== "delete" || leaf.end === undefined) continue;
-    count += keyspace.sumsOf(leaf.key, leaf.end).count;
+    count += keyspace.sumsOf(leaf).count;
   }
   return count;
 }
@@ -108,17 +107,12 @@ function problemOf(keys: Keys, step: Step): TxnProblem | null {
     case "txn":
       return problemIn(keys, step.plan);
     case "get":
-      return step.revision === undefined ? null : revisionProblem(keys.keyspace, step.revision);
+      return step.revision === undefined ? null : keys.keyspace.problemAt(step.revision);
     case "delete":
       return null;
     default:
       return unreachable(step);
   }
-}
-
-export function revisionProblem(keyspace: Keyspace, revision: number): TxnProblem | null {
-  if (revision > keyspace.revision) return "REVISION_IN_FUTURE";
-  return revision < keyspace.compactRevision ? "REVISION_COMPACTED" : null;
 }
 
 function carryOut(keys: Keys, { succeeded, steps }: Plan, manner: Manner): TxnResult {

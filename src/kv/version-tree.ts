@@ -5,6 +5,7 @@
  */
 import { must } from "../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
+import type { Span } from "./query.ts";
 import { countBefore, emptyNode, type Node, placeOf, Sums } from "./tree-node.ts";
 import type { LeaseId, Version } from "./version.ts";
 
@@ -13,14 +14,8 @@ const ENTRIES_MAX = 32;
 /** A node with fewer joins a neighbour that has room. */
 const ENTRIES_FEW = 8;
 
-interface Range {
-  readonly start: Key;
-  /** The key before which to stop; null: none. */
-  readonly end: Key | null;
-}
-
 /** Which keys to take out. */
-export interface Cut extends Range {
+export interface Cut extends Span {
   /** Only keys of this lease, for which all with a lease are looked at; null: all. */
   readonly lease: LeaseId | null;
 }
@@ -40,10 +35,6 @@ export class VersionTree<V extends Version> {
 
   constructor(root = emptyNode<V>({})) {
     this.root = root;
-  }
-
-  get isEmpty(): boolean {
-    return this.root.count === 0;
   }
 
   /** What all of it is together. */
@@ -355,7 +346,7 @@ function withoutIdle<V extends Version>(root: Node<V>): Node<V> {
   return node;
 }
 
-function addUp<V extends Version>(node: Node<V>, about: Range & { readonly sums: Sums }): void {
+function addUp<V extends Version>(node: Node<V>, about: Span & { readonly sums: Sums }): void {
   const { start, end, sums } = about;
   if (node.isLeaf) {
     const to = countBefore(node, end);

@@ -4,18 +4,11 @@ import { ServiceError } from "./errors.ts";
 
 /** Throws a ServiceError if the state at `revision` cannot be read. */
 export function mustHave(store: KvStore, revision: number): void {
-  switch (store.checkRevision(revision)) {
-    case "ok":
-      return;
-    case "compacted":
-      throw new ServiceError(
-        "REVISION_COMPACTED",
-        `revision ${revision} is compacted: the oldest is ${store.compactRevision}`,
-        { details: detailsOf(store) },
-      );
-    case "future":
-      throw inFuture(store, revision);
-  }
+  const problem = store.problemAt(revision);
+  if (problem === null) return;
+  if (problem === "REVISION_IN_FUTURE") throw inFuture(store, revision);
+  const text = `revision ${revision} is compacted: the oldest is ${store.compactRevision}`;
+  throw new ServiceError(problem, text, { details: detailsOf(store) });
 }
 
 /**

@@ -175,8 +175,8 @@ for (const [maker, make] of Object.entries(MAKERS)) {
         }
         const red = (kept.get(keyFor("color"))?.modRevision ?? 0) - 1;
         expect(kept.revision).toBe(red + 2);
-        expect(kept.checkRevision(red)).not.toBe("compacted");
-        expect(bumped.checkRevision(red)).toBe("compacted");
+        expect(kept.problemAt(red)).not.toBe("REVISION_COMPACTED");
+        expect(bumped.problemAt(red)).toBe("REVISION_COMPACTED");
         expect(bumped.revision).toBeGreaterThan(1e12);
         expect(bumped.revision).toBeLessThan(1e14);
       });

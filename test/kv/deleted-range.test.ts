@@ -67,15 +67,15 @@ test("for a restored node, keys that went together are no range if another is be
 
 test("many keys go as one change, which a restored node has, too, and nobody else can tell", () => {
   const [many, single] = [filled(new KvStore()), filled(new KvStore(Number.POSITIVE_INFINITY))];
-  const length = many["keyspace"].historyLength;
+  const length = many["keyspace"]["history"].length;
   for (const store of [many, single]) apply(store, put("n", "v"), deleteOf("m/"), put("m/1", "v"));
   const { revision } = many;
-  expect(many["keyspace"].historyLength).toBe(length + 3);
-  expect(single["keyspace"].historyLength).toBe(length + KEYS + 2);
+  expect(many["keyspace"]["history"].length).toBe(length + 3);
+  expect(single["keyspace"]["history"].length).toBe(length + KEYS + 2);
   const chunks = chunksOf(many);
   expect(sums(chunks)).toEqual(sums(chunksOf(single)));
   const again = restored(chunks);
-  expect(again["keyspace"].historyLength).toBe(length + 3);
+  expect(again["keyspace"]["history"].length).toBe(length + 3);
   for (const store of [many, again]) {
     expect([store.digest, store.historyBytes]).toEqual([single.digest, single.historyBytes]);
     expect(allAt(store, revision)).toEqual(allAt(single, revision));
@@ -87,7 +87,7 @@ test("many keys go as one change, which a restored node has, too, and nobody els
     expect(store.purge(1e9)).toBeLessThan(length + 3);
     const { index } = store["keyspace"];
     expect([...index.allAt(0)][0]?.key).toBe("m/1");
-    expect(store["keyspace"].historyLength).toBe(1);
+    expect(store["keyspace"]["history"].length).toBe(1);
   }
 });
 
@@ -114,9 +114,9 @@ test("a lease with many keys between others ends as one change, and the others s
     }
   }
   const [many, single] = stores;
-  const length = many["keyspace"].historyLength;
+  const length = many["keyspace"]["history"].length;
   for (const store of stores) apply(store, { type: "revoke", id: 7 });
-  expect(many["keyspace"].historyLength).toBe(length + 1);
+  expect(many["keyspace"]["history"].length).toBe(length + 1);
   expect([many.liveKeys, many.digest]).toEqual([KEYS / 2, single.digest]);
   expect(sums(chunksOf(many))).toEqual(sums(chunksOf(single)));
 });

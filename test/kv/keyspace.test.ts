@@ -131,7 +131,7 @@ describe("purging", () => {
     expect(keyspace.purge(100)).toBe(0);
     keyspace.compact(6);
     expect([keyspace.purge(3), keyspace.purge(3), keyspace.purge(3)]).toEqual([3, 1, 0]);
-    expect(keyspace.historyLength).toBe(2);
+    expect(keyspace["history"].length).toBe(2);
   });
 
   test("waits for the views that need the past", () => {

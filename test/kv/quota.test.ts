@@ -111,7 +111,7 @@ test("history gives way, so that one large key can be overwritten without end", 
     expect(apply(store, put("hot", "v".repeat(MIB)))).toMatchObject({ ok: true });
     expect(store.usedBytes + store.historyBytes).toBeLessThan(6 * MIB);
   }
-  expect(store.checkRevision(store.revision - 1)).toBe("ok");
+  expect(store.problemAt(store.revision - 1)).toBeNull();
 });
 
 describe("history that is kept", () => {
@@ -180,7 +180,7 @@ test("history has some room where there is none for keys", () => {
   const store = fullStore();
   const { revision } = store;
   apply(store, remove("k1"));
-  expect(store.checkRevision(revision)).toBe("ok");
+  expect(store.problemAt(revision)).toBeNull();
 });
 
 test("a restored state forgets alike, whatever was purged before", () => {

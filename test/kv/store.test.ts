@@ -147,11 +147,11 @@ describe("compaction", () => {
     const store = written();
     const before = [4, 5, 6].map((revision) => allAt(store, revision));
     apply(store, compact(4));
-    expect([3, 4, 6, 7].map((at) => store.checkRevision(at))).toEqual([
-      "compacted",
-      "ok",
-      "ok",
-      "future",
+    expect([3, 4, 6, 7].map((at) => store.problemAt(at))).toEqual([
+      "REVISION_COMPACTED",
+      null,
+      null,
+      "REVISION_IN_FUTURE",
     ]);
     expect([4, 5, 6].map((revision) => allAt(store, revision))).toEqual(before);
     expect(() => store.getAt(key("a"), 3)).toThrow(AssertionError);

@@ -32,8 +32,8 @@ test("what is compacted is freed soon on every node, though nobody writes any mo
   await service.write({ type: "put", ...last, returnPrevious: false }, within(TIMEOUT_MS));
   await service.write({ type: "compact", revision: revision + 1 }, within(TIMEOUT_MS));
   await service.whenPurged(within(TIMEOUT_MS));
-  expect((await lab.leader()).store["keyspace"].historyLength).toBe(1);
+  expect((await lab.leader()).store["keyspace"]["history"].length).toBe(1);
   for (const { store } of lab.nodes) {
-    await eventually(() => expect(store["keyspace"].historyLength).toBe(1));
+    await eventually(() => expect(store["keyspace"]["history"].length).toBe(1));
   }
 });

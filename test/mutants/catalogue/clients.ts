@@ -9,7 +9,6 @@ const keyspace = "src/kv/keyspace.ts";
 const kvSnapshot = "src/kv/snapshot.ts";
 const node = "src/node/node.ts";
 const snapshotReader = "src/kv/snapshot-reader.ts";
-const store = "src/kv/store.ts";
 const waiters = "src/node/waiters.ts";
 const writes = "src/service/writes.ts";
 
@@ -201,9 +200,9 @@ export const clients: readonly Mutation[] = [
     breaks: "A revision that was forgotten is read as if it were all there.",
     edits: [
       {
-        file: store,
-        from: 'return revision < this.compactRevision ? "compacted" : "ok";',
-        to: 'return "ok";',
+        file: keyspace,
+        from: 'return revision < this.compactRevision ? "REVISION_COMPACTED" : null;',
+        to: "return null;",
       },
     ],
     tests: ["test/kv"],

@@ -56,8 +56,8 @@ export const divergence: readonly Mutation[] = [
     edits: [
       {
         file: check,
-        from: "comparison.start = own.next ?? FIRST;",
-        to: "comparison.start = FIRST;",
+        from: "comparison.start = own.next ?? FIRST_KEY;",
+        to: "comparison.start = FIRST_KEY;",
       },
     ],
     tests: service,

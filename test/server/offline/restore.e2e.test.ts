@@ -104,7 +104,7 @@ test("whoever leads first, its revisions go on far above all that were ever seen
     expect(store.revision).toBeGreaterThan(1e12);
     // Lua prints numbers with 14 digits.
     expect(store.revision).toBeLessThan(1e14);
-    expect(store.checkRevision(old)).toBe("compacted");
+    expect(store.problemAt(old)).toBe("REVISION_COMPACTED");
   }
   expect(terms).toEqual([meta.term + 1, meta.term + 2, meta.term + 3]);
 });
