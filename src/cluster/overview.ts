@@ -64,12 +64,7 @@ const ROUND_MS = 900;
 const PATIENCE_MS = 500;
 const EVENTS_MAX = 50;
 
-interface Answer {
-  readonly name: NodeId;
-  readonly isReachable: boolean;
-  readonly roundTripMs: number | null;
-  readonly report: NodeReport | null;
-}
+type Answer = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" | "report">;
 
 export class Overviews {
   readonly #deps: OverviewDeps;

@@ -4,7 +4,7 @@ import type { KvResult, KvStore } from "../kv/store.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import type { Index, NodeId } from "../raft/types.ts";
 import type { Call, Consistency, ReadCall } from "../request/call.ts";
-import { NotLeaderError, ServiceError } from "../request/errors.ts";
+import { asServiceError, NotLeaderError, ServiceError } from "../request/errors.ts";
 import type { LeaderCalls, ReadIndex } from "./leader-calls.ts";
 import { LeaderRequest } from "./leader-request.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
@@ -125,13 +125,9 @@ export class Freshness {
 
   /** As `caughtUp`, but resolves to false instead of rejecting. */
   async tryCatchUp(timeoutMs: number): Promise<boolean> {
-    try {
-      await this.caughtUp((this.#deps.clock.now() + timeoutMs) as Millis);
-      return true;
-    } catch (error) {
-      if (error instanceof ServiceError) return false;
-      throw error;
-    }
+    const deadline = (this.#deps.clock.now() + timeoutMs) as Millis;
+    const proof = await this.caughtUp(deadline).catch(asServiceError);
+    return !(proof instanceof ServiceError);
   }
 
   /**
@@ -159,12 +155,8 @@ export class Freshness {
 
   /** A client knows only revisions that are committed, and a linearizable read waits for those. */
   async #catchUpTo(revision: number, deadline: Millis): Promise<void> {
-    try {
-      await this.caughtUp(deadline);
-    } catch (error) {
-      if (!(error instanceof ServiceError)) throw error;
-      throw notReached(this.#deps.store, revision, error.message);
-    }
+    const proof = await this.caughtUp(deadline).catch(asServiceError);
+    if (proof instanceof ServiceError) throw notReached(this.#deps.store, revision, proof.message);
   }
 
   /** Waits for the write that creates a revision. */

@@ -32,12 +32,13 @@ export interface ReportedService {
     readonly count: number;
     readonly eventsSent: { perSecond(now: Millis): number };
   };
-  readonly backups: { readonly last: LastBackup | null };
+  readonly backups: { readonly last: MadeBackup | null };
   raftStatus(): RaftStatus;
   storeStatus(): StoreTotals;
 }
 
-interface LastBackup {
+/** A backup that the nodes have made by themselves. */
+export interface MadeBackup {
   /** When it was begun, in milliseconds since 1970. */
   readonly at: number;
   readonly bytes: number;
@@ -114,7 +115,7 @@ export class SelfReport {
 }
 
 /** All nodes tell it, with the same id. */
-function backupEvent({ at, bytes }: LastBackup): NodeEvent {
+function backupEvent({ at, bytes }: MadeBackup): NodeEvent {
   const text = `a backup of ${(bytes / 1e6).toFixed(1)} MB was created`;
   return { id: `backup-${at}`, time: new Date(at).toISOString(), text };
 }

@@ -123,6 +123,12 @@ export class ServiceError extends Error {
   }
 }
 
+/** For `catch`, where a request may fail. Any other error is a bug, and is thrown again. */
+export function asServiceError(error: unknown): ServiceError {
+  if (error instanceof ServiceError) return error;
+  throw error;
+}
+
 /** The client did not allow forwarding, so it must send its request to the leader. */
 export class NotLeaderError extends ServiceError {
   /** The leader's URL for clients; null: unknown. */

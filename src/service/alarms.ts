@@ -14,7 +14,7 @@ import type { Clock, Millis } from "../lib/clock.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Call } from "../request/call.ts";
-import { ServiceError } from "../request/errors.ts";
+import { asServiceError } from "../request/errors.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import type { Propagation } from "./auth/propagation.ts";
 
@@ -36,7 +36,7 @@ const RAISE_MS = 1_000;
 export class Alarms {
   readonly #deps: AlarmsDeps;
   /** Null: this node is not raising an alarm for a refused write. */
-  #raising: Promise<void> | null = null;
+  #raising: Promise<unknown> | null = null;
 
   constructor(deps: AlarmsDeps) {
     this.#deps = deps;
@@ -77,15 +77,12 @@ export class Alarms {
     const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - WARNING_SHARE)));
     const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);
     const alarm = { kind: "refused", member: leaders.self, neededBytes } as const;
-    const raise = async () => {
-      const until = Math.min(deadline, clock.now() + RAISE_MS) as Millis;
-      try {
-        await write(encodeCommand({ type: "alarm", isOn: true, ...alarm }), until);
-      } catch (error) {
-        // The next refused write tries again.
-        if (!(error instanceof ServiceError)) throw error;
-      }
-    };
-    await (this.#raising ??= raise().finally(() => (this.#raising = null)));
+    const command = encodeCommand({ type: "alarm", isOn: true, ...alarm });
+    const until = Math.min(deadline, clock.now() + RAISE_MS) as Millis;
+    // If it fails, the next refused write tries again.
+    this.#raising ??= write(command, until)
+      .catch(asServiceError)
+      .finally(() => (this.#raising = null));
+    await this.#raising;
   }
 }

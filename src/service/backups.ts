@@ -10,6 +10,7 @@ import type { Call, ReadCall } from "../request/call.ts";
 import type { Clock } from "../lib/clock.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { Freshness, HowRead } from "../cluster/read-barrier.ts";
+import type { MadeBackup } from "../cluster/self-report.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { cancelled } from "../request/scope.ts";
 import { nextSlice } from "../request/slices.ts";
@@ -31,11 +32,7 @@ export interface Backup extends HowRead {
 /** Makes the pieces of another format. An empty one is a pause. */
 type Encode = (state: FrozenStore) => Iterator<Uint8Array>;
 
-/** A backup that the nodes have made by themselves. */
-export interface LastBackup {
-  /** When it was begun, in milliseconds since 1970. */
-  readonly at: number;
-  readonly bytes: number;
+export interface LastBackup extends MadeBackup {
   /** The folder or bucket. */
   readonly to: string;
 }

@@ -1,5 +1,5 @@
 /** The service of one node for all its front ends. */
-import type { Clock, Millis } from "../lib/clock.ts";
+import type { Clock } from "../lib/clock.ts";
 import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import { hasAlarm } from "../kv/alarms.ts";
 import type { PlainCommand, Quota } from "../kv/command.ts";
@@ -23,7 +23,6 @@ import { Backups, type BackupDeps } from "./backups.ts";
 import type { Call } from "../request/call.ts";
 import type { Addresses } from "../cluster/cluster-view.ts";
 import { startCompaction, whenPurged } from "./compaction.ts";
-import { ServiceError } from "../request/errors.ts";
 import { ConsistencyCheck } from "../cluster/consistency-check.ts";
 import { Freshness, type FreshnessDeps } from "../cluster/read-barrier.ts";
 import { forwardCalls, readIndexCalls } from "../cluster/leader-calls.ts";
@@ -37,6 +36,7 @@ import { Members, type MembersDeps } from "../cluster/members.ts";
 import { QuotaKeeper } from "../cluster/quota-keeper.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
+import type { StoreTotals } from "../cluster/self-report.ts";
 import { shortage } from "../cluster/space.ts";
 import { RequestLimit } from "./request-limit.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
@@ -84,18 +84,10 @@ export interface ScrubStatus {
   readonly damages: number;
 }
 
-export interface StoreStatus {
-  readonly revision: number;
+export interface StoreStatus extends StoreTotals {
   readonly compactRevision: number;
   /** As in Keyspace. */
   readonly compactedBefore: number;
-  readonly keys: number;
-  readonly keyBytes: number;
-  readonly historyBytes: number;
-  readonly leases: number;
-  /** The bytes that count against the quota. */
-  readonly usedBytes: number;
-  readonly quota: Quota;
   /** The number of commands that made this state. */
   readonly commands: number;
   /** A digest of all these commands and their results. */
@@ -416,18 +408,13 @@ export class KvService {
 
   /** Waits until this node has applied every write that was acknowledged before its start. */
   async #catchUpAfterStart(): Promise<void> {
-    const { clock, limits, leaders } = this.#deps;
+    const { limits, leaders } = this.#deps;
     // A try ends only so that the loop can notice a stop. It has time for two calls, as the call of
     // the last try may still be in progress when it begins.
     const tryMs = 3 * limits.callTimeoutMs;
     while (!this.#isStopped && !this.#isCaughtUp && !leaders.isRemoved) {
-      try {
-        await this.#freshness.caughtUp((clock.now() + tryMs) as Millis);
-        this.#isCaughtUp = true;
-        for (const run of this.#untilCaughtUp.splice(0)) run();
-      } catch (error) {
-        if (!(error instanceof ServiceError)) throw error;
-      }
+      this.#isCaughtUp = await this.tryCatchUp(tryMs);
     }
+    if (this.#isCaughtUp) for (const run of this.#untilCaughtUp.splice(0)) run();
   }
 }

@@ -1,4 +1,5 @@
 /** Finds out who sends a request: by a token, a password, or a certificate. */
+import type { AuthChange } from "../../kv/auth/change.ts";
 import { lacksBcrypt } from "../../kv/auth/password-hash.ts";
 import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
 import type { KvStore } from "../../kv/store.ts";
@@ -6,7 +7,7 @@ import type { Clock } from "../../lib/clock.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { callWithin } from "../../request/call.ts";
 import { TIMEOUT_DEFAULT_MS } from "../../request/limits.ts";
-import { ServiceError } from "../../request/errors.ts";
+import { asServiceError, ServiceError } from "../../request/errors.ts";
 import type { Freshness } from "../../cluster/read-barrier.ts";
 import { byteName } from "./names.ts";
 import { hashForEtcd, hashToken } from "./node-secrets.ts";
@@ -123,18 +124,13 @@ export class Authenticator {
 
   /** A password that an earlier release has stored gets the hash that snapshots for etcd need. */
   async #addBcrypt(author: Author, password: string, passwordHash: string): Promise<void> {
-    const { store, writer, clock } = this.#deps;
     const { user } = author;
-    if (store.format < 3 || this.#rehashing.has(user)) return;
+    if (this.#deps.store.format < 3 || this.#rehashing.has(user)) return;
     this.#rehashing.add(user);
     try {
       const bcrypt = await hashForEtcd(password);
-      const { deadline, client } = callWithin(REHASH_TIMEOUT_MS, clock);
       const change = { type: "addBcrypt", user, passwordHash, bcrypt } as const;
-      await writer.propose({ type: "auth", change }, { author, client }, deadline);
-    } catch (error) {
-      // The next sign-in tries again.
-      if (!(error instanceof ServiceError)) throw error;
+      await this.#tryChange(change, author, REHASH_TIMEOUT_MS);
     } finally {
       this.#rehashing.delete(user);
     }
@@ -165,18 +161,20 @@ export class Authenticator {
   /** A token that was got for a password lasts for as long as it is used. */
   async #renew(hash: string, author: Author): Promise<void> {
     if (this.#renewing.has(hash)) return;
-    const { writer, clock } = this.#deps;
-    const { deadline, client } = callWithin(TIMEOUT_DEFAULT_MS, clock);
     this.#renewing.add(hash);
     try {
-      const change = { type: "renewToken", hash } as const;
-      await writer.propose({ type: "auth", change }, { author, client }, deadline);
-    } catch (error) {
-      // The next request tries again.
-      if (!(error instanceof ServiceError)) throw error;
+      await this.#tryChange({ type: "renewToken", hash }, author, TIMEOUT_DEFAULT_MS);
     } finally {
       this.#renewing.delete(hash);
     }
+  }
+
+  /** If it fails, the next request of this user tries again. */
+  async #tryChange(change: AuthChange, author: Author, timeoutMs: number): Promise<void> {
+    const { writer, clock } = this.#deps;
+    const { deadline, client } = callWithin(timeoutMs, clock);
+    const command = { type: "auth", change } as const;
+    await writer.propose(command, { author, client }, deadline).catch(asServiceError);
   }
 
   #recall(proof: Proof): Author | undefined {
