@@ -3,7 +3,7 @@
  * has added its peer URL, and it proves that it listens there by confirming its incarnation when
  * this node calls that URL. Before that it learns nothing, and nothing is recorded.
  */
-import { FORMAT_WITH_PROFILES } from "../kv/format.ts";
+import { FORMAT_3 } from "../kv/format.ts";
 import type { KvStore } from "../kv/store.ts";
 import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
 import { memberOf } from "../raft/membership.ts";
@@ -66,7 +66,7 @@ export class Joins {
     }
     const before = members.current().configuration;
     if (isAnnounced(before, member)) {
-      if (store.format < FORMAT_WITH_PROFILES) return later("not all members are upgraded yet");
+      if (store.format < FORMAT_3) return later("not all members are upgraded yet");
       const isTaken = from !== member.id && memberOf(before, from) !== undefined;
       const id = isTaken ? distinctNodeId(from, member.profile?.memberId ?? "") : from;
       const claim = { type: "claim", id, peerUrl: member.peerUrl, incarnation, profile } as const;

@@ -1,5 +1,5 @@
 /** Shows and changes the members of the cluster, on any node. */
-import { FORMAT_WITH_PROFILES } from "../kv/format.ts";
+import { FORMAT_3 } from "../kv/format.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
 import { isDone, withoutOutgoing, type MemberChange } from "../raft/change.ts";
@@ -137,7 +137,7 @@ export class Members {
   }
 
   async #change(wanted: MemberChanges, { deadline }: MemberCall): Promise<boolean> {
-    const hasProfiles = this.#deps.store.format >= FORMAT_WITH_PROFILES;
+    const hasProfiles = this.#deps.store.format >= FORMAT_3;
     const changes = hasProfiles ? wanted : wanted.map(({ profile: _profile, ...rest }) => rest);
     const wasDone = this.#areDone(changes);
     let outcome: ChangeOutcome = "lost";

@@ -4,7 +4,7 @@
  * that all nodes refuse the same writes.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../kv/command.ts";
-import { type ClusterIds, FORMAT, FORMAT_WITH_IDS } from "../kv/format.ts";
+import { type ClusterIds, FORMAT, FORMAT_3 } from "../kv/format.ts";
 import { mayHaveFirstRelease, NO_QUOTA } from "../kv/quota.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -104,7 +104,7 @@ export class QuotaKeeper {
     const { store, isQuotaSet } = this.#deps;
     const { quota, usedBytes, format } = store;
     const mayInherit = quota.isInherited ?? quota.bytes === NO_QUOTA.bytes;
-    if (!mayInherit || isQuotaSet || format < 3) return capacity;
+    if (!mayInherit || isQuotaSet || format < FORMAT_3) return capacity;
     const needed = Math.ceil(usedBytes * FIRST_QUOTA_FACTOR);
     const bytes = quota.isInherited ? quota.bytes : needed;
     const fits = needed <= capacity.bytes || bytes < capacity.bytes;
@@ -116,7 +116,7 @@ export class QuotaKeeper {
     if (store.format >= FORMAT) return;
     const formats = membersOf(node.currentMembers().configuration).map(formatOf);
     const format = Math.min(FORMAT, ...formats);
-    const hasIds = clusterIds !== undefined && format >= FORMAT_WITH_IDS;
+    const hasIds = clusterIds !== undefined && format >= FORMAT_3;
     if (format > store.format)
       this.#submit({ type: "format", format, ...(hasIds && { clusterIds }) });
   }

@@ -7,7 +7,7 @@
  * alarm  = kind (u8), member (sized), neededBytes (varint), raisedAt (varint)
  * ```
  */
-import { type ByteReader, type ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
+import { byteCodecs, checked, merged } from "../lib/codec.ts";
 import type { Alarm, AlarmChange, Quota } from "./command-types.ts";
 import { FIXED } from "./rules.ts";
 
@@ -23,9 +23,6 @@ export interface RaisedAlarm extends Alarm {
   /** In cluster time. */
   readonly raisedAt: number;
 }
-
-/** The first format of commands with alarms. */
-export const FORMAT_WITH_ALARMS = 3;
 
 export function hasAlarm(alarms: readonly Alarm[], kind: Alarm["kind"]): boolean {
   return alarms.some((each) => each.kind === kind);
@@ -65,44 +62,21 @@ export function activeAlarms(
   });
 }
 
-export function encodeAlarmChange(out: ByteWriter, change: AlarmChange): void {
-  out.u8(change.isOn ? 1 : 0);
-  encodeAlarm(out, change);
-}
-
-export function decodeAlarmChange(source: ByteReader): AlarmChange {
-  const flag = source.u8();
-  if (flag > 1) throw new NewerError(`a change of alarms with flags ${flag}`);
-  return { isOn: flag === 1, ...decodeAlarm(source) };
-}
-
-export function encodeRaisedAlarm(out: ByteWriter, alarm: RaisedAlarm): void {
-  encodeAlarm(out, alarm);
-  out.varint(alarm.raisedAt);
-}
-
-export function decodeRaisedAlarm(source: ByteReader): RaisedAlarm {
-  return { ...decodeAlarm(source), raisedAt: source.varint() };
-}
+const INVALID_MEMBER = "an alarm has an invalid member";
 
 /** Null: the member of the alarm is valid. */
 export function problemOfAlarm({ kind, member }: Alarm): string | null {
   const isValid = (kind === "refused" ? /^[!-~]{1,256}$/ : /^\d{1,20}$/).test(member);
-  return isValid ? null : "an alarm has an invalid member";
+  return isValid ? null : INVALID_MEMBER;
 }
 
-function encodeAlarm(out: ByteWriter, { kind, member, neededBytes }: Alarm): void {
-  out.u8(KINDS.indexOf(kind));
-  out.sizedString(member);
-  out.varint(neededBytes);
-}
+const { fields, number, oneOf, text } = byteCodecs();
+const isOn = oneOf<boolean>([false, true], "a change of alarms with flags");
+const alarm = checked(
+  fields({ kind: oneOf(KINDS, "an alarm of kind"), member: text, neededBytes: number }),
+  (each) => problemOfAlarm(each) === null,
+  INVALID_MEMBER,
+);
 
-function decodeAlarm(source: ByteReader): Alarm {
-  const code = source.u8();
-  const kind = KINDS[code];
-  if (kind === undefined) throw new NewerError(`an alarm of kind ${code}`);
-  const alarm = { kind, member: source.sizedString(), neededBytes: source.varint() };
-  const problem = problemOfAlarm(alarm);
-  if (problem !== null) throw new MalformedError(problem);
-  return alarm;
-}
+export const alarmChangeCodec = merged(fields({ isOn }), alarm);
+export const raisedAlarmCodec = merged(alarm, fields({ raisedAt: number }));

@@ -32,11 +32,11 @@
  */
 import { AssertionError, unreachable } from "../lib/assert.ts";
 import { BytePool, ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
-import { decodeAlarmChange, encodeAlarmChange, FORMAT_WITH_ALARMS } from "./alarms.ts";
+import { alarmChangeCodec } from "./alarms.ts";
 import { changeCodec } from "./auth/codec.ts";
 import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 import { type Compare, decodeConditions, encodeConditions } from "./compare.ts";
-import { CommandWriter, decodeClusterIds, encodeClusterIds, FORMAT, formatOf } from "./format.ts";
+import { CommandWriter, decodeClusterIds, encodeClusterIds, FORMAT, FORMAT_3, formatOf } from "./format.ts";
 import { importCodec, problemOfImport } from "./import.ts";
 import {
   decodeLease,
@@ -143,7 +143,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "bump":
       return out.varint(command.revision);
     case "txn":
-      if (isLargeTxn(command)) out.isNew(3);
+      if (isLargeTxn(command)) out.isNew(FORMAT_3);
       return encodeTxn(out, command);
     case "grant":
       out.lease(command.id);
@@ -159,7 +159,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
       return;
     case "quota":
       if (command.keepsHistory) out.isNew();
-      if (command.isInherited) out.isNew(3);
+      if (command.isInherited) out.isNew(FORMAT_3);
       return encodeQuota(out, command);
     case "once":
       out.sizedString(command.key);
@@ -170,14 +170,14 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);
     case "auth":
-      out.isNew(command.change.type === "addBcrypt" ? 3 : 2);
+      out.isNew(command.change.type === "addBcrypt" ? FORMAT_3 : 2);
       return changeCodec.encode(out, command.change);
     case "import":
-      out.isNew(3);
+      out.isNew(FORMAT_3);
       return importCodec.encode(out, command);
     case "alarm":
-      out.isNew(FORMAT_WITH_ALARMS);
-      return encodeAlarmChange(out, command);
+      out.isNew(FORMAT_3);
+      return alarmChangeCodec.encode(out, command);
     case "as":
       out.isNew();
       out.sizedString(command.author.user);
@@ -293,7 +293,7 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
     case "import":
       return decodeImport(source);
     case "alarm":
-      return { type, ...decodeAlarmChange(source) };
+      return { type, ...alarmChangeCodec.decode(source) };
     default:
       return unreachable(type);
   }

@@ -13,6 +13,12 @@ import type { LeaseId } from "./version.ts";
  */
 export const FORMAT = 3;
 
+/**
+ * The first format with alarms, imports, large transactions, bcrypt hashes, inherited quotas,
+ * `ClusterIds`, and profiles of members (src/raft/profile.ts).
+ */
+export const FORMAT_3 = 3;
+
 /** Writes a command, and notes the oldest format that has all of its parts. */
 export class CommandWriter extends ByteWriter {
   format = 1;
@@ -33,12 +39,6 @@ export function formatOf(command: Uint8Array): number {
   return command[0] ?? 0;
 }
 
-/** The first format in which a cluster can have `ClusterIds`. */
-export const FORMAT_WITH_IDS = 3;
-
-/** The first format in which a configuration can have profiles of members: src/raft/profile.ts. */
-export const FORMAT_WITH_PROFILES = 3;
-
 /** The first command of a new cluster sets these: src/server/members/cluster-id.ts. */
 export interface ClusterIds {
   /** The id that nodes use among themselves. */
@@ -56,6 +56,6 @@ export function encodeClusterIds(out: ByteWriter, ids: ClusterIds | null): void 
 
 /** `format`: that of commands, which comes before the ids. */
 export function decodeClusterIds(source: ByteReader, format: number): ClusterIds | null {
-  if (format < FORMAT_WITH_IDS || source.remaining === 0) return null;
+  if (format < FORMAT_3 || source.remaining === 0) return null;
   return { founding: source.sizedString(), drawn: source.sizedString() };
 }

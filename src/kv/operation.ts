@@ -100,7 +100,7 @@ export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
 /** Transactions in transactions. */
 export const DEPTH_MAX = FIXED.largeTxnDepthMax;
 
-export const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
+const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
 export const RETURN_PREVIOUS = 1;
 export const VALUE_STAYS = 4;
 const LEASES = ["none", "keep", "lease", "oldTtl", "ttl", "mustKeep"] as const;
@@ -206,19 +206,9 @@ function decodeOperation(source: ByteReader, depth: number): Operation {
 
 export function decodeLease(source: ByteReader): LeaseChoice {
   const kind = oneOf(LEASES, source.u8());
-  switch (kind) {
-    case "lease":
-      return { kind, id: source.varint64() };
-    case "ttl":
-    case "oldTtl":
-      return { kind, ttlMs: source.varint() };
-    case "none":
-    case "keep":
-    case "mustKeep":
-      return { kind };
-    default:
-      return unreachable(kind);
-  }
+  if (kind === "lease") return { kind, id: source.varint64() };
+  if (kind === "ttl" || kind === "oldTtl") return { kind, ttlMs: source.varint() };
+  return { kind };
 }
 
 export function decodeSigned(source: ByteReader): number {

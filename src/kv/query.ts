@@ -88,7 +88,7 @@ const ORDERED = 8;
 const BOUNDED = 16;
 const OF_THE_PAST = 32;
 const REVERSE = 8;
-const BOUNDS = [
+export const BOUNDS = [
   "minModRevision",
   "maxModRevision",
   "minCreateRevision",

@@ -1,12 +1,12 @@
 /** A state from the chunks of a snapshot, built beside the present one. */
 import { ByteReader, bytesOf, MalformedError, NewerError } from "../lib/bytes.ts";
-import { decodeRaisedAlarm, type RaisedAlarm } from "./alarms.ts";
+import { type RaisedAlarm, raisedAlarmCodec } from "./alarms.ts";
 import { loadRecord, recordCodec } from "./auth/codec.ts";
 import { Users } from "./auth/users.ts";
 import { decodeQuota, type Quota } from "./command.ts";
 import { DeletionRun } from "./deletion-run.ts";
 import { decodeDigest } from "./digest.ts";
-import { type ClusterIds, FORMAT as COMMAND_FORMAT, decodeClusterIds } from "./format.ts";
+import { type ClusterIds, FORMAT as COMMAND_FORMAT, decodeClusterIds, FORMAT_3 } from "./format.ts";
 import { type Key, VALUE_BYTES_MAX } from "./key.ts";
 import { Keyspace } from "./keyspace.ts";
 import { LeasedKeys, Leases } from "./leases.ts";
@@ -122,7 +122,7 @@ export class SnapshotReader {
       case RESPONSES:
         return this.readResponse(source);
       case ALARMS:
-        return void this.alarms.push(decodeRaisedAlarm(source));
+        return void this.alarms.push(raisedAlarmCodec.decode(source));
       default:
         loadRecord(this.users, recordCodec.decode(source));
         this.userRecords += 1;
@@ -209,7 +209,7 @@ export class SnapshotReader {
   }
 
   private get mayHaveImports(): boolean {
-    return this.commandFormat >= 3;
+    return this.commandFormat >= FORMAT_3;
   }
 
   private skip(revisions: number): void {

@@ -36,7 +36,7 @@
  * ```
  */
 import { ByteWriter } from "../lib/bytes.ts";
-import { encodeRaisedAlarm, type RaisedAlarm } from "./alarms.ts";
+import { type RaisedAlarm, raisedAlarmCodec } from "./alarms.ts";
 import { recordCodec, type UsersRecord } from "./auth/codec.ts";
 import type { HashState } from "./state-hash.ts";
 import { encodeQuota, type Quota } from "./command.ts";
@@ -160,11 +160,8 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   const responses = yield* encodeRecords(RESPONSES, fields.responses.values(), encodeResponse);
 
   const counts = [bases, changes, leases, responses];
-  if (isRaised)
-    counts.push(
-      yield* encodeRecords(USERS, fields.users, (out, each) => recordCodec.encode(out, each)),
-    );
-  yield* encodeRecords(ALARMS, fields.alarms, encodeRaisedAlarm);
+  if (isRaised) counts.push(yield* encodeRecords(USERS, fields.users, recordCodec.encode));
+  yield* encodeRecords(ALARMS, fields.alarms, raisedAlarmCodec.encode);
 
   const end = new ByteWriter();
   end.u8(END);

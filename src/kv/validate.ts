@@ -19,7 +19,7 @@ import {
   txnsIn,
   type ValueChoice,
 } from "./operation.ts";
-import type { KeyRange } from "./query.ts";
+import { BOUNDS, type KeyRange } from "./query.ts";
 import { FIXED } from "./rules.ts";
 import { isLargeTxn, validateTxn } from "./txn-shape.ts";
 
@@ -135,13 +135,7 @@ function ofOperation(operation: Operation, valueBytesMax: number): Problem {
       return ofKey(operation);
     case "get": {
       const { limit, revision = 0, bounds } = operation;
-      const revisions = [
-        revision,
-        bounds?.minModRevision ?? 0,
-        bounds?.maxModRevision ?? 0,
-        bounds?.minCreateRevision ?? 0,
-        bounds?.maxCreateRevision ?? 0,
-      ];
+      const revisions = [revision, ...BOUNDS.map((name) => bounds?.[name] ?? 0)];
       const ofRevision = (each: number) => ofNumber(each, "a revision");
       return ofKey(operation) ?? ofNumber(limit, "a limit") ?? first(revisions, ofRevision);
     }

@@ -42,8 +42,8 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     };
   }
 
-  /** One of these values, as its position. New ones go to the end. */
-  const oneOf = <const Item>(items: readonly Item[]): Of<Item> => ({
+  /** One of these values, as its position. New ones go to the end. `what` names an unknown one. */
+  const oneOf = <const Item>(items: readonly Item[], what = "a part of kind"): Of<Item> => ({
     encode(out, item) {
       const at = items.indexOf(item);
       assert(at >= 0, "a value that the format does not have");
@@ -51,7 +51,7 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     },
     decode(source) {
       const at = tag.decode(source);
-      if (at >= items.length) throw new NewerError(`a part of kind ${at}`);
+      if (at >= items.length) throw new NewerError(`${what} ${at}`);
       return items[at] as Item;
     },
   });

@@ -1,13 +1,9 @@
 /** Lists, raises and disarms the alarms of the cluster. See kv/alarms.ts. */
 import type { Freshness } from "../cluster/read-barrier.ts";
 import { WARNING_SHARE } from "../cluster/space.ts";
-import {
-  activeAlarms,
-  type AlarmChange,
-  FORMAT_WITH_ALARMS,
-  type RaisedAlarm,
-} from "../kv/alarms.ts";
+import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../kv/alarms.ts";
 import { encodeCommand } from "../kv/command.ts";
+import { FORMAT_3 } from "../kv/format.ts";
 import { FIXED } from "../kv/rules.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
@@ -72,7 +68,7 @@ export class Alarms {
       const isRecent = node.clusterTime() - raisedAt < FIXED.alarmLingerMs / 2;
       return kind === "noSpace" || (kind === "refused" && (isRecent || !quota.keepsHistory));
     });
-    if (isKnown || format < FORMAT_WITH_ALARMS) return;
+    if (isKnown || format < FORMAT_3) return;
     // One huge write must not keep the alarm on when there is plenty of space again.
     const wanted = Math.min(bytes, Math.floor(quota.bytes * (1 - WARNING_SHARE)));
     const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);

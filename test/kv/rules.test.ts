@@ -96,10 +96,9 @@ const FORMAT_3 = {
 /** Numbers in src/kv that are not in rules.ts, and why they are no rules. */
 const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
-    "alarms.ts: FORMAT_WITH_ALARMS",
     "command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
-    "format.ts: FORMAT FORMAT_WITH_IDS FORMAT_WITH_PROFILES",
+    "format.ts: FORMAT FORMAT_3",
     "operation.ts: RETURN_PREVIOUS VALUE_STAYS",
     "query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
   ],

@@ -1,5 +1,5 @@
 /** Publishes the name and the URLs of this node in the configuration of the cluster. */
-import { FORMAT_WITH_PROFILES } from "../../kv/format.ts";
+import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { isDone } from "../../raft/change.ts";
@@ -34,7 +34,7 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
   const isDue = () => {
     const { configuration } = service.members.current();
     // A node that is alone has nobody to tell.
-    if (store.format < FORMAT_WITH_PROFILES || configuration.members.length === 1) return false;
+    if (store.format < FORMAT_3 || configuration.members.length === 1) return false;
     const member = memberOf(configuration, self.id);
     // A node that has moved records its peer URL first, so a new client URL shows that it is done.
     const isInPlace = config.isEtcd || member?.peerUrl === config.peerUrl;

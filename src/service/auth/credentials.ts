@@ -2,6 +2,7 @@
 import type { AuthChange } from "../../kv/auth/change.ts";
 import { lacksBcrypt } from "../../kv/auth/password-hash.ts";
 import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
+import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { RaftNode } from "../../node/node.ts";
@@ -125,7 +126,7 @@ export class Authenticator {
   /** A password that an earlier release has stored gets the hash that snapshots for etcd need. */
   async #addBcrypt(author: Author, password: string, passwordHash: string): Promise<void> {
     const { user } = author;
-    if (this.#deps.store.format < 3 || this.#rehashing.has(user)) return;
+    if (this.#deps.store.format < FORMAT_3 || this.#rehashing.has(user)) return;
     this.#rehashing.add(user);
     try {
       const bcrypt = await hashForEtcd(password);
