@@ -10,7 +10,7 @@ import { assert } from "../src/lib/assert.ts";
 import { Waiters } from "../src/node/waiters.ts";
 import { asIndex, asTerm } from "../src/raft/types.ts";
 import { LockQueues } from "../src/service/locks/queues.ts";
-import { apply, ask, key, run } from "../test/kv/fixtures.ts";
+import { apply, ask, key, run, pageQuery } from "../test/kv/fixtures.ts";
 import { Client, World } from "../test/watch/world.ts";
 
 export interface ScalingCase {
@@ -66,9 +66,8 @@ function getOf(range: KeyRange): Operation {
 }
 
 function firstPage(store: KvStore, since = 0): number {
-  const range = { start: ALL.key, end: ALL.end, isReverse: false, since, grouping: null };
-  const limits = { entries: 1, bytes: 1e6, isKeysOnly: false };
-  return run(store.readPage({ range, revision: store.revision, limits })).items.length;
+  const query = pageQuery({ ...ALL, since, limit: 1 });
+  return run(store.readPage(query, store.revision, 1e6)).items.length;
 }
 
 /** Makes a case that takes these steps one after another, each `count` times. */

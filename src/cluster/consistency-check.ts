@@ -37,7 +37,8 @@ interface Answered {
 }
 
 /** A page takes a few milliseconds of the event loop, and one is read in a second. */
-const PAGE_LIMITS = { entries: 1_024, bytes: 256 * 1024, isKeysOnly: false };
+const PAGE_KEYS_MAX = 1_024;
+const PAGE_BYTES_MAX = 256 * 1024;
 /** The leader does not wait longer for an answer. */
 const PAGE_TIMEOUT_MS = 1_000;
 
@@ -137,8 +138,8 @@ function* slicesOf(
   revision: number,
 ): IncrementalRead<Page | null> {
   if (store.problemAt(revision) !== null) return null;
-  const range = { start, end: null, isReverse: false, since: 0, grouping: null };
-  return yield* store.readPage({ range, revision, limits: PAGE_LIMITS });
+  const query = { key: start, end: null, limit: PAGE_KEYS_MAX, keysOnly: false, countOnly: false };
+  return yield* store.readPage(query, revision, PAGE_BYTES_MAX);
 }
 
 /** A missing digest contradicts nothing. */

@@ -53,13 +53,12 @@ export class Selected {
   }
 
   /**
-   * Takes the next key of the range. If the query sorts by key, the keys must come in that order.
-   * Returns false if the query needs no later key.
+   * Takes the next key within the bounds. If the query sorts by key, the keys must come in that
+   * order. Returns false if the query needs no later key.
    */
   take(version: LiveVersion): boolean {
-    const { query, named, sorted } = this;
-    const { limit, bounds } = query;
-    if (bounds !== undefined && !isWithin(version, bounds)) return true;
+    const { named, sorted } = this;
+    const { limit } = this.query;
     const isFull = limit > 0 && (sorted?.size ?? named.length) === limit;
     this.more ||= isFull;
     if (isFull && sorted === null) return false;
@@ -67,21 +66,17 @@ export class Selected {
     if (last !== undefined) {
       if (this.compare(version, last) > 0) return true;
       sorted?.delete(last);
-      this.bytes -= this.sizeOf(last);
+      this.bytes -= sizeOfItem(last, this.query);
     }
     if (sorted === null) named.push(version);
     else sorted.set(version, true);
-    this.bytes += this.sizeOf(version);
+    this.bytes += sizeOfItem(version, this.query);
     return true;
   }
 
   /** Returns the selected keys in the order of the query. */
   versions(): readonly LiveVersion[] {
     return this.sorted?.keysArray() ?? this.named;
-  }
-
-  private sizeOf({ key, stored }: LiveVersion): number {
-    return key.length + (this.query.keysOnly ? 0 : stored.length);
   }
 }
 
@@ -90,7 +85,9 @@ export function select(found: readonly LiveVersion[], query: Query): Selection {
   const selected = new Selected(query);
   const { by, isReverse } = query.order ?? BY_KEY;
   const ordered = by === "key" && isReverse ? found.toReversed() : found;
-  if (!query.countOnly) for (const version of ordered) if (!selected.take(version)) break;
+  for (const version of query.countOnly ? [] : ordered) {
+    if (isWithin(version, query.bounds) && !selected.take(version)) break;
+  }
   const { bytes, more } = selected;
   return { versions: selected.versions(), bytes, count: found.length, more };
 }
@@ -107,7 +104,13 @@ export function itemOf(version: LiveVersion, { keysOnly }: Pick<Query, "keysOnly
   return { key: version.key, value: NO_VALUE, ...metadataOf(version) };
 }
 
-function isWithin({ modRevision, createRevision }: LiveVersion, bounds: Bounds): boolean {
+/** The size of the key and value in `itemOf`. */
+export function sizeOfItem({ key, stored }: LiveVersion, { keysOnly }: Query): number {
+  return key.length + (keysOnly ? 0 : stored.length);
+}
+
+export function isWithin({ modRevision, createRevision }: LiveVersion, bounds?: Bounds): boolean {
+  if (bounds === undefined) return true;
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = bounds;
   return (
     modRevision >= minModRevision &&

@@ -36,7 +36,14 @@ import { alarmChangeCodec } from "./alarms.ts";
 import { changeCodec } from "./auth/codec.ts";
 import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 import { type Compare, decodeConditions, encodeConditions } from "./compare.ts";
-import { CommandWriter, decodeClusterIds, encodeClusterIds, FORMAT, FORMAT_3, formatOf } from "./format.ts";
+import {
+  CommandWriter,
+  decodeClusterIds,
+  encodeClusterIds,
+  FORMAT,
+  FORMAT_3,
+  formatOf,
+} from "./format.ts";
 import { importCodec, problemOfImport } from "./import.ts";
 import {
   decodeLease,

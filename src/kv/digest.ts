@@ -105,7 +105,7 @@ export function digestOfPage({ items, next }: Page): string {
     digest.bytes(bytesOf(key));
     for (const number of [version, createRevision, modRevision]) digest.number(number);
     digest.uint64(lease ?? 0);
-    if (value !== null) digest.bytes(value);
+    digest.bytes(value);
   }
   digest.u32(items.length);
   digest.u32(next === null ? 0 : 1);

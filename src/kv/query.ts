@@ -74,6 +74,21 @@ export interface Query extends KeyRange {
   readonly revision?: number;
 }
 
+/** Groups keys by their prefix up to the delimiter, which is listed instead of the keys. */
+export interface Grouping {
+  /** The delimiter is searched after so many bytes of the key. */
+  readonly prefixBytes: number;
+  /** At least one byte. */
+  readonly delimiter: Key;
+}
+
+/** A query in the order of names: only that can be read in pages, and grouped. */
+export interface PageQuery extends Query {
+  readonly order?: Order & { readonly by: "key" };
+  /** Each common prefix counts as one key for the limit. Left out: every key is listed. */
+  readonly grouping?: Grouping;
+}
+
 /** A query for all of a range, for the caller to narrow. Assignments are faster than spreads. */
 export function queryOver({ key, end }: KeyRange): {
   -readonly [Name in keyof Query]: Query[Name];

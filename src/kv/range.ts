@@ -1,16 +1,9 @@
 /** Reading many keys as they were at one revision, a slice of the work at a time. */
-import { Selected, type Selection } from "./answer.ts";
+import { isWithin, itemOf, Selected, sizeOfItem, type Selection } from "./answer.ts";
 import { FIRST_KEY, type Key, keyAfter, prefixEnd } from "./key.ts";
 import type { KeyIndex, Scan } from "./key-index.ts";
-import { type Query, type Span, spanOf } from "./query.ts";
-import {
-  keyValueOf,
-  isLive,
-  type KeyValue,
-  type LiveVersion,
-  type Metadata,
-  metadataOf,
-} from "./version.ts";
+import { type Grouping, type PageQuery, type Query, type Span, spanOf } from "./query.ts";
+import { isLive, type KeyValue, keyValueOf, type LiveVersion } from "./version.ts";
 
 /**
  * Work of which each `next()` does a slice of about a millisecond, and the last one returns the
@@ -18,22 +11,11 @@ import {
  */
 export type IncrementalRead<Result> = Generator<undefined, Result, undefined>;
 
-/** Groups keys by their prefix up to the delimiter, which is listed instead of the keys. */
-export interface Grouping {
-  /** The delimiter is searched after so many bytes of the key. */
-  readonly prefixBytes: number;
-  /** At least one byte. */
-  readonly delimiter: Key;
-}
-
-export interface ListRange extends Scan {
-  /** Null: every key is listed. */
-  readonly grouping: Grouping | null;
-}
-
-export interface RangeQuery {
-  readonly range: ListRange;
+/** A query, the revision to read it at, and the limit for the size of its keys and values. */
+interface Read<Wanted extends Query> {
+  readonly query: Wanted;
   readonly revision: number;
+  readonly bytesMax: number;
 }
 
 /** Keys to read at a revision, with at most so many bytes of keys and values together. */
@@ -43,23 +25,9 @@ export interface KeysQuery {
   readonly bytesMax: number;
 }
 
-export interface PageLimits {
-  /** Of keys and common prefixes together, at least 1. */
-  readonly entries: number;
-  /** The size of all keys and values. The first entry may be larger. */
-  readonly bytes: number;
-  readonly isKeysOnly: boolean;
-}
-
-/** A key as it is listed. */
-export interface Item extends Metadata {
-  readonly key: Key;
-  /** Null: only keys were asked for. */
-  readonly value: Uint8Array | null;
-}
-
 export interface Page {
-  readonly items: readonly Item[];
+  /** The values are empty if the query is `keysOnly`. */
+  readonly items: readonly KeyValue[];
   readonly prefixes: readonly Key[];
   /** Where the rest begins or, in reverse, before which key it ends; null: this was the end. */
   readonly next: Key | null;
@@ -97,27 +65,28 @@ export function complete<Result>(slices: IncrementalRead<Result>): Result {
   }
 }
 
+/** Reads the first entries of a query that fit into `bytesMax`, but at least one. */
 export function* readPage(
   index: KeyIndex,
-  { range, revision, limits }: RangeQuery & { readonly limits: PageLimits },
+  { query, revision, bytesMax }: Read<PageQuery>,
 ): IncrementalRead<Page> {
-  const items: Item[] = [];
+  const items: KeyValue[] = [];
   const prefixes: Key[] = [];
   let bytes = 0;
-  const next = yield* scan(index, { ...range, revision }, (version, prefix) => {
-    const size = prefix?.length ?? sizeIn(version, limits);
+  const next = yield* scan(index, { query, revision }, (version, prefix) => {
+    const size = prefix?.length ?? sizeOfItem(version, query);
     const count = items.length + prefixes.length;
-    if (count === limits.entries || (count > 0 && bytes + size > limits.bytes)) return null;
+    if (count > 0 && (count === query.limit || bytes + size > bytesMax)) return null;
     bytes += size;
     if (prefix !== null) prefixes.push(prefix);
-    else items.push(limits.isKeysOnly ? keyOnly(version) : keyValueOf(version));
+    else items.push(itemOf(version, query));
     return stepsFor(size);
   });
   return { items, prefixes, next };
 }
 
 /** A page of this size is about a millisecond of work for `tell`. */
-const PAGE = { entries: 256, bytes: 256 * 1024, isKeysOnly: false };
+const PAGE = { limit: 256, bytesMax: 256 * 1024 };
 
 /** Calls `tell` with every key as it was at `revision`, in bytewise order. */
 export function* readAll(
@@ -125,11 +94,12 @@ export function* readAll(
   revision: number,
   tell: (page: Page) => void,
 ): IncrementalRead<void> {
-  for (let start: Key | null = FIRST_KEY; start !== null; ) {
-    const range = { start, end: null, isReverse: false, since: 0, grouping: null };
-    const page: Page = yield* readPage(index, { range, revision, limits: PAGE });
+  const { limit, bytesMax } = PAGE;
+  for (let key: Key | null = FIRST_KEY; key !== null; ) {
+    const query = { key, end: null, limit, keysOnly: false, countOnly: false };
+    const page: Page = yield* readPage(index, { query, revision, bytesMax });
     tell(page);
-    start = page.next;
+    key = page.next;
     yield;
   }
 }
@@ -170,14 +140,16 @@ export function unchangedUntil(index: KeyIndex, span: Span, revision: number): n
   return firsts.length === 0 ? null : Math.min(...firsts) - 1;
 }
 
-/** Counts the keys and common prefixes of a range. */
+/** Counts the keys and common prefixes on all pages of a query. */
 export function* countRange(
   index: KeyIndex,
-  { range, revision }: RangeQuery,
+  query: PageQuery,
+  revision: number,
 ): IncrementalRead<number> {
-  if (range.grouping === null && range.since === 0) return yield* countKeys(index, range, revision);
+  const isPlain = query.grouping === undefined && query.bounds === undefined;
+  if (isPlain) return yield* countKeys(index, spanOf(query), revision);
   let count = 0;
-  yield* scan(index, { ...range, revision }, () => {
+  yield* scan(index, { query, revision }, () => {
     count++;
     return 0;
   });
@@ -209,18 +181,13 @@ export function* readKeys(
 /** Answers a query at a revision. Null: the result has more than `bytesMax` of keys and values. */
 export function* readQuery(
   index: KeyIndex,
-  { query, revision, bytesMax }: { query: Query; revision: number; bytesMax: number },
+  { query, revision, bytesMax }: Read<Query>,
 ): IncrementalRead<Selection | null> {
-  const span = spanOf(query);
-  const count = yield* countKeys(index, span, revision);
+  const count = yield* countKeys(index, spanOf(query), revision);
   if (query.countOnly) return { versions: [], bytes: 0, count, more: false };
   const selected = new Selected(query);
-  const isReverse = query.order?.by === "key" && query.order.isReverse;
-  const { minModRevision = 0, minCreateRevision = 0 } = query.bounds ?? {};
-  const since = Math.max(1, minModRevision, minCreateRevision) - 1;
-  const range = { ...span, isReverse, since, grouping: null, revision };
   const comparesValues = query.order?.by === "value";
-  yield* scan(index, range, (version) => {
+  yield* scan(index, { query, revision }, (version) => {
     if (!selected.take(version) || selected.bytes > bytesMax) return null;
     return comparesValues ? stepsFor(version.stored.length) : 0;
   });
@@ -235,20 +202,30 @@ export function* readQuery(
  */
 type Visit = (version: LiveVersion, prefix: Key | null) => number | null;
 
-/** Visits the entries of a range. Returns where the next page begins; null: this was the last. */
+/** Which keys of the index a query has to visit, and in which direction. */
+export function scanOf(query: Query): Scan {
+  const { start, end } = spanOf(query);
+  const isReverse = query.order?.by === "key" && query.order.isReverse;
+  const { minModRevision = 0, minCreateRevision = 0 } = query.bounds ?? {};
+  return { start, end, isReverse, since: Math.max(1, minModRevision, minCreateRevision) - 1 };
+}
+
+/** Visits the entries of a query. Returns where the next page begins; null: this was the last. */
 export function* scan(
   index: KeyIndex,
-  range: ListRange & { readonly revision: number },
+  { query, revision }: { query: Query & Pick<PageQuery, "grouping">; revision: number },
   visit: Visit,
 ): IncrementalRead<Key | null> {
-  const { revision, isReverse, since, grouping } = range;
+  const { bounds, grouping = null } = query;
+  const range = scanOf(query);
+  const { isReverse, since } = range;
   const budget = new SliceBudget();
   let { start, end } = range;
   let versions = index.scan(range, revision);
   for (let next = versions.next(); next.done !== true; next = versions.next()) {
     const { key, modRevision } = next.value;
     const version = index.asOf(next.value, revision);
-    const isListed = version !== null && version.modRevision > since;
+    const isListed = version !== null && isWithin(version, bounds);
     const prefix = isListed && grouping !== null ? commonPrefix(key, grouping) : null;
     let steps = isListed ? visit(version, prefix) : 0;
     if (steps === null) return isReverse ? end : start;
@@ -272,12 +249,4 @@ export function* scan(
 function commonPrefix(key: Key, { prefixBytes, delimiter }: Grouping): Key | null {
   const at = key.indexOf(delimiter, prefixBytes);
   return at === -1 ? null : (key.slice(0, at + delimiter.length) as Key);
-}
-
-function sizeIn({ key, stored }: LiveVersion, { isKeysOnly }: PageLimits): number {
-  return key.length + (isKeysOnly ? 0 : stored.length);
-}
-
-function keyOnly(version: LiveVersion): Item {
-  return { key: version.key, value: null, ...metadataOf(version) };
 }

@@ -6,6 +6,7 @@
  * Range deletes without `returnPrevious` have no limit, as a client cannot delete a prefix in
  * parts. Each key is deleted only once, so they cost no more than the writes before them.
  */
+import { sizeOfItem } from "./answer.ts";
 import type { Compare } from "./compare.ts";
 import type { Key } from "./key.ts";
 import type { Keyspace } from "./keyspace.ts";
@@ -114,10 +115,10 @@ export class ReadBudget {
   }
 
   /** It is not known yet which `limit` keys are returned (0: all), so the largest are counted. */
-  private takeReturned({ keysOnly, order }: Get, found: readonly LiveVersion[], limit: number) {
+  private takeReturned(get: Get, found: readonly LiveVersion[], limit: number) {
     // Any two of the values may be compared up to their end.
-    if (order?.by === "value") for (const { stored } of found) this.bytes -= stored.length;
-    const sizes = found.map(({ key, stored }) => key.length + (keysOnly ? 0 : stored.length));
+    if (get.order?.by === "value") for (const { stored } of found) this.bytes -= stored.length;
+    const sizes = found.map((version) => sizeOfItem(version, get));
     const isCut = limit > 0 && limit < sizes.length;
     for (const size of isCut ? sizes.toSorted((a, b) => b - a).slice(0, limit) : sizes) {
       this.bytes -= FIXED.readKeyBytes + size;

@@ -119,7 +119,10 @@ const metadata: Bytes<Metadata> = {
 };
 /** A copy: results outlive what they were read from. */
 const value: Bytes<Uint8Array> = { ...bytes, decode: (source) => source.sized().slice() };
-const keyValue = merged(merged(fields({ key: text as Bytes<Key> }), metadata), fields({ value }));
+export const keyValue = merged(
+  merged(fields({ key: text as Bytes<Key> }), metadata),
+  fields({ value }),
+);
 const current = maybe(metadata);
 const previous = maybe(keyValue);
 const txn = recursive<TxnResult, ByteWriter, ByteReader>(DEPTH_MAX, (nested) => {

@@ -20,8 +20,6 @@ import {
   countRange,
   type KeysQuery,
   type Page,
-  type PageLimits,
-  type RangeQuery,
   readKeys,
   readPage,
   readAll,
@@ -43,7 +41,7 @@ import { type KvResult, resultBytes } from "./result.ts";
 import { encodeSnapshot, type FrozenStore } from "./snapshot.ts";
 import { SnapshotReader } from "./snapshot-reader.ts";
 import type { Txn } from "./operation.ts";
-import { type KeyRange, type Query, spanOf } from "./query.ts";
+import { type KeyRange, type PageQuery, type Query, spanOf } from "./query.ts";
 import { type Retention, Timeline } from "./retention.ts";
 import { FIXED } from "./rules.ts";
 import { TxnReader } from "./txn-reader.ts";
@@ -289,14 +287,15 @@ export class KvStore {
     return keyspace.pinned(revision, readQuery(keyspace.index, { query, revision, bytesMax }));
   }
 
-  /** Reads a part of a range, a slice at a time, at a revision that `problemAt` accepts. */
-  readPage(query: RangeQuery & { readonly limits: PageLimits }): IncrementalRead<Page> {
-    return this.keyspace.pinned(query.revision, readPage(this.keyspace.index, query));
+  /** Reads a page of a query, a slice at a time, at a revision that `problemAt` accepts. */
+  readPage(query: PageQuery, revision: number, bytesMax: number): IncrementalRead<Page> {
+    const { keyspace } = this;
+    return keyspace.pinned(revision, readPage(keyspace.index, { query, revision, bytesMax }));
   }
 
-  /** Counts the keys and common prefixes of a range. Otherwise as `readPage`. */
-  countRange(query: RangeQuery): IncrementalRead<number> {
-    return this.keyspace.pinned(query.revision, countRange(this.keyspace.index, query));
+  /** Counts the keys and common prefixes on all pages. Otherwise as `readPage`. */
+  countRange(query: PageQuery, revision: number): IncrementalRead<number> {
+    return this.keyspace.pinned(revision, countRange(this.keyspace.index, query, revision));
   }
 
   /** Reads keys, as `readKeys` says; otherwise as `readPage`. */

@@ -7,7 +7,7 @@ import { itemOf, type RangeResult } from "./answer.ts";
 import { type Compare, holds } from "./compare.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Txn } from "./operation.ts";
-import { type KeyRange, type Query, spanOf } from "./query.ts";
+import { type KeyRange, type Query, queryOver } from "./query.ts";
 import { type IncrementalRead, readQuery, scan, SliceBudget, stepsFor } from "./range.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
 import { FIXED } from "./rules.ts";
@@ -48,12 +48,11 @@ export class TxnReader {
 
   private *holds(compare: Compare): IncrementalRead<boolean> {
     if (this.isSliceDone(compare)) yield;
-    const { revision } = this;
-    const range = { ...spanOf(compare), isReverse: false, since: 0, grouping: null, revision };
+    const read = { query: queryOver(compare), revision: this.revision };
     const lengthMax = compare.target === "value" ? compare.value.length : 0;
     let isTrue = holds(compare, null);
     let steps = 0;
-    yield* scan(this.keyspace.index, range, (version) => {
+    yield* scan(this.keyspace.index, read, (version) => {
       isTrue = holds(compare, version);
       const taken = stepsFor(Math.min(lengthMax, version.stored.length));
       steps += taken;

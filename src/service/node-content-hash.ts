@@ -1,7 +1,8 @@
 /** One hash of all keys at a revision, to compare nodes. */
 import { createHash } from "node:crypto";
 import { ByteWriter } from "../lib/bytes.ts";
-import type { Item, Page } from "../kv/range.ts";
+import type { Page } from "../kv/range.ts";
+import { keyValue } from "../kv/result.ts";
 
 /** The first byte that is hashed. It changes with the encoding of the keys. */
 const FORMAT = 1;
@@ -20,7 +21,7 @@ export class ContentHash {
 
   add({ items }: Page): void {
     const out = new ByteWriter(64 * 1024);
-    for (const item of items) encode(out, item);
+    for (const item of items) keyValue.encode(out, item);
     this.#hash.update(out.finish());
   }
 
@@ -28,13 +29,4 @@ export class ContentHash {
   finish(): string {
     return this.#hash.digest("hex");
   }
-}
-
-function encode(out: ByteWriter, item: Item): void {
-  out.sizedString(item.key);
-  out.varint(item.version);
-  out.varint(item.createRevision);
-  out.varint(item.modRevision);
-  out.varint64(item.lease ?? 0);
-  out.sized(item.value ?? new Uint8Array());
 }

@@ -6,14 +6,8 @@ import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import type { Need } from "../kv/auth/users.ts";
 import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
 import type { Txn } from "../kv/operation.ts";
-import type { Query } from "../kv/query.ts";
-import {
-  type IncrementalRead,
-  type Item,
-  type ListRange,
-  type Page,
-  type PageLimits,
-} from "../kv/range.ts";
+import type { PageQuery, Query } from "../kv/query.ts";
+import type { IncrementalRead, Page } from "../kv/range.ts";
 import { type Done, resultBytes } from "../kv/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { KeyValue, LeaseId, Metadata } from "../kv/version.ts";
@@ -29,12 +23,6 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import { listBytes, WINDOW_BYTES, workBytes } from "../request/limits.ts";
 import { checkEstimate, inSlices, resultBytesMax, takeTurn } from "../request/slices.ts";
 import { rangeBytes, returnedBytes, TXN_BYTES_MAX } from "./estimates.ts";
-
-export interface RangeAt {
-  readonly range: ListRange;
-  /** Null: the present one. */
-  readonly revision: number | null;
-}
 
 export interface KeysAt {
   readonly keys: readonly Key[];
@@ -67,7 +55,7 @@ export interface Expiry {
 export type WithExpiry<Found> = Found & { readonly expiry?: Expiry };
 
 export interface PageWithExpiry extends Page {
-  readonly items: readonly WithExpiry<Item>[];
+  readonly items: readonly WithExpiry<KeyValue>[];
 }
 
 /** A lease, and some of the keys that are attached to it. */
@@ -118,20 +106,14 @@ export class Reads {
     return { found: found && this.withExpiry(found), storeRevision: store.revision, ...how };
   }
 
-  async list(
-    wanted: RangeAt & { readonly limits: PageLimits },
-    call: ReadCall,
-  ): Promise<Listing<PageWithExpiry>> {
+  /** Reads the first page of a query: at most `bytesMax` bytes, unless one entry is larger. */
+  async list(query: PageQuery, bytesMax: number, call: ReadCall): Promise<Listing<PageWithExpiry>> {
     const { store } = this.#deps;
-    const { range, limits, revision } = wanted;
-    const need = toReadAll(range);
-    const memory = () => {
-      const read = { key: range.start, end: range.end, limit: limits.entries, revision };
-      return workBytes(Math.min(rangeBytes(store, read), limits.bytes));
-    };
+    const { revision = null } = query;
+    const memory = () => workBytes(Math.min(rangeBytes(store, query), bytesMax));
     const { found: page, ...listing } = await this.#read(
-      { call, revision, needs: [need], memory },
-      (at) => store.readPage({ ...wanted, revision: at }),
+      { call, revision, needs: [needFor(query, "read")], memory },
+      (at) => store.readPage(query, at, bytesMax),
     );
     checkEstimate(
       call,
@@ -141,11 +123,11 @@ export class Reads {
     return { ...listing, found: { ...page, items } };
   }
 
-  /** Counts the keys of a range; if it is grouped, its entries. */
-  count(wanted: RangeAt, call: ReadCall): Promise<Listing<number>> {
-    return this.#read(
-      { call, revision: wanted.revision, needs: [toReadAll(wanted.range)] },
-      (revision) => this.#deps.store.countRange({ ...wanted, revision }),
+  /** Counts the entries on all pages of a query. */
+  count(query: PageQuery, call: ReadCall): Promise<Listing<number>> {
+    const { revision = null } = query;
+    return this.#read({ call, revision, needs: [needFor(query, "read")] }, (at) =>
+      this.#deps.store.countRange(query, at),
     );
   }
 
@@ -311,12 +293,8 @@ interface AnyRead {
   readonly memory?: () => number;
 }
 
-function toReadAll({ start, end }: ListRange): Need {
-  return { key: start, end, right: "read" };
-}
-
-function bytesOf(items: readonly (Item | null)[]): number {
-  return items.reduce((sum, item) => sum + (item?.key.length ?? 0) + (item?.value?.length ?? 0), 0);
+function bytesOf(items: readonly (KeyValue | null)[]): number {
+  return items.reduce((sum, item) => sum + (item?.key.length ?? 0) + (item?.value.length ?? 0), 0);
 }
 
 function tooLarge(bytesMax: number): ServiceError {

@@ -84,8 +84,7 @@ export function historyIn(store: KvStore) {
   const keysAt = (at: number) => {
     const lines: string[] = [];
     const read = store.readAll(at, ({ items }) => {
-      for (const each of items)
-        lines.push(lineOf({ ...each, value: byteString(each.value ?? new Uint8Array()) }));
+      for (const each of items) lines.push(lineOf({ ...each, value: byteString(each.value) }));
     });
     while (!read.next().done);
     return lines;

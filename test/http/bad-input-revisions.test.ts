@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { cursorFor } from "../../src/http/routes/cursor.ts";
 import type { Key } from "../../src/kv/key.ts";
-import type { ListRange } from "../../src/kv/range.ts";
+import { queryOver } from "../../src/kv/query.ts";
 import { encodeCommand } from "../../src/kv/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { Question } from "./site.ts";
@@ -46,13 +46,7 @@ async function firstCursor(): Promise<string> {
   return must(page.cursor, "another page");
 }
 
-const everything: ListRange = {
-  start: "" as Key,
-  end: null,
-  isReverse: false,
-  since: 0,
-  grouping: null,
-};
+const everything = queryOver({ key: "" as Key, end: null });
 const forged = (revision: number, range = everything) =>
   cursorFor(range, { revision, position: "a" as Key });
 const batch = { method: "POST", body: { keys: ["k"] } } as const;
@@ -159,7 +153,7 @@ describe("cursors (section 2)", () => {
   });
 
   test("INVALID_PARAM: one that is made up, and leads outside of its list", async () => {
-    const range = { ...everything, start: "b" as Key, end: "c" as Key };
+    const range = { ...everything, key: "b" as Key, end: "c" as Key };
     for (const each of ["a", "cc"]) {
       const made = cursorFor(range, { revision: NEWEST, position: each as Key });
       const path = `/v1/kv?prefix=b&cursor=${made}`;

@@ -1,5 +1,6 @@
 /** `GET /v1/kv`: lists of keys (section 2), and HEAD. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { queryOver } from "../../src/kv/query.ts";
 import { cursorFor } from "../../src/http/routes/cursor.ts";
 import { LIST_BYTES_MAX } from "../../src/http/limits.ts";
 import { encodeCommand } from "../../src/kv/command.ts";
@@ -385,7 +386,7 @@ describe("a revision that is forgotten", () => {
 describe("a range that takes long", () => {
   test("is given up at the deadline, and holds nothing after that", async () => {
     const { service, store } = node;
-    const range = { start: "" as Key, end: null, isReverse: false, since: 0, grouping: null };
+    const range = queryOver({ key: "" as Key, end: null });
     for (let i = 0; i < 20_000; i++) {
       const put = { type: "put", key: keyFor(`x/${i}`), value: bytes("v") } as const;
       node.node.submit(
@@ -395,7 +396,7 @@ describe("a range that takes long", () => {
     }
     await listed(`min_revision=${store.revision}&limit=1`);
     const counts = Array.from({ length: 500 }, () =>
-      service.reads.count({ range, revision: null }, { ...stale(), ...within(5) }).then(
+      service.reads.count(range, { ...stale(), ...within(5) }).then(
         () => "counted",
         (error: { readonly code: string }) => error.code,
       ),
@@ -407,7 +408,7 @@ describe("a range that takes long", () => {
 
 test("a cursor fits into a URL, whatever the key", () => {
   const position = "k".repeat(4_097) as Key;
-  const range = { start: "" as Key, end: null, isReverse: false, since: 0, grouping: null };
+  const range = queryOver({ key: "" as Key, end: null });
   expect(cursorFor(range, { revision: Number.MAX_SAFE_INTEGER, position }).length).toBeLessThan(
     6_000,
   );

@@ -3,11 +3,21 @@ import { expect, test, vi } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import type { Command, Put } from "../../src/kv/command.ts";
 import { DeletedRange, singly } from "../../src/kv/deleted-range.ts";
-import { FIRST_KEY } from "../../src/kv/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import type { LiveVersion } from "../../src/kv/version.ts";
 import { VersionTree } from "../../src/kv/version-tree.ts";
-import { allAt, apply, chunksOf, compact, key, put, restore, restored, sums } from "./fixtures.ts";
+import {
+  allAt,
+  apply,
+  chunksOf,
+  compact,
+  key,
+  pageQuery,
+  put,
+  restore,
+  restored,
+  sums,
+} from "./fixtures.ts";
 
 const KEYS = 10_000;
 
@@ -144,9 +154,8 @@ test("however many ranges were deleted, only reads of the past look into them", 
 
 /** How many keys there were: in a list, in a reverse one, and of those asked for one by one. */
 function countsAt(store: KvStore, revision: number): readonly number[] {
-  const range = { start: FIRST_KEY, end: null, isReverse: true, since: 0, grouping: null };
-  const limits = { entries: 100, bytes: 1e6, isKeysOnly: true };
-  const page = store.readPage({ range, revision, limits }).next().value;
+  const query = pageQuery({ isReverse: true, limit: 100, keysOnly: true });
+  const page = store.readPage(query, revision, 1e6).next().value;
   const single = NAMES.filter((name) => store.getAt(key(name), revision) !== null);
   return [allAt(store, revision).length, page?.items.length ?? 0, single.length];
 }

@@ -7,7 +7,7 @@ import { decodeDigest, Digest, encodeDigest } from "../../src/kv/digest.ts";
 import { digestOfPage } from "../../src/kv/digest.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import type { Version } from "../../src/kv/version.ts";
-import { apply, chunksOf, compact, del, key, put, restored } from "./fixtures.ts";
+import { apply, chunksOf, compact, del, key, pageQuery, put, restored } from "./fixtures.ts";
 import { patch } from "./patch.ts";
 
 function digestOf(...parts: readonly Uint8Array[]): string {
@@ -158,10 +158,8 @@ describe("the chain of a state", () => {
 });
 
 describe("the digest of a page", () => {
-  const limits = { entries: 8, bytes: 6_000, isKeysOnly: false };
   const pageAt = (store: KvStore, start: string, revision: number) => {
-    const range = { start: key(start), end: null, isReverse: false, since: 0, grouping: null };
-    const slices = store.readPage({ range, revision, limits });
+    const slices = store.readPage(pageQuery({ key: key(start), limit: 8 }), revision, 6_000);
     let step = slices.next();
     while (step.done !== true) step = slices.next();
     return step.value;

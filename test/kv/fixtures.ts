@@ -6,7 +6,7 @@ import { itemOf, type RangeResult } from "../../src/kv/answer.ts";
 import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import type { Condition } from "../../src/kv/compare.ts";
 import { type Key, keyOf } from "../../src/kv/key.ts";
-import { prefixRange, type Query } from "../../src/kv/query.ts";
+import { type PageQuery, prefixRange, type Query } from "../../src/kv/query.ts";
 import type { IncrementalRead } from "../../src/kv/range.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
 import type { KeyValue } from "../../src/kv/version.ts";
@@ -59,6 +59,24 @@ export function ask(
   const found = must(run(store.answer(query, revision, 1e9)), "it is not too large");
   const items = found.versions.map((version) => itemOf(version, query));
   return { items, count: found.count, more: found.more };
+}
+
+/** A query for pages of all keys, or of those that were changed after `since`. */
+export function pageQuery({
+  since = 0,
+  isReverse = false,
+  ...given
+}: Partial<PageQuery> & { since?: number; isReverse?: boolean } = {}): PageQuery {
+  const unbounded = { maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
+  return {
+    ...prefixRange(key("")),
+    limit: 0,
+    keysOnly: false,
+    countOnly: false,
+    order: { by: "key", isReverse },
+    ...(since > 0 && { bounds: { minModRevision: since + 1, ...unbounded } }),
+    ...given,
+  };
 }
 
 /** Does all the slices, with `between` after each but the last. */

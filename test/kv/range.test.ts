@@ -5,16 +5,10 @@ import { AssertionError } from "../../src/lib/assert.ts";
 import { byteString } from "../../src/lib/bytes.ts";
 import { type Key, prefixEnd } from "../../src/kv/key.ts";
 import { Keyspace } from "../../src/kv/keyspace.ts";
-import type { Query } from "../../src/kv/query.ts";
-import {
-  countRange,
-  type Grouping,
-  type ListRange,
-  type Page,
-  type PageLimits,
-} from "../../src/kv/range.ts";
+import type { Grouping, PageQuery, Query } from "../../src/kv/query.ts";
+import { countRange, type Page } from "../../src/kv/range.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { apply, compact, del, key, put, run } from "./fixtures.ts";
+import { apply, compact, del, key, pageQuery, put, run } from "./fixtures.ts";
 
 interface Live {
   readonly key: string;
@@ -25,14 +19,15 @@ interface Live {
 /** Every revision as a sorted array. */
 type Past = Map<number, readonly Live[]>;
 
-const ALL: ListRange = {
-  start: key(""),
-  end: null,
-  isReverse: false,
-  since: 0,
-  grouping: null,
-};
-const WHOLE: PageLimits = { entries: 1e9, bytes: 1e9, isKeysOnly: false };
+interface List {
+  readonly key: Key;
+  readonly end: Key | null;
+  readonly isReverse: boolean;
+  readonly since: number;
+  readonly grouping?: Grouping;
+}
+
+const ALL = pageQuery();
 
 function write(store: KvStore, past: Past, [name, value]: readonly [string, string | null]): void {
   const before = past.get(store.revision) ?? [];
@@ -46,8 +41,8 @@ function write(store: KvStore, past: Past, [name, value]: readonly [string, stri
 }
 
 /** What a list has to tell: values by their keys, and prefixes with a star. */
-function expected(live: readonly Live[], range: ListRange): string[] {
-  const { start, end, since, grouping, isReverse } = range;
+function expected(live: readonly Live[], range: List): string[] {
+  const { key: start, end, since, grouping = null, isReverse } = range;
   const told: string[] = [];
   for (const { key: name, value, modRevision } of live) {
     if (name < start || (end !== null && name >= end) || modRevision <= since) continue;
@@ -68,7 +63,7 @@ function groupOf(name: string, grouping: Grouping | null): string | null {
 function told({ items, prefixes }: Page): { items: string[]; prefixes: string[] } {
   return {
     items: items.map(({ key: name, value }) => {
-      return `${name}=${value === null ? "" : byteString(value)}`;
+      return `${name}=${byteString(value)}`;
     }),
     prefixes: prefixes.map((prefix) => `${prefix}*`),
   };
@@ -77,19 +72,19 @@ function told({ items, prefixes }: Page): { items: string[]; prefixes: string[] 
 /** All pages, one after another, each of which must be full but for the last. */
 function readAll(
   store: KvStore,
-  query: { readonly range: ListRange; readonly revision: number },
-  limits: PageLimits,
+  first: PageQuery,
+  revision: number,
 ): { items: string[]; prefixes: string[] } {
   const all: { items: string[]; prefixes: string[] } = { items: [], prefixes: [] };
-  let { range } = query;
+  let query = first;
   for (;;) {
-    const page = run(store.readPage({ ...query, range, limits }));
+    const page = run(store.readPage(query, revision, 1e9));
     const { items, prefixes } = told(page);
     all.items.push(...items);
     all.prefixes.push(...prefixes);
     if (page.next === null) return all;
-    expect(items.length + prefixes.length).toBe(limits.entries);
-    range = range.isReverse ? { ...range, end: page.next } : { ...range, start: page.next };
+    expect(items.length + prefixes.length).toBe(query.limit);
+    query = { ...query, [query.order?.isReverse ? "end" : "key"]: page.next };
   }
 }
 
@@ -118,9 +113,9 @@ const query = fc
   })
   .map(({ bounds: { start, end, prefixBytes }, delimiter, ...more }) => ({
     ...more,
-    start: key(start),
+    key: key(start),
     end: end === null ? null : key(end),
-    grouping: delimiter === null ? null : { prefixBytes, delimiter: key(delimiter) },
+    ...(delimiter !== null && { grouping: { prefixBytes, delimiter: key(delimiter) } }),
   }));
 
 test("pages tell what a sorted array would, at every revision, in both directions", () => {
@@ -132,10 +127,10 @@ test("pages tell what a sorted array would, at every revision, in both direction
       for (const { back, entries, ...range } of queries) {
         const revision = Math.max(1, store.revision - back);
         const want = expected(past.get(revision) ?? [], range);
-        const found = readAll(store, { range, revision }, { ...WHOLE, entries });
+        const found = readAll(store, pageQuery({ ...range, limit: entries }), revision);
         expect(found.items).toEqual(want.filter((each) => !each.endsWith("*")));
         expect(found.prefixes).toEqual(want.filter((each) => each.endsWith("*")));
-        expect(run(store.countRange({ range, revision }))).toBe(want.length);
+        expect(run(store.countRange(pageQuery(range), revision))).toBe(want.length);
       }
     }),
     { numRuns: 150 },
@@ -163,29 +158,27 @@ describe("a page", () => {
   const store = new KvStore();
   for (const each of ["a", "b", "c", "d"]) apply(store, put(each, "12345"));
   const { revision } = store;
-  const page = (limits: Partial<PageLimits>, range: Partial<ListRange> = {}) => {
-    return run(
-      store.readPage({ range: { ...ALL, ...range }, revision, limits: { ...WHOLE, ...limits } }),
-    );
+  const page = ({ bytes = 1e9, ...given }) => {
+    return run(store.readPage(pageQuery(given), revision, bytes));
   };
 
   test("is cut by the bytes of keys and values, but has one entry at least", () => {
     expect(page({ bytes: 12 }).items.map((item) => item.key)).toEqual(["a", "b"]);
     expect(page({ bytes: 11 }).items.map((item) => item.key)).toEqual(["a"]);
     expect(page({ bytes: 1 })).toMatchObject({ items: [{ key: "a" }], next: "a\0" });
-    expect(page({ bytes: 1 }, { isReverse: true })).toMatchObject({
+    expect(page({ bytes: 1, isReverse: true })).toMatchObject({
       items: [{ key: "d" }],
       next: "d",
     });
   });
 
   test("of keys only has no values, and counts none", () => {
-    const { items, next } = page({ bytes: 4, isKeysOnly: true });
+    const { items, next } = page({ bytes: 4, keysOnly: true });
     expect(next).toBeNull();
     expect(items).toHaveLength(4);
     expect(items[0]).toEqual({
       key: "a",
-      value: null,
+      value: new Uint8Array(),
       version: 1,
       createRevision: 2,
       modRevision: 2,
@@ -193,9 +186,9 @@ describe("a page", () => {
   });
 
   test("that ends with the range has no next, even if it is full", () => {
-    expect(page({ entries: 4 }).next).toBeNull();
-    expect(page({ entries: 3 }).next).toBe("c\0");
-    expect(page({ entries: 1 }, { end: key("b") }).next).toBeNull();
+    expect(page({ limit: 4 }).next).toBeNull();
+    expect(page({ limit: 3 }).next).toBe("c\0");
+    expect(page({ limit: 1, end: key("b") }).next).toBeNull();
   });
 
   test("that answers a query whole is refused where it is too large", () => {
@@ -239,12 +232,9 @@ describe("between slices", () => {
     const store = filled();
     const { revision } = store;
     let slices = 0;
-    const page = run(
-      store.readPage({ range: { ...ALL, isReverse }, revision, limits: WHOLE }),
-      () => {
-        if (++slices === 1) disturb(store);
-      },
-    );
+    const page = run(store.readPage(pageQuery({ isReverse }), revision, 1e9), () => {
+      if (++slices === 1) disturb(store);
+    });
     expect(slices).toBeGreaterThan(1);
     expect(store.compactRevision).toBeGreaterThan(revision);
     const found = page.items.map((item) => item.key as string);
@@ -258,7 +248,7 @@ describe("between slices", () => {
     for (let i = 0; i < COUNT; i += 2)
       apply(store, put(nameOf(i), "new"), put(`${nameOf(i)}+`, ""));
     let slices = 0;
-    const count = run(store.countRange({ range: ALL, revision }), () => {
+    const count = run(store.countRange(ALL, revision), () => {
       if (++slices === 1) disturb(store);
     });
     expect(count).toBe(COUNT);
@@ -285,7 +275,7 @@ describe("between slices", () => {
     const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
     for (const name of names) keyspace.put(key(name), "", next());
     const { revision } = keyspace;
-    const counting = countRange(keyspace.index, { range: { ...ALL, since: 1 }, revision });
+    const counting = countRange(keyspace.index, pageQuery({ since: 1 }), revision);
     const reading = keyspace.pinned(revision, counting);
     expect(reading.next().done).toBe(false);
     for (let i = 0; i < 100; i++) keyspace.put(key("k"), "", next());
@@ -299,7 +289,7 @@ describe("between slices", () => {
 
   test("a revision that is compacted before the first is refused", () => {
     const store = filled();
-    const reading = store.countRange({ range: ALL, revision: store.revision - 1 });
+    const reading = store.countRange(ALL, store.revision - 1);
     apply(store, compact(store.revision));
     expect(() => reading.next()).toThrow(AssertionError);
   });
@@ -311,11 +301,7 @@ test("a common prefix is passed over in one step, however many keys it has", () 
   apply(store, put("e/1", ""), put("f", ""));
   for (const isReverse of [false, true]) {
     const grouping = { prefixBytes: 0, delimiter: "/" as Key };
-    const reading = store.readPage({
-      range: { ...ALL, isReverse, grouping },
-      revision: store.revision,
-      limits: WHOLE,
-    });
+    const reading = store.readPage(pageQuery({ isReverse, grouping }), store.revision, 1e9);
     const first = reading.next();
     expect(first.done).toBe(true);
     expect((first.value as Page).prefixes).toHaveLength(2);

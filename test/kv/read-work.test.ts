@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { workOf } from "../work-done.ts";
-import { allAt, apply, ask, compact, del, key, put, run } from "./fixtures.ts";
+import { allAt, apply, ask, compact, del, key, pageQuery, put, run } from "./fixtures.ts";
 import { DELETE_ALL, filled, readsOfAll } from "./large-stores.ts";
 
 const READS = 127;
@@ -28,8 +28,7 @@ test("a transaction that reads too much is refused when its budget is used up", 
   expect(refused).toBeLessThan(4 * allowed);
 });
 
-const PAGE = { entries: 1, bytes: 1e6, isKeysOnly: false };
-const QUEUE = { start: key("q/"), end: key("q0"), isReverse: false, since: 0, grouping: null };
+const QUEUE = { key: key("q/"), end: key("q0"), limit: 1 };
 
 test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unknown]>([
   [
@@ -52,8 +51,8 @@ test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unk
     (store, at) => apply(store, put(`q/${at}`, ""), del(`q/${at}`)),
     (store) => {
       for (const isReverse of [false, true]) {
-        const query = { range: { ...QUEUE, isReverse }, revision: store.revision, limits: PAGE };
-        expect(run(store.readPage(query)).items).toEqual([]);
+        const query = pageQuery({ ...QUEUE, isReverse });
+        expect(run(store.readPage(query, store.revision, 1e6)).items).toEqual([]);
       }
     },
   ],
@@ -62,8 +61,8 @@ test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unk
     (store, at) => apply(store, put(`q/${at}`, "")),
     (store) => {
       const { revision } = store;
-      const range = { ...QUEUE, since: revision - 1 };
-      expect(run(store.countRange({ range, revision }))).toBe(1);
+      const query = pageQuery({ ...QUEUE, since: revision - 1 });
+      expect(run(store.countRange(query, revision))).toBe(1);
     },
   ],
 ])("no more work is needed for %s", (_, change, read) => {

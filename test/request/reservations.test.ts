@@ -51,11 +51,7 @@ test.each(["a transaction", "a list", "a batch"])("%s reserves for deleted keys"
   if (kind === "a transaction") await service.txn(txnOf({ ...ALL, type: "get", revision }), call);
   else if (kind === "a batch") {
     await service.reads.getMany({ keys: NAMES.map(keyFor), revision, bytesMax: MB }, call);
-  } else {
-    const range = { start: ALL.key, end: ALL.end, isReverse: false, since: 0, grouping: null };
-    const limits = { entries: 1_000, bytes: MB, isKeysOnly: false };
-    await service.reads.list({ range, revision, limits }, call);
-  }
+  } else await service.reads.list({ ...ALL, limit: 1_000, revision }, MB, call);
   expect(scope.reservedBytes).toBeGreaterThan(NAMES.length * 128);
 });
 

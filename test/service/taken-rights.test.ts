@@ -53,19 +53,12 @@ function leaveBehind(behind: NodeId): void {
 
 const DENIED = { code: "PERMISSION_DENIED" };
 
-const RANGE = { start: keyFor("s/"), end: keyFor("s0"), isReverse: false, since: 0 };
-const LIMITS = { entries: 10, bytes: 1_000, isKeysOnly: false };
+const QUERY = { key: keyFor("s/"), end: keyFor("s0"), limit: 0, keysOnly: false, countOnly: false };
 type Request = (node: LabNode, call: ReadCall) => Promise<unknown>;
 /** All of these wait for their turn after they have found out who asks. */
 const waiting: Readonly<Record<string, Request>> = {
-  "a list": ({ service }, call) => {
-    const range = { ...RANGE, grouping: null };
-    return service.reads.list({ range, revision: null, limits: LIMITS }, call);
-  },
-  "a query": ({ service }, call) => {
-    const query = { key: RANGE.start, end: RANGE.end, limit: 0, keysOnly: false, countOnly: false };
-    return service.reads.query(query, 1_000, call);
-  },
+  "a list": ({ service }, call) => service.reads.list(QUERY, 1_000, call),
+  "a query": ({ service }, call) => service.reads.query(QUERY, 1_000, call),
   "several keys": ({ service }, call) =>
     service.reads.getMany({ keys: [keyFor("s/a")], revision: null, bytesMax: 1_000 }, call),
   "a hash": ({ service }, call) => service.reads.hash(null, call),

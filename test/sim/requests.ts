@@ -5,6 +5,7 @@ import type { PlainCommand } from "../../src/kv/command.ts";
 import { keyOf, prefixEnd } from "../../src/kv/key.ts";
 import type { Compare } from "../../src/kv/compare.ts";
 import { NO_LEASE, type Operation, type Txn } from "../../src/kv/operation.ts";
+import { queryOver } from "../../src/kv/query.ts";
 import type { OperationResult } from "../../src/kv/result.ts";
 import { isReadOnly } from "../../src/kv/txn.ts";
 import type { KeyValue } from "../../src/kv/version.ts";
@@ -86,15 +87,15 @@ async function range(
     return { outcome: "ok", out: { items, storeRevision } };
   }
   const start = keyNamed(prefix);
-  const span = { start, end: prefixEnd(start), isReverse: false, since: 0, grouping: null };
+  const span = queryOver({ key: start, end: prefixEnd(start) });
+  if (revision !== null) span.revision = revision;
   if (limit === 0) {
-    const { found, storeRevision } = await service.reads.count({ range: span, revision }, call);
+    const { found, storeRevision } = await service.reads.count(span, call);
     return { outcome: "ok", out: { items: [], count: found, storeRevision } };
   }
-  const limits = { entries: limit ?? 1_000, bytes: BYTES_MAX, isKeysOnly: false };
-  const listing = await service.reads.list({ range: span, revision, limits }, call);
+  const listing = await service.reads.list({ ...span, limit: limit ?? 1_000 }, BYTES_MAX, call);
   const { found, storeRevision } = listing;
-  const items = found.items.map((item) => itemOf({ ...item, value: item.value ?? bytesOf("") }));
+  const items = found.items.map(itemOf);
   const count = found.next === null ? { count: items.length } : {};
   return { outcome: "ok", out: { items, ...count, storeRevision } };
 }

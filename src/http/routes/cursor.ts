@@ -11,7 +11,8 @@
 import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { isKeySize, type Key, keyOf } from "../../kv/key.ts";
-import type { ListRange } from "../../kv/range.ts";
+import { type PageQuery, spanOf } from "../../kv/query.ts";
+import { scanOf } from "../../kv/range.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { ServiceError } from "../../request/errors.ts";
 import { invalid } from "../request.ts";
@@ -26,23 +27,23 @@ export interface Place {
 const FORMAT = 1;
 const CHECKSUM_BYTES = 4;
 
-/** The cursor for a place in the list of `range`. */
-export function cursorFor(range: ListRange, { revision, position }: Place): string {
+/** The cursor for a place in the list of `query`. */
+export function cursorFor(query: PageQuery, { revision, position }: Place): string {
   const out = new ByteWriter();
   out.u8(FORMAT);
   out.varint(revision);
-  out.u32(checksumOf(range));
+  out.u32(checksumOf(query));
   out.sizedString(position);
   out.u32(crc32c(out.finish()));
   return bufferOf(out.finish()).toString("base64url");
 }
 
 /** Decodes a cursor. Throws ServiceError if it does not belong to this list. */
-export function placeOf(cursor: string, range: ListRange): Place {
+export function placeOf(cursor: string, query: PageQuery): Place {
   const { checksum, ...place } = read(cursor);
-  const { start, end } = range;
+  const { start, end } = spanOf(query);
   const isInside = place.position >= start && (end === null || place.position <= end);
-  if (checksum === checksumOf(range) && isInside) return place;
+  if (checksum === checksumOf(query) && isInside) return place;
   throw invalid("the cursor belongs to another list: repeat all parameters of the first request");
 }
 
@@ -89,14 +90,15 @@ function read(cursor: string): Place & { readonly checksum: number } {
 }
 
 /** The checksum of everything that selects and sorts the entries. */
-function checksumOf({ start, end, isReverse, since, grouping }: ListRange): number {
+function checksumOf(query: PageQuery): number {
+  const { start, end, isReverse, since } = scanOf(query);
   const out = new ByteWriter();
   out.sizedString(start);
   out.u8(end === null ? 0 : 1);
   out.sizedString(end ?? "");
   out.u8(isReverse ? 1 : 0);
   out.varint(since);
-  out.varint(grouping?.prefixBytes ?? 0);
-  out.sizedString(grouping?.delimiter ?? "");
+  out.varint(query.grouping?.prefixBytes ?? 0);
+  out.sizedString(query.grouping?.delimiter ?? "");
   return crc32c(out.finish());
 }

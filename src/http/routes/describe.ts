@@ -1,10 +1,15 @@
 /** Describes keys and values in JSON: as text, or as base64 if they are not text. */
 import { isUtf8 } from "node:buffer";
 import type { Key } from "../../kv/key.ts";
-import type { Item } from "../../kv/range.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { Expiry } from "../../service/reads.ts";
-import { bytesOfStored, type LeaseId, type Metadata, type Stored } from "../../kv/version.ts";
+import {
+  bytesOfStored,
+  type KeyValue,
+  type LeaseId,
+  type Metadata,
+  type Stored,
+} from "../../kv/version.ts";
 
 /** A key with its metadata, and with its value unless the request wanted only keys. */
 export function describe(item: Metadata & { readonly key: Key; readonly value: Stored | null }) {
@@ -19,9 +24,9 @@ export function describe(item: Metadata & { readonly key: Key; readonly value: S
 const METADATA_BYTES = 128;
 
 /** About how many bytes the JSON of the items has. */
-export function describedBytes(items: readonly (Pick<Item, "key" | "value"> | null)[]): number {
+export function describedBytes(items: readonly (Pick<KeyValue, "key" | "value"> | null)[]): number {
   return items.reduce((sum, item) => {
-    return item === null ? sum : sum + METADATA_BYTES + item.key.length + (item.value?.length ?? 0);
+    return item === null ? sum : sum + METADATA_BYTES + item.key.length + item.value.length;
   }, 0);
 }
 

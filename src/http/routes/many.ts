@@ -1,8 +1,7 @@
 /** Reads of many keys at one revision: parts of ranges in bytewise order, counts, single keys. */
 import { z } from "zod";
 import { FIRST_KEY, type Key, prefixEnd } from "../../kv/key.ts";
-import { prefixRange } from "../../kv/query.ts";
-import type { ListRange } from "../../kv/range.ts";
+import { type PageQuery, prefixRange } from "../../kv/query.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Reading } from "../../service/reads.ts";
 import type { ReadCall } from "../../request/call.ts";
@@ -54,11 +53,9 @@ const keyBody = z.strictObject({ key: keyName, encoding: encoding.optional() });
 
 /** A request for a list, with parameters that do not contradict each other. */
 interface Wanted {
-  readonly range: ListRange;
-  /** Null: the present one. */
-  readonly revision: number | null;
-  /** The part of the range that is still ahead. */
-  readonly rest: ListRange;
+  readonly whole: PageQuery;
+  /** The part of it that is still ahead. */
+  readonly rest: PageQuery;
   readonly call: ReadCall;
 }
 
@@ -157,8 +154,8 @@ function nothingNew(service: KvService, { consistency, ...quiet }: Quiet): Answe
   return { status: 304, headers, body: null };
 }
 
-async function countAnswer(service: KvService, { range, revision, call }: Wanted): Promise<Answer> {
-  const reading = await service.reads.count({ range, revision }, call);
+async function countAnswer(service: KvService, { whole, call }: Wanted): Promise<Answer> {
+  const reading = await service.reads.count(whole, call);
   const { revision: at, found: count } = reading;
   const body = { items: [], prefixes: [], cursor: null, revision: at, count };
   return jsonAnswer(body, readHeaders(reading));
@@ -167,21 +164,20 @@ async function countAnswer(service: KvService, { range, revision, call }: Wanted
 /** The response has a count only if the page is the whole list, as counting may take long. */
 async function pageAnswer(
   service: KvService,
-  { range, rest, ...wanted }: Wanted,
-  { limit = LIST_ENTRIES_DEFAULT, keys_only: isKeysOnly, cursor }: ListQuery,
+  { whole, rest, call }: Wanted,
+  { cursor }: ListQuery,
 ): Promise<Answer> {
-  const limits = { entries: limit, bytes: LIST_BYTES_MAX, isKeysOnly };
-  const reading = await service.reads.list(
-    { range: rest, revision: wanted.revision, limits },
-    wanted.call,
-  );
+  const reading = await service.reads.list(rest, LIST_BYTES_MAX, call);
   const { found, revision } = reading;
   const { items, prefixes, next } = found;
   const isWhole = cursor === undefined && next === null;
   const answer = () => ({
-    items: new LazyArray(items, (item) => ({ ...describe(item), ...describeExpiry(item) })),
+    items: new LazyArray(items, (item) => ({
+      ...describe(whole.keysOnly ? { ...item, value: null } : item),
+      ...describeExpiry(item),
+    })),
     prefixes: prefixes.map(describePrefix),
-    cursor: next === null ? null : cursorFor(range, { revision, position: next }),
+    cursor: next === null ? null : cursorFor(whole, { revision, position: next }),
     revision,
     count: isWhole ? items.length + prefixes.length : null,
   });
@@ -205,27 +201,32 @@ function decoded(query: ListQuery): ListQuery {
 
 function wantedBy(query: ListQuery, asked: ReadCall): Wanted {
   checkTogether(query);
-  const range = rangeOf(query);
-  const revision = query.revision ?? null;
+  const whole = pageQueryOf(query);
+  const { revision, since = 0 } = query;
   // The client may have `since` from another node, which was ahead of this one.
-  const call = { ...asked, since: range.since };
-  if (query.cursor === undefined) return { range, rest: range, revision, call };
-  const place = placeOf(query.cursor, range);
-  if (revision !== null && revision !== place.revision) {
+  if (query.cursor === undefined) return { whole, rest: whole, call: { ...asked, since } };
+  const place = placeOf(query.cursor, whole);
+  if (revision !== undefined && revision !== place.revision) {
     throw invalid(`the cursor belongs to revision ${place.revision}, not to ${revision}`);
   }
-  const { position } = place;
-  const rest = range.isReverse ? { ...range, end: position } : { ...range, start: position };
-  return { range, rest, revision: place.revision, call: { ...asked, since: place.revision } };
+  const ahead = query.reverse ? { end: place.position } : { key: place.position };
+  const rest = { ...whole, ...ahead, revision: place.revision };
+  return { whole, rest, call: { ...asked, since: place.revision } };
 }
 
-function rangeOf({ prefix, from, start, end, delimiter, reverse, since }: ListQuery): ListRange {
+function pageQueryOf(query: ListQuery): PageQuery {
+  const { prefix, from, start, end, delimiter, revision, since = 0 } = query;
+  const unbounded = { maxModRevision: 0, minCreateRevision: 0, maxCreateRevision: 0 };
   return {
-    start: from ?? prefix ?? start ?? FIRST_KEY,
+    key: from ?? prefix ?? start ?? FIRST_KEY,
     end: prefix === undefined ? (end ?? null) : prefixEnd(prefix),
-    isReverse: reverse,
-    since: since ?? 0,
-    grouping: delimiter === undefined ? null : { prefixBytes: prefix?.length ?? 0, delimiter },
+    limit: query.limit ?? LIST_ENTRIES_DEFAULT,
+    keysOnly: query.keys_only,
+    countOnly: query.count_only,
+    order: { by: "key", isReverse: query.reverse },
+    ...(since > 0 && { bounds: { minModRevision: since + 1, ...unbounded } }),
+    ...(delimiter !== undefined && { grouping: { prefixBytes: prefix?.length ?? 0, delimiter } }),
+    ...(revision !== undefined && { revision }),
   };
 }
 

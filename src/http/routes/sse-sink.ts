@@ -1,6 +1,6 @@
 /** Sends the events of a watch as Server-Sent Events. */
 import type { ServerResponse } from "node:http";
-import type { Item } from "../../kv/range.ts";
+import type { KeyValue } from "../../kv/version.ts";
 import type { Fragment } from "../../watch/batch.ts";
 import type { Watch } from "../../watch/hub.ts";
 import type { Sink, WatchFailure } from "../../watch/watcher.ts";
@@ -41,7 +41,7 @@ export class SseSink implements Sink {
   }
 
   /** Sends the keys that exist at `revision`, then `synced`. Call it right after `begin`. */
-  async list(pages: AsyncIterable<readonly Item[]>, revision: number): Promise<void> {
+  async list(pages: AsyncIterable<readonly KeyValue[]>, revision: number): Promise<void> {
     const { response } = this.#scope;
     this.#isListing = true;
     this.#skipsProgress = true;

@@ -1,6 +1,5 @@
 /** The events of a watch as text: Server-Sent Events. */
-import type { Item } from "../../kv/range.ts";
-import { keyValueOf } from "../../kv/version.ts";
+import { type KeyValue, keyValueOf } from "../../kv/version.ts";
 import type { Encoder } from "../../watch/batch.ts";
 import type { WatchEvent } from "../../watch/selection.ts";
 import type { WatchFailure } from "../../watch/watcher.ts";
@@ -28,7 +27,7 @@ export const encodeEvents: Encoder = ({ events, endsRevision }) => {
 };
 
 /** The keys that exist when a watch starts. They have no id, as a watch cannot resume there. */
-export function encodeKeys(items: readonly Item[]): Uint8Array {
+export function encodeKeys(items: readonly KeyValue[]): Uint8Array {
   const events = items.map((item) => `event: put\ndata: ${JSON.stringify(describe(item))}\n\n`);
   return Buffer.from(events.join(""));
 }

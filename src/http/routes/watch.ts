@@ -1,8 +1,8 @@
 /** `/v1/watch`, and watches of single keys where a client accepts events. */
 import { z } from "zod";
 import { type Key, keyAfter } from "../../kv/key.ts";
-import { type KeyRange, prefixRange } from "../../kv/query.ts";
-import type { Item, ListRange } from "../../kv/range.ts";
+import { type KeyRange, type PageQuery, prefixRange } from "../../kv/query.ts";
+import type { KeyValue } from "../../kv/version.ts";
 import { parseList } from "../../lib/parse.ts";
 import { callWithin, type ReadCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
@@ -117,15 +117,13 @@ async function* pagesOf(
   service: KvService,
   { key, end = keyAfter(key) }: KeyRange,
   call: ReadCall & { readonly since: number },
-): AsyncGenerator<readonly Item[], void, void> {
-  const limits = { entries: LIST_ENTRIES_MAX, bytes: PIECE_BYTES, isKeysOnly: false };
+): AsyncGenerator<readonly KeyValue[], void, void> {
+  const page = { limit: LIST_ENTRIES_MAX, keysOnly: false, countOnly: false, revision: call.since };
   for (let start: Key | null = key; start !== null; ) {
-    const range: ListRange = { start, end, isReverse: false, since: 0, grouping: null };
+    const query: PageQuery = { key: start, end, ...page };
     const { deadline } = callWithin(TIMEOUT_MAX_MS);
-    const { found } = await service.reads.list(
-      { range, revision: call.since, limits },
-      { ...resuming(call, call.since), deadline },
-    );
+    const pageCall = { ...resuming(call, call.since), deadline };
+    const { found } = await service.reads.list(query, PIECE_BYTES, pageCall);
     yield found.items;
     start = found.next;
   }

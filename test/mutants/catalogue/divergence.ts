@@ -35,7 +35,7 @@ export const divergence: readonly Mutation[] = [
   {
     id: "D4-page-without-values",
     breaks: "The walk does not look at the values.",
-    edits: [{ file: page, from: "    if (value !== null) digest.bytes(value);\n", to: "" }],
+    edits: [{ file: page, from: "    digest.bytes(value);\n", to: "" }],
     tests: kv,
   },
   {
