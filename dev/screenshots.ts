@@ -20,12 +20,8 @@ const FILL_MS = reviewFolder === undefined ? 60_000 : 0;
 /** The files in `docs/images`, by the view, size and color scheme that they show. */
 const PUBLISHED: Readonly<Record<string, string>> = {
   "cluster-desktop-light": "healthy",
-  "cluster-phone-light": "phone",
-  "keys-desktop-light": "keys",
   "editor-desktop-light": "editor",
   "restore-desktop-dark": "dark",
-  "leases-desktop-light": "leases",
-  "users-desktop-light": "users",
   "election-desktop-light": "leader-killed",
 };
 const POD_KEY = "/registry/pods/shop/web-7d9f";
