@@ -11,7 +11,7 @@ const TXN_TOO_LARGE =
   "the transaction would read too much: read fewer keys in one transaction, or use a list";
 const NO_SPACE =
   "the cluster has no space for this write: delete keys, or ask its operator for more space " +
-  "(GET /readyz?verbose shows the cause and the remedy)";
+  "(the log of each node names the cause and the remedy)";
 
 /** What to say where users, roles and rights are in the way. */
 const AUTH_TEXTS = {
