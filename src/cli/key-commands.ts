@@ -4,7 +4,7 @@ import type { Entry, PutOptions, ReadOptions, Value } from "../client/index.ts";
 import { entryData, entryLine, oneLine, shownValue, valueData } from "./output.ts";
 import { CommandError, EXIT } from "./exit.ts";
 import { readAll, standardInput } from "./input.ts";
-import { keyArgument, readTtl, wholeNumber } from "./readers.ts";
+import { keyArgument, readLeaseId, readTtl, wholeNumber } from "./readers.ts";
 import {
   type CommonOptions,
   inSession,
@@ -65,7 +65,7 @@ function addPut(program: Command): void {
     .addOption(
       new Option("--ttl <time>", "time to live, such as 30s").argParser(readTtl).conflicts("lease"),
     )
-    .option("--lease <id>", "attach the key to this lease", wholeNumber(1))
+    .option("--lease <id>", "attach the key to this lease", readLeaseId)
     .option(
       "--if-version <n>",
       "only if the key has this version; 0: it must not exist",

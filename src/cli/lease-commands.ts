@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import type { LeaseState } from "../client/index.ts";
 import { interruptible } from "./exit.ts";
 import { oneLine } from "./output.ts";
-import { readTtl, timeText, wholeNumber } from "./readers.ts";
+import { readLeaseId, readTtl, timeText } from "./readers.ts";
 import { inSession, type Session, withExamples } from "./session.ts";
 import { timeLeft } from "./units.ts";
 
@@ -37,7 +37,7 @@ Examples:
     ["keep-alive", "Renew a lease until Ctrl-C.", "read", keepAlive],
   ] as const) {
     const command = lease.command(name).description(about);
-    command.argument("<id>", "the lease ID", wholeNumber(1));
+    command.argument("<id>", "the lease ID", readLeaseId);
     withExamples(command, `quorate lease ${name} 7`).action(inSession(purpose, work));
   }
 }
@@ -57,20 +57,20 @@ async function list({ client, output }: Session): Promise<void> {
   }
 }
 
-async function renew({ client, output }: Session, id: number): Promise<void> {
+async function renew({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const state = await lease.renew();
   output.say(`lease ${id} is renewed: it expires in ${timeLeft(state.leftMs)}`, dataOf(state));
 }
 
-async function revoke({ client, output }: Session, id: number): Promise<void> {
+async function revoke({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const { deleted, revision } = await lease.revoke();
   output.say(`lease ${id} is revoked; keys deleted: ${deleted}`, { id, deleted, revision });
 }
 
 /** Prints how long it still lives, and its keys. */
-async function show({ client, output }: Session, id: number): Promise<void> {
+async function show({ client, output }: Session, id: number | string): Promise<void> {
   const lease = await client.leases.find(id);
   const { keys, ...state } = await lease.get();
   const life = `lease ${id} expires in ${timeLeft(state.leftMs)} (TTL ${timeText(state.ttlMs)})`;
@@ -79,7 +79,7 @@ async function show({ client, output }: Session, id: number): Promise<void> {
 }
 
 /** Renews it until this process is ended, and then rejects with Interrupted. */
-async function keepAlive({ client, output }: Session, id: number): Promise<void> {
+async function keepAlive({ client, output }: Session, id: number | string): Promise<void> {
   return interruptible(async (signal) => {
     const lease = await client.leases.find(id, { signal });
     output.say(`lease ${id} is kept alive until Ctrl-C`, { id, ttl_ms: lease.ttlMs });

@@ -43,6 +43,12 @@ export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
   };
 }
 
+/** From 2^53 on it stays a string, as the IDs of etcd's leases are too large for a number. */
+export function readLeaseId(text: string): number | string {
+  const isLarge = /^[1-9]\d*$/.test(text) && !Number.isSafeInteger(Number(text));
+  return isLarge && BigInt(text) < 2n ** 64n ? text : wholeNumber(1)(text);
+}
+
 /** A time such as `30s`, in milliseconds. A bare number counts seconds. */
 export function duration(bounds: {
   readonly minMs: number;

@@ -3,7 +3,7 @@ import type { Caller, CallOptions } from "./caller.ts";
 import { QuorateError } from "./error.ts";
 import { listed } from "./lists.ts";
 import { keepRenewed, safeUntil } from "./renewal.ts";
-import { secondsOf, wholeNumber } from "./values.ts";
+import { leaseIdOf, secondsOf } from "./values.ts";
 
 /** A lease, as the cluster has it. */
 export interface LeaseState {
@@ -125,11 +125,10 @@ export class Leases {
   }
 
   /** A lease that another client was granted. Rejects with LEASE_NOT_FOUND if it has ended. */
-  async find(id: number, options: CallOptions = {}): Promise<Lease> {
-    wholeNumber("id", id, 1);
-    const call = { kind: "read", method: "GET", path: pathOf(id) } as const;
-    const { ttl_ms: ttlMs } = await this.#caller.call<LeaseJson>(call, options);
-    return new Lease(this.#caller, { id, ttlMs, startedAt: null });
+  async find(id: number | string, options: CallOptions = {}): Promise<Lease> {
+    const call = { kind: "read", method: "GET", path: pathOf(leaseIdOf("id", id) ?? id) } as const;
+    const found = await this.#caller.call<LeaseJson>(call, options);
+    return new Lease(this.#caller, { id: found.id, ttlMs: found.ttl_ms, startedAt: null });
   }
 }
 
@@ -137,6 +136,6 @@ function stateOf({ id, ttl_ms: ttlMs, deadline_ms: leftMs }: LeaseJson): LeaseSt
   return { id, ttlMs, leftMs };
 }
 
-function pathOf(id: number): string {
+function pathOf(id: number | string): string {
   return `/v1/leases/${id}`;
 }

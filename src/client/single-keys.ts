@@ -7,6 +7,7 @@ import {
   type EntryJson,
   entryOf,
   entryOrNull,
+  leaseIdOf,
   type Metadata,
   type MetadataJson,
   metadataOf,
@@ -48,8 +49,8 @@ export interface LifeOptions {
   readonly ttlMs?: number | undefined;
   /** Keeps the time to live, or the lease, that the key has. */
   readonly keepTtl?: boolean | undefined;
-  /** Attaches the key to this lease. */
-  readonly lease?: number | undefined;
+  /** Attaches the key to this lease. IDs from 2^53 on, such as those of etcd, must be strings. */
+  readonly lease?: number | string | undefined;
 }
 
 export interface PutOptions extends CallOptions, WriteConditions, LifeOptions {
@@ -208,7 +209,7 @@ export function lifeOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
   const ttl = keepTtl === true ? "keep" : secondsOf("ttlMs", ttlMs);
-  return { ttl, lease: wholeNumber("lease", lease, 1) };
+  return { ttl, lease: leaseIdOf("lease", lease) };
 }
 
 function conditionsOf({ ifVersion, ifRevision }: WriteConditions) {

@@ -7,6 +7,7 @@ import {
   entryOf,
   entryOrNull,
   keyOf,
+  leaseIdOf,
   type Metadata,
   type MetadataJson,
   metadataOf,
@@ -24,7 +25,7 @@ export type Compare = { readonly key: string; readonly op?: Relation } & (
   | { readonly version: number }
   | { readonly modRevision: number }
   | { readonly createRevision: number }
-  | { readonly lease: number }
+  | { readonly lease: number | string }
   | { readonly value: Value }
   | { readonly exists: boolean; readonly op?: "=" }
 );
@@ -115,7 +116,7 @@ function compareJson(compare: Compare) {
   if ("value" in compare) return { ...named, ...valueJson(compare.value) };
   if ("exists" in compare) return { ...named, exists: compare.exists };
   if ("version" in compare) return { ...named, version: wholeNumber("version", compare.version) };
-  if ("lease" in compare) return { ...named, lease: wholeNumber("lease", compare.lease) };
+  if ("lease" in compare) return { ...named, lease: leaseIdOf("lease", compare.lease, 0) };
   if ("modRevision" in compare) {
     return { ...named, mod_revision: wholeNumber("modRevision", compare.modRevision) };
   }

@@ -117,6 +117,16 @@ export function wholeNumber(name: string, value: number | undefined, min = 0): n
   throw new TypeError(`${name} must be a whole number of at least ${min}, not ${value}`);
 }
 
+/** A lease ID as the HTTP API takes it: a number below 2^53, or else digits. Throws TypeError. */
+export function leaseIdOf(name: string, id: number | string | undefined, min = 1) {
+  if (typeof id !== "string") return wholeNumber(name, id, min);
+  if (!/^\d{1,20}$/.test(id) || BigInt(id) >= 2n ** 64n) {
+    throw new TypeError(`${name} must be a whole number below 2^64, not ${JSON.stringify(id)}`);
+  }
+  const number = Number(id);
+  return Number.isSafeInteger(number) ? wholeNumber(name, number, min) : String(BigInt(id));
+}
+
 /** Milliseconds as seconds, which the HTTP API uses. Throws TypeError. */
 export function secondsOf(name: string, ms: number | undefined): number | undefined {
   if (ms === undefined) return ms;

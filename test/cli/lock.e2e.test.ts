@@ -186,6 +186,18 @@ describe("lease", () => {
     expect((await site.call(["get", "leased"])).code).toBe(1);
   });
 
+  test("an ID as large as those of etcd is not rounded", async () => {
+    const id = "7587891234567890123";
+    const body = JSON.stringify({ ID: id, TTL: 60 });
+    await fetch(`${site.cluster.members[0]?.url}/v3/lease/grant`, { method: "POST", body });
+    expect((await site.call(["put", "imported", "v", "--lease", id])).code).toBe(0);
+    const run = async (name: string) => printed(await site.call(["lease", name, id]));
+    expect(await run("get")).toMatchObject({ id, keys: ["imported"] });
+    expect(await run("renew")).toMatchObject({ id });
+    expect(await run("revoke")).toMatchObject({ id, deleted: 1 });
+    expect((await site.call(["lease", "get", String(2n ** 64n)])).code).toBe(2);
+  });
+
   test.each(["renew", "revoke", "get", "keep-alive"])("%s of none: exit code 1", async (name) => {
     const { code, stdout, stderr } = await site.call(["lease", name, "999999"]);
     expect(stderr).toMatch(/^quorate: LEASE_NOT_FOUND: .*grant a new one.*\n$/);
