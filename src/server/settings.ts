@@ -330,7 +330,7 @@ export const settings = {
   },
   authTokenTtl: {
     value: "seconds",
-    help: "How long a simple token is valid. Using it in the second half of that time renews it.",
+    help: "How long a simple token is valid. Using it after the first tenth of that time renews it.",
     byDefault: "300",
     parse: timeIn("s", 1, 366 * 86_400),
   },

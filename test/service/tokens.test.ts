@@ -1,5 +1,5 @@
 /** Tokens end in time on every node, also while nobody writes. */
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { eventually } from "../eventually.ts";
 import { Lab, within } from "./lab.ts";
 
@@ -16,4 +16,23 @@ test("a token ends on a follower, although nothing else is written (X15)", async
   const sent = { credentials: { token }, client: "", deadline: within().deadline };
   expect(await authenticator.identify(sent)).toMatchObject({ user: "root" });
   await eventually(() => expect(authenticator.known(sent)).toBeUndefined());
+});
+
+test("using a session renews it once a tenth of its TTL has passed", async () => {
+  lab = await Lab.start(["n1"], { limits: { sessionMs: 1_000_000 } });
+  const { service, node } = await lab.leader();
+  await service.users.enable("secret", within());
+  const token = await service.users.login({ user: "root", password: "secret" }, within());
+  const sent = { credentials: { token }, client: "" };
+  const start = node.clusterTime();
+  const submit = vi.spyOn(node, "submit");
+  const useAt = (ms: number) => {
+    const time = vi.spyOn(node, "clusterTime").mockReturnValue(start + ms);
+    expect(service.authenticator.known(sent)).toMatchObject({ user: "root" });
+    time.mockRestore();
+  };
+  useAt(50_000);
+  expect(submit).not.toHaveBeenCalled();
+  useAt(200_000);
+  expect(submit).toHaveBeenCalledOnce();
 });

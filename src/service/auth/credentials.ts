@@ -52,6 +52,9 @@ export interface AuthenticatorDeps {
 /** The sign-in waits for this write, and must not time out because of it. */
 const REHASH_TIMEOUT_MS = 1_000;
 
+/** Using a session renews it when less than this share of its TTL is left, as that is a write. */
+const RENEWAL_SHARE = 0.9;
+
 export class Authenticator {
   readonly #deps: AuthenticatorDeps;
   readonly #passwords: Passwords;
@@ -155,7 +158,8 @@ export class Authenticator {
     if (token === null) return undefined;
     const author = this.#authorOf(token.user);
     const isSession = token.purpose === null;
-    if (isSession && token.endsAt - time < token.ttlMs / 2) void this.#renew(hash, author);
+    if (isSession && token.endsAt - time < token.ttlMs * RENEWAL_SHARE)
+      void this.#renew(hash, author);
     return isSession ? author : { ...author, token: hash };
   }
 
