@@ -34,6 +34,7 @@ import { AssertionError, unreachable } from "../lib/assert.ts";
 import { BytePool, ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
 import { alarmChangeCodec } from "./alarms.ts";
 import { changeCodec } from "./auth/codec.ts";
+import { isOnlyBcrypt } from "./auth/password-hash.ts";
 import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 import { type Compare, decodeConditions, encodeConditions } from "./compare.ts";
 import {
@@ -176,9 +177,12 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.isNew(Math.max(2, command.format));
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);
-    case "auth":
-      out.isNew(command.change.type === "addBcrypt" ? FORMAT_3 : 2);
-      return changeCodec.encode(out, command.change);
+    case "auth": {
+      const { change } = command;
+      const isFromEtcd = "passwordHash" in change && isOnlyBcrypt(change.passwordHash);
+      out.isNew(isFromEtcd || change.type === "addBcrypt" ? FORMAT_3 : 2);
+      return changeCodec.encode(out, change);
+    }
     case "import":
       out.isNew(FORMAT_3);
       return importCodec.encode(out, command);

@@ -90,3 +90,22 @@ test("a key with a TTL can be the first write to an empty cluster in format 1", 
   const put = { ...putOf("ttl", "v"), lease: { kind: "ttl", ttlMs: 60_000 } } as const;
   expect(await service.write(put, within())).toMatchObject({ current: { lease: 1 } });
 });
+
+test("a password hash of etcd waits until all members can check it", async () => {
+  const { service, store } = node;
+  const raise = async (format: number) => {
+    node.node.submit([encodeCommand({ type: "format", format })], () => {});
+    await eventually(() => expect(store.format).toBe(format));
+  };
+  const set = (type: string, passwordHash: string) =>
+    service.users.change({ type, user: "ann", passwordHash, newRoles: null }, within());
+  const bcrypt = `$2a$04$${"a".repeat(53)}`;
+  await raise(2);
+  await set("addUser", `scrypt$salt$hash$${bcrypt}`);
+  for (const type of ["setPassword", "putUser", "addUser", "enable"]) {
+    expect(await refusalOf(set(type, bcrypt))).toEqual(NOT_READY);
+  }
+  await raise(3);
+  await set("setPassword", bcrypt);
+  expect(store.users.users.get("ann")?.passwordHash).toBe(bcrypt);
+});

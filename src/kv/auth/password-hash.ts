@@ -36,3 +36,8 @@ export function withBcrypt(scrypt: string, bcrypt: string): string {
 export function lacksBcrypt(stored: string | null): stored is string {
   return stored?.startsWith("scrypt$") === true && bcryptIn(stored) === null;
 }
+
+/** Whether the password was set in etcd, so that releases before format 3 cannot check it. */
+export function isOnlyBcrypt(stored: string | null): boolean {
+  return stored !== null && bcryptIn(stored) === stored;
+}
