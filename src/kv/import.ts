@@ -81,6 +81,8 @@ export function problemOfImport({ leases, revisions }: Import): string | null {
       const problem = problemOfChange(each, revision, changeCount);
       if (problem !== null) return problem;
     }
+    const keys = new Set(changes.map((each) => (each.type === "put" ? each : each.range).key));
+    if (keys.size < changes.length) return `a key is changed twice in revision ${revision}`;
   }
   return null;
 }

@@ -77,9 +77,11 @@ test.for([
   importOf(5, [putOf("a", 1, 6)]),
   importOf(5, [putOf("")]),
   importOf(5, [deleteOf("a", "z"), putOf("a")]),
+  importOf(5, [putOf("a"), putOf("b"), putOf("a")]),
+  importOf(5, [deleteOf("a"), putOf("a")]),
   importOf(
     5,
-    Array.from({ length: 5_001 }, () => deleteOf("a")),
+    Array.from({ length: 5_001 }, (_, at) => deleteOf(`${at}`)),
   ),
   importOf(5, [], [{ id: 0, ttlMs: 1, leftMs: 1 }]),
 ])("an invalid import does not enter the log: %#", (command) => {
@@ -99,7 +101,10 @@ test("imported history survives snapshots of both kinds", () => {
     {
       weight: 4,
       arbitrary: fc
-        .tuple(revision, fc.array(change, { maxLength: 4 }))
+        .tuple(
+          revision,
+          fc.uniqueArray(change, { maxLength: 4, selector: (each) => (each.range ?? each).key }),
+        )
         .map((each) => importOf(...each)),
     },
     revision.map((at) => importOf(at, [deleteOf("a", "z")])),
