@@ -14,7 +14,7 @@ import type { NodeId, Term } from "../raft/types.ts";
 
 export interface QuotaKeeperDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
-  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes">;
+  readonly store: Pick<KvStore, "quota" | "format" | "usedBytes" | "commands">;
   readonly clock: Clock;
   /** Whether only clients may compact the history. The setting of the leader counts. */
   readonly keepsHistory: boolean;
@@ -48,11 +48,13 @@ export class QuotaKeeper {
   }
 
   /**
-   * Called by the first leader of a new cluster. It raises the format at once, as clients may need
-   * it: a member that is not known to be older has started with the same version.
+   * Called by the first leader of a new or restored cluster. It raises the format at once, as clients
+   * may need it: a member that is not known to be older has started with the same version.
    */
   begin(): void {
-    this.#raiseFormat((id) => this.#deps.formatOf(id) ?? FORMAT, this.#deps.clusterIds);
+    const { store, formatOf, clusterIds } = this.#deps;
+    // Clients of a restored cluster may have seen its id by now.
+    this.#raiseFormat((id) => formatOf(id) ?? FORMAT, store.commands > 0 ? undefined : clusterIds);
   }
 
   /** Called by the leader of this term, with the answers of all members. */

@@ -7,6 +7,7 @@ import { Prng } from "../lib/random.ts";
 import type { Turns } from "../lib/turns.ts";
 import type { Quota } from "../kv/command.ts";
 import { FORMAT } from "../kv/format.ts";
+import { LOWERED_FORMAT } from "../kv/oldest-format.ts";
 import { type KvResult, KvStore } from "../kv/store.ts";
 import type { NodeIdentity, PeerBook } from "../node/identity.ts";
 import { nodeClock } from "../lib/node-clock.ts";
@@ -161,9 +162,18 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     ...serviceOptions(config, { log, self, peers, transport, opened }),
     signedTokens,
     clusterIds: newClusterIds(self),
+    foundedAt: foundedAt({ self, book, opened, store }),
   });
   follow(peers, node);
   return { disk, self, book, transport, peers, opened, store, leaders, service };
+}
+
+/** A founder that has a snapshot, but has heard no peer, was restored. A bump may follow that. */
+function foundedAt(parts: Pick<Parts, "self" | "book" | "opened" | "store">): number {
+  const { self, book, opened, store } = parts;
+  const { snapshotIndex, configuration } = opened.node.status();
+  const isUnheard = configuration.members.every(({ id }) => book.get(id) === null);
+  return store.format === LOWERED_FORMAT && self.since === 0 && isUnheard ? snapshotIndex + 1 : 0;
 }
 
 function identityOf(disk: NodeDisk, options: AssembleOptions): Promise<NodeIdentity> {

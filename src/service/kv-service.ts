@@ -74,6 +74,8 @@ export interface KvServiceDeps extends Addresses {
   readonly formatOf: (id: NodeId) => number | null;
   /** As in QuotaKeeperDeps. */
   readonly clusterIds?: ClusterIds;
+  /** The last entry that the cluster has before its first election. Left out: 0. */
+  readonly foundedAt?: number;
 }
 
 /** The scrub reads all files again and again, to find damage on disk. */
@@ -196,11 +198,11 @@ export class KvService {
 
   /** Starts compaction and the expiry of leases. Returns how to stop them. */
   start(): () => void {
-    const { node, leaders, limits } = this.#deps;
+    const { node, leaders, limits, foundedAt = 0 } = this.#deps;
     const { retention } = limits;
     const lead = () => {
       // The log of a new cluster has only the entry that begins its first term.
-      const isNew = node.status().lastIndex <= 1;
+      const isNew = node.status().lastIndex <= foundedAt + 1;
       if (isNew && leaders.leader === leaders.self) this.quota.begin();
     };
     lead();

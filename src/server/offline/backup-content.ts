@@ -1,4 +1,5 @@
 /** What a backup holds, whether it is one of Quorate or a snapshot of etcd. */
+import type { FrozenStore } from "../../kv/snapshot.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { FrozenState } from "../../node/ports.ts";
 import type { SnapshotMeta } from "../../raft/types.ts";
@@ -9,7 +10,7 @@ export interface BackupContent {
   /** The position in the log of the old cluster. */
   readonly meta: Omit<SnapshotMeta, "configuration">;
   readonly store: Pick<KvStore, "revision" | "compactRevision" | "liveKeys" | "digest"> & {
-    freeze(): FrozenState;
+    freeze(): FrozenStore | FrozenState;
   };
   /** Closes the file, if the state is still read from it. */
   readonly close?: () => void;

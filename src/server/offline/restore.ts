@@ -1,5 +1,6 @@
 /** Makes the data directory of one member of a new cluster from a backup. */
 import { encodeCommand } from "../../kv/command.ts";
+import { loweredChunks } from "../../kv/oldest-format.ts";
 import { type Entry, type EntryFields, makeEntry } from "../../raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../../raft/types.ts";
 import type { Disk } from "../../storage/disk.ts";
@@ -62,6 +63,9 @@ async function restoreFrom(
 ): Promise<Restored> {
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
+  const frozen = store.freeze();
+  // A snapshot of etcd is read as it is written, and keeps the newest format.
+  const lowered = "view" in frozen ? loweredChunks(frozen.view, frozen.fields) : null;
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
   const state = `${backedUp.index} ${store.revision} ${store.digest}`;
   // Members that disagree on the bump must not form a cluster, where an election would decide it.
@@ -77,7 +81,7 @@ async function restoreFrom(
     await writeFirstState(disk, config.dataDir, {
       identity,
       position: meta,
-      chunks: store.freeze().chunks(),
+      chunks: lowered ?? frozen.chunks(),
       log,
       onProgress: (bytes) => onProgress?.("written", bytes),
     });
