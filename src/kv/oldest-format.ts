@@ -1,6 +1,7 @@
 /** Lowers the format of a state that begins a new cluster, so that earlier releases can read it. */
 import { ByteReader, bytesOf } from "../lib/bytes.ts";
 import { isOnlyBcrypt } from "./auth/password-hash.ts";
+import { FORMAT_3 } from "./format.ts";
 import { NO_QUOTA } from "./quota.ts";
 import { decodeResult } from "./result.ts";
 import { FIXED } from "./rules.ts";
@@ -16,7 +17,7 @@ export const LOWERED_FORMAT = 2;
  * may be restored by different releases, so all of them must decide this in the same way.
  */
 export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Uint8Array> | null {
-  if (fields.format !== 3 || needsFormat3(fields) || hasImportedHistory(view)) return null;
+  if (fields.format !== FORMAT_3 || needsFormat3(fields) || hasImportedHistory(view)) return null;
   return encodeSnapshot(view, { ...fields, format: LOWERED_FORMAT, clusterIds: null });
 }
 
