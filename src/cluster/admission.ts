@@ -19,6 +19,8 @@ export interface AdmissionDeps {
   isInUse(sender: Sender): boolean;
   /** Whether this node's own state is known to be wrong, or the sender shows that it is. */
   isOwnStateWrong(sender: Sender): boolean;
+  /** Whether the sender is known to be unable to read the cluster's format. Left out: never. */
+  isOutdated?(sender: Sender): boolean;
 }
 
 export function admission(deps: AdmissionDeps): Admission {
@@ -36,6 +38,7 @@ export function admission(deps: AdmissionDeps): Admission {
       if (hasLost && deps.isInUse(sender)) return "in use";
       if (known === "no" || known === "older") return known;
       deps.meet(sender);
+      if (deps.isOutdated?.(sender)) return "outdated";
       if (known === "yes") deps.note(sender);
       return known;
     },

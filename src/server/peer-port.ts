@@ -54,7 +54,7 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
   });
   return createPeerServer({
     self,
-    admission: admissionOf(parts, { proofs, isInUse, onPutBack }),
+    admission: admissionOf(parts, { proofs, isInUse, onPutBack, log }),
     handlers: peerHandlers(parts, {
       clientUrl: config.clientUrl,
       report: monitoring.watch(parts),
@@ -77,12 +77,18 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
   });
 }
 
-type AdmissionParts = Pick<PeerTarget & PeerPortOptions, "proofs" | "isInUse" | "onPutBack">;
+type AdmissionParts = Pick<
+  PeerTarget & PeerPortOptions,
+  "proofs" | "isInUse" | "onPutBack" | "log"
+>;
 
 function admissionOf(
-  { self, book, peers, service, opened: { node } }: Parts,
-  { proofs, isInUse, onPutBack }: AdmissionParts,
+  { self, book, peers, service, store, transport, opened: { node } }: Parts,
+  { proofs, isInUse, onPutBack, log }: AdmissionParts,
 ): Admission {
+  const onOutdated = throttled(({ from }: Sender) => {
+    log.error(`refused: ${from} runs an older version that cannot read this data: upgrade it`);
+  });
   return admission({
     node,
     book,
@@ -90,6 +96,11 @@ function admissionOf(
     meet: (sender) => peers.meet(sender),
     note: (sender) => peers.note(sender),
     isInUse,
+    isOutdated(sender) {
+      const isOlder = (sender.format ?? transport.formatOf(sender.from) ?? FORMAT) < store.format;
+      if (isOlder) onOutdated(sender);
+      return isOlder;
+    },
     isOwnStateWrong(sender) {
       const isPutBack = showsPutBack(sender, self, node.currentMembers());
       if (isPutBack) onPutBack();

@@ -7,7 +7,7 @@ import { hash } from "node:crypto";
 import { isPeerUrl, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isPlainName, printable } from "../lib/text.ts";
 import { isNodeId, type NodeId } from "../raft/types.ts";
-import { PROTOCOL_VERSION } from "./protocol.ts";
+import { FORMAT_HEADER, formatIn, PROTOCOL_VERSION } from "./protocol.ts";
 
 /** A node, as it describes itself to others. */
 export interface Identity {
@@ -26,6 +26,8 @@ export interface Identity {
   readonly epoch: number;
   /** For nodes that do not know yet that this one is a member. */
   readonly peerUrl: string;
+  /** See FORMAT_HEADER. Version 0.1 leaves it out of its requests. */
+  readonly format?: number;
 }
 
 /** The sender of a request with valid headers. */
@@ -77,8 +79,11 @@ export interface Admission {
    * Whether to accept requests of the sender. `stranger`: it was never a member. `removed`: it was
    * one. `no`: its name belongs to another data directory. `older`: its data directory is an older
    * copy. `in use`: so it is, and the node with the newer one runs. `later`: try again.
+   * `outdated`: its version cannot read the cluster's data.
    */
-  admit(sender: Sender): "yes" | "stranger" | "removed" | "no" | "older" | "in use" | "later";
+  admit(
+    sender: Sender,
+  ): "yes" | "stranger" | "removed" | "no" | "older" | "in use" | "later" | "outdated";
 }
 
 const RECOVERING = "doubt";
@@ -97,6 +102,7 @@ export function identityHeaders(
 ): Record<string, string> {
   return {
     ...(toEpoch !== null && { "quorate-to-life": String(toEpoch) }),
+    ...(self.format !== undefined && { [FORMAT_HEADER]: String(self.format) }),
     "quorate-life": String(self.epoch),
     "quorate-protocol": PROTOCOL_VERSION,
     "quorate-cluster": self.cluster,
@@ -183,7 +189,8 @@ function readSender(headers: Headers): Sender | Refusal {
   if (!isNamed || !hasNumbers || !isPeerUrl(peerUrl)) {
     return { code: "BAD_HEADERS", text: "received no valid sender identity" };
   }
-  return { from, incarnation, since, start, epoch, peerUrl };
+  const format = FORMAT_HEADER in headers && { format: formatIn(headers) };
+  return { from, incarnation, since, start, epoch, peerUrl, ...format };
 }
 
 /** The sender's cluster, if it is another one that has `self` as a member, and else null. */
@@ -214,6 +221,12 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
       };
     case "later":
       return notYet(sender);
+    case "outdated":
+      // Older versions log only the refusals whose codes they know.
+      return {
+        code: "PROTOCOL_MISMATCH",
+        text: `has data of a newer version of Quorate than ${from} can read: upgrade ${from}`,
+      };
   }
 }
 

@@ -74,6 +74,21 @@ test("three nodes of 0.1 are replaced under load, and no request fails", async (
     expect((await load.client.get(`count/${at}`))?.value).toBe(String(count));
   }
 
+  // A node of 0.1 that joins may never get as far as a command that it cannot read.
+  const late = await cluster.newcomer("n4");
+  late.program = oldProgram;
+  const joining = late.start();
+  const hasLogged = ({ process }: Member, text: string) =>
+    ["error", "fatal"].some((level) => process.messages(level).some((line) => line.includes(text)));
+  await until("it logs why it is refused", () => hasLogged(late, "newer version of Quorate"));
+  await until("a member logs it too", () => {
+    return joining.exit !== null || cluster.members.some((one) => hasLogged(one, "n4 runs an"));
+  });
+  await late.kill();
+  late.program = PROGRAM;
+  late.start();
+  await cluster.ready();
+
   // From now on, 0.1 cannot read what the members have on disk.
   expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
   await first.stop();

@@ -1,5 +1,6 @@
 /** Who this node is, as it tells the others. That changes when it loses its log. */
 import { randomBytes } from "node:crypto";
+import { FORMAT } from "../../kv/format.ts";
 import { type NodeIdentity, writeIdentity } from "../../node/identity.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
@@ -44,6 +45,7 @@ export class LocalIdentity implements NodeIdentity {
   peerUrl: string;
   /** The number of this start. 0: the log is not open yet. */
   start = 0;
+  readonly format = FORMAT;
   #identity: NodeIdentity;
   /** They are written one after the other. The first one is being written. */
   readonly #changes: Change[] = [];
