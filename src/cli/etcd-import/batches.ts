@@ -39,7 +39,8 @@ export class Batches {
 
   /** Takes note that the last revision is complete. Waits only if a request is full. */
   async endRevision(): Promise<void> {
-    const changes = this.#open;
+    // etcd lets a transaction put a key that its open-ended delete covers. The last change counts.
+    const changes = [...new Map(this.#open.map((each) => [each.key, each])).values()];
     this.#open = [];
     if (changes.length > REQUEST.changes && (await this.#deleteAsRange(changes))) return;
     for (const { part, bytes } of partsOf(changes)) {
