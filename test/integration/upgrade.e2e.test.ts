@@ -74,21 +74,6 @@ test("three nodes of 0.1 are replaced under load, and no request fails", async (
     expect((await load.client.get(`count/${at}`))?.value).toBe(String(count));
   }
 
-  // A node of 0.1 that joins may never get as far as a command that it cannot read.
-  const late = await cluster.newcomer("n4");
-  late.program = oldProgram;
-  const joining = late.start();
-  const hasLogged = ({ process }: Member, text: string) =>
-    ["error", "fatal"].some((level) => process.messages(level).some((line) => line.includes(text)));
-  await until("it logs why it is refused", () => hasLogged(late, "newer version of Quorate"));
-  await until("a member logs it too", () => {
-    return joining.exit !== null || cluster.members.some((one) => hasLogged(one, "n4 runs an"));
-  });
-  await late.kill();
-  late.program = PROGRAM;
-  late.start();
-  await cluster.ready();
-
   // From now on, 0.1 cannot read what the members have on disk.
   expect((await call(`${first.url}/v1/admin/snapshot`, { method: "POST" })).status).toBe(200);
   await first.stop();
@@ -97,4 +82,26 @@ test("three nodes of 0.1 are replaced under load, and no request fails", async (
   expect((await process.exited).code).toBe(1);
   expect(process.messages("fatal")).toEqual([expect.stringMatching(/newer version of Quorate/)]);
   expect(process.stderr).toBe("");
+});
+
+test("a node of 0.1 that joins a newer cluster is refused until it is upgraded", async () => {
+  const old = unpackOldVersion();
+  onTestFinished(() => old.remove());
+  await using cluster = await Cluster.start({ size: 1, settings: { "snapshot-entries": 10 } });
+  const leader = await cluster.leader();
+  // The newcomer needs a snapshot, which it cannot tell from a damaged one.
+  for (let left = 40; left > 0; left--) {
+    await call(keyUrl(leader, "k"), { method: "POST", body: { value: "v" } });
+  }
+  const late = await cluster.newcomer("n2");
+  late.program = join(old.folder, "main.js");
+  late.start();
+  const hasLogged = ({ process }: Member, text: string) =>
+    process.messages("error").some((line) => line.includes(text));
+  await until("it logs why", () => hasLogged(late, "than n2 can read: upgrade n2"));
+  await until("the leader logs it too", () => hasLogged(leader, "n2 runs an older version"));
+  await late.kill();
+  late.program = PROGRAM;
+  late.start();
+  await cluster.ready();
 });
