@@ -222,7 +222,7 @@ export const settings = {
   },
   leaseDrift: {
     value: "percent",
-    help: "Let the leader serve reads from a lease, if clock rates differ by up to this percentage.",
+    help: "Let the leader serve reads from a lease, if clocks drift by at most this percentage.",
     byDefault: "off",
     parse: z
       .string()
@@ -330,7 +330,7 @@ export const settings = {
   },
   authTokenTtl: {
     value: "seconds",
-    help: "How long a simple token is valid. Using it after the first tenth of that time renews it.",
+    help: "How long a simple token is valid. Using it after a tenth of that time renews it.",
     byDefault: "300",
     parse: timeIn("s", 1, 366 * 86_400),
   },
