@@ -1,6 +1,7 @@
 /** Sends requests of this node's clients to the leader, many in one call. */
 import { assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
+import type { Guard } from "../lib/guard.ts";
 import type { ReadProof } from "../node/node.ts";
 import type { Refusal } from "../raft/message.ts";
 import type { Index, NodeId, Position } from "../raft/types.ts";
@@ -13,9 +14,12 @@ export interface LeaderCallsDeps {
   readonly calls: Pick<PeerCalls, "forward" | "readIndex">;
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
+  readonly guard: Guard;
   /** A leader that works answers much sooner. */
   readonly callTimeoutMs: number;
 }
+
+const WHAT = "a call to the leader";
 
 /** How requests of one kind are put into calls. */
 interface Kind<Request, Reply> {
@@ -79,7 +83,7 @@ export class LeaderCalls<Request, Reply> {
       return;
     }
     while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#kind.callsMax) {
-      void this.#call(leader, this.#take());
+      this.#deps.guard.detach(WHAT, this.#call(leader, this.#take()));
     }
   }
 
@@ -98,10 +102,14 @@ export class LeaderCalls<Request, Reply> {
   async #call(leader: NodeId, taken: readonly Waiting<Request, Reply>[]): Promise<void> {
     this.#calls.set(leader, this.#callsTo(leader) + 1);
     const requests = taken.map(({ request }) => request);
-    const replies = await this.#kind.call(leader, requests);
-    this.#calls.set(leader, this.#callsTo(leader) - 1);
-    taken.forEach(({ done }, at) => done(must(replies[at], "a reply for each request")));
-    this.#send();
+    try {
+      const replies = await this.#kind.call(leader, requests);
+      taken.forEach(({ done }, at) => done(must(replies[at], "a reply for each request")));
+    } finally {
+      // After an exception, requests without a reply end at their deadlines.
+      this.#calls.set(leader, this.#callsTo(leader) - 1);
+      this.#send();
+    }
   }
 
   #callsTo(leader: NodeId): number {

@@ -18,6 +18,8 @@ export interface LeaderRequestSteps {
   onDeadline(): void;
   /** Called when the cluster has removed this node, which then learns of no more commits. */
   onRemoved?(): void;
+  /** Called when a step has thrown, and the request has ended for that reason. */
+  onError(error: unknown): void;
 }
 
 /** Call `attempt` to begin. */
@@ -38,7 +40,11 @@ export class LeaderRequest {
       else if (leaders.isRemoved) steps.onRemoved?.();
     });
     this.#stopTimer = clock.after(deadline - clock.now(), () => {
-      steps.onDeadline();
+      try {
+        steps.onDeadline();
+      } catch (error) {
+        this.fail(error);
+      }
       this.end();
     });
   }
@@ -60,7 +66,18 @@ export class LeaderRequest {
     if (isRemoved && this.#steps.onRemoved !== undefined) return this.#steps.onRemoved();
     if (leader === null) return;
     this.#state = "asked";
-    this.#steps.ask(leader);
+    try {
+      this.#steps.ask(leader);
+    } catch (error) {
+      this.fail(error);
+    }
+  }
+
+  /** Ends the request with an unexpected exception. Throws it if the request has ended before. */
+  fail(error: unknown): void {
+    if (this.isEnded) throw error;
+    this.end();
+    this.#steps.onError(error);
   }
 
   /** Asks again after a pause, or when the leader changes. */

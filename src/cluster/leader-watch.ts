@@ -1,4 +1,5 @@
 /** Knows the leader, and notifies listeners when it changes. */
+import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { NodeId, Term } from "../raft/types.ts";
 
@@ -14,8 +15,10 @@ export class LeaderWatch {
   #isRemoved = false;
   #changesSeen = 0;
   readonly #listeners = new Set<() => void>();
+  readonly #guard: Guard;
 
-  constructor(self: NodeId) {
+  constructor(self: NodeId, guard = UNGUARDED) {
+    this.#guard = guard;
     this.self = self;
   }
 
@@ -61,6 +64,8 @@ export class LeaderWatch {
   /** Listeners that are added by a listener are first called at the next change. */
   #notify(): void {
     const listeners = [...this.#listeners];
-    for (const listener of listeners) if (this.#listeners.has(listener)) listener();
+    for (const listener of listeners) {
+      if (this.#listeners.has(listener)) this.#guard.contained("a request to the leader", listener);
+    }
   }
 }

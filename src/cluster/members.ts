@@ -220,6 +220,7 @@ export class Members {
         ask: (leader) => {
           this.#askLeader(leader, question, deadline).then(onReply).catch(fail);
         },
+        onError: reject,
         // A call in progress ends by the deadline too, and its result says more.
         onDeadline: () => request.isWaiting && fail(notTaken()),
         onRemoved: () => request.isWaiting && fail(notPassedOn()),

@@ -4,11 +4,13 @@
  * because the data directory or the member is new, it asks the other members at the addresses in
  * the configuration, where no stranger can answer.
  */
+import type { Guard } from "../lib/guard.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Claim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 
 export interface ProofsDeps {
+  readonly guard: Guard;
   /** Whether this node itself knows that the claim is true. */
   knows(claim: Claim): boolean;
   peers(): Iterable<NodeId>;
@@ -34,7 +36,7 @@ export class Proofs {
   /** Whether the sender is proven. If not, starts to ask the peers. */
   has(sender: Sender): boolean {
     if (this.#knows(sender)) return true;
-    void this.find(sender);
+    this.#deps.guard.detach("the check of another node", this.find(sender));
     return false;
   }
 
@@ -64,11 +66,11 @@ export class Proofs {
 
   /** Resolves as soon as one peer confirms the claim, or when all have answered. */
   #isVouchedFor(claim: Claim): Promise<boolean> {
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       const answers = [...this.#deps.peers()].map(async (peer) => {
         if (await this.#deps.vouch(peer, claim)) resolve(true);
       });
-      void Promise.all(answers).then(() => resolve(false));
+      Promise.all(answers).then(() => resolve(false), reject);
     });
   }
 }

@@ -109,6 +109,7 @@ export class Freshness {
           if (leader === leaders.self) node.readIndex(onIndex, wanted);
           else cancel = readIndexes.ask(wanted, ({ index, proof }) => onIndex(index, proof));
         },
+        onError: reject,
         onDeadline() {
           cancel();
           reject(notConfirmed(leaders.leader));

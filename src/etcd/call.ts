@@ -279,7 +279,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   }
 
   sent(count: number): void {
-    this.scope.response.sent(count);
+    this.scope.run(() => this.scope.response.sent(count));
   }
 
   close(): void {

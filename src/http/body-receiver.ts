@@ -50,10 +50,8 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
         const reserved = scope.reserve(wanted);
         if (reserved === null) return;
         request.pause();
-        reserved.then(
-          () => scope.buffer(0) && request.resume(),
-          () => finish(tooMuch()),
-        );
+        const resume = () => scope.buffer(0) && request.resume();
+        scope.run(() => reserved.then(resume, () => finish(tooMuch())));
         if (!scope.buffer(Math.min(length, PAUSED_BYTES))) finish(tooMuch());
       };
       const onData = (chunk: Buffer) => {
@@ -75,8 +73,8 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
       scope.onClose(onCut);
       request.on("timeout", () => finish(silent()));
       request
-        .on("data", onData)
-        .on("end", () => finish(null))
+        .on("data", (chunk: Buffer) => scope.run(() => onData(chunk)))
+        .on("end", () => scope.run(() => finish(null)))
         .on("close", onCut)
         .on("error", onCut);
     });

@@ -96,7 +96,8 @@ export class HttpExchange implements RequestHandler {
   }
 
   write(bytes: Uint8Array): void {
-    this.#reply.raw.write(bytes, () => this.scope.response.sent(bytes.length));
+    const { scope } = this;
+    this.#reply.raw.write(bytes, () => scope.run(() => scope.response.sent(bytes.length)));
   }
 
   abort(): void {

@@ -1,4 +1,5 @@
 /** Decides what an exception ends: the node if it comes from the core, else only one request. */
+import type { Clock } from "./clock.ts";
 
 export interface GuardDeps {
   /** Ends the process. */
@@ -34,6 +35,20 @@ export class Guard {
       this.deps.report(error, what);
       return undefined;
     }
+  }
+
+  /** Reports the rejection of a promise that no request waits for. */
+  detach(what: string, work: Promise<unknown>): void {
+    work.catch((error: unknown) => this.deps.report(error, what));
+  }
+
+  /** A clock whose timers and deferred calls are contained. */
+  containedClock(what: string, clock: Clock): Clock {
+    return {
+      now: () => clock.now(),
+      after: (ms, run) => clock.after(ms, () => this.contained(what, run)),
+      defer: (run) => clock.defer(() => this.contained(what, run)),
+    };
   }
 }
 

@@ -4,6 +4,7 @@
  * long.
  */
 import type { Clock } from "./clock.ts";
+import { type Guard, UNGUARDED } from "./guard.ts";
 
 /** No slice begins after this time in an iteration. A slice should take about a millisecond. */
 const SLICES_MS = 4;
@@ -17,7 +18,10 @@ const INLINE_MS = 20;
  * slice begins, and their time counts against the budget.
  */
 export class Scheduler {
+  /** For requests: an exception in its timers is contained, as one in a slice is. */
   readonly clock: Clock;
+  readonly guard: Guard;
+  private readonly loop: Clock;
   /** Names the work that begins, to explain later what blocked the event loop. */
   readonly onWork: (what: string) => void;
   /** By the kind of work. The first kind is next, and no queue is empty. */
@@ -32,8 +36,10 @@ export class Scheduler {
   private slicesEndAt: number | null = null;
   private inlineEndsAt: number | null = null;
 
-  constructor(clock: Clock, onWork: (what: string) => void = () => {}) {
-    this.clock = clock;
+  constructor(clock: Clock, onWork: (what: string) => void = () => {}, guard = UNGUARDED) {
+    this.loop = clock;
+    this.clock = guard.containedClock("a timer", clock);
+    this.guard = guard;
     this.onWork = onWork;
   }
 
@@ -48,23 +54,23 @@ export class Scheduler {
 
   /** As `Clock.defer`, but ahead of all slices. For Raft. */
   first(run: () => void): void {
-    if (this.posted === 0) return this.clock.defer(run);
+    if (this.posted === 0) return this.loop.defer(run);
     this.urgent.push(run);
     this.post();
   }
 
   /** Whether small work may still begin at once in this iteration. If not, use `defer`. */
   hasTime(): boolean {
-    const now = this.clock.now();
+    const now = this.loop.now();
     if (this.inlineEndsAt !== null) return now < this.inlineEndsAt;
     this.inlineEndsAt = now + INLINE_MS;
-    this.clock.defer(this.endInline);
+    this.loop.defer(this.endInline);
     return true;
   }
 
   /** A clock whose timers and deferred calls run as slices of this kind. */
   clockFor(what: string): Clock {
-    const { clock } = this;
+    const clock = this.loop;
     return {
       now: () => clock.now(),
       defer: (run) => this.defer(what, run),
@@ -81,7 +87,7 @@ export class Scheduler {
 
   private post(): void {
     this.posted += 1;
-    this.clock.defer(this.step);
+    this.loop.defer(this.step);
   }
 
   private readonly endInline = (): void => {
@@ -104,7 +110,7 @@ export class Scheduler {
   };
 
   private runSlice(): void {
-    const now = this.clock.now();
+    const now = this.loop.now();
     this.slicesEndAt ??= now + SLICES_MS;
     if (now >= this.slicesEndAt) return;
     for (const [what, queue] of this.queues) {
@@ -113,7 +119,7 @@ export class Scheduler {
       this.queues.delete(what);
       if (queue.length > 0) this.queues.set(what, queue);
       this.onWork(what);
-      return run?.();
+      return run && this.guard.contained(what, run);
     }
   }
 }

@@ -1,6 +1,8 @@
 /** The client at the other end of a connection. */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import type { Duplex } from "node:stream";
+import type { Guard } from "../lib/guard.ts";
 import { addressOf, networkOf } from "../lib/node-network.ts";
 
 const clients = new WeakMap<Socket, Client>();
@@ -67,4 +69,13 @@ export function onResponseClosed(response: ServerResponse, run: () => void): voi
 export function abortResponse(response: ServerResponse): void {
   if (response.socket === null) response.req.socket.destroy();
   else response.destroy();
+}
+
+/** Runs a listener of a connection outside any request. An exception closes the connection. */
+export function guardConnection(guard: Guard, socket: Duplex, listener: () => unknown): void {
+  const run = () => {
+    listener();
+    return true;
+  };
+  if (guard.contained("a connection", run) === undefined) socket.destroy();
 }

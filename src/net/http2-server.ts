@@ -6,6 +6,8 @@ import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
+import type { Scheduler } from "../lib/scheduler.ts";
+import { guardConnection } from "./client.ts";
 import { Sessions, type SessionsOptions } from "./http2-sessions.ts";
 import { socketOf } from "./stream-socket.ts";
 
@@ -18,7 +20,8 @@ export interface Http2Options extends Pick<SessionsOptions, "report"> {
   readonly onRefused: (address: string, why: string) => void;
 }
 
-export interface Http2ServerOptions extends Http2Options, Pick<SessionsOptions, "scheduler"> {
+export interface Http2ServerOptions extends Http2Options {
+  readonly scheduler: Scheduler;
   /** Serves an HTTP/1 connection that stands for one stream. */
   readonly serveHttp1: (socket: Socket) => void;
 }
@@ -83,8 +86,10 @@ export class Http2Server {
     const onData = (chunk: Buffer) => {
       held.push(chunk);
       heldBytes += chunk.length + CHUNK_BYTES;
-      if (hasPlainRequest(chunk.subarray(0, HELD_BYTES_MAX))) release();
-      else if (heldBytes > HELD_BYTES_MAX) socket.pause();
+      guardConnection(this.#options.scheduler.guard, socket, () => {
+        if (hasPlainRequest(chunk.subarray(0, HELD_BYTES_MAX))) release();
+        else if (heldBytes > HELD_BYTES_MAX) socket.pause();
+      });
     };
     const onEnd = () => socket.destroy();
     this.#held.add(socket);

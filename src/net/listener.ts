@@ -7,6 +7,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from "node:n
 import type { FastifyInstance } from "fastify";
 import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
+import { guardConnection } from "./client.ts";
 import type { ConnectionLimit } from "./connection-limits.ts";
 import { type Http2Options, Http2Server } from "./http2-server.ts";
 import { startTimeouts } from "./node-internals.ts";
@@ -69,9 +70,10 @@ export class Listener {
     const { app } = this.#options;
     await app.ready();
     const next = tls === null ? (tcp: Socket) => this.#detect(tcp, tcp) : this.#secure(tls);
+    const expects = tls === null ? "plain" : "tls";
     const server = createServer(
       { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: PROBE_MS },
-      (tcp) => this.#admit(tcp, tls === null ? "plain" : "tls") && next(tcp),
+      (tcp) => this.#guarded(tcp, () => this.#admit(tcp, expects) && next(tcp)),
     );
     await once(server.listen(binding), "listening");
     if (this.#servers.push(server) === 1) startTimeouts(app.server);
@@ -111,7 +113,7 @@ export class Listener {
     const start = handshaker(tls, protocols, (socket, tcp) => {
       socket.on("error", () => socket.destroy());
       if (socket.alpnProtocol === "h2") this.#pass(socket, tcp, this.#http2);
-      else this.#detect(socket, tcp);
+      else this.#guarded(tcp, () => this.#detect(socket, tcp));
     });
     return (tcp) => {
       this.#closeAfter(tcp, tls.allowPlain ? silenceMs : HANDSHAKE_MS);
@@ -151,8 +153,14 @@ export class Listener {
 
   #pass(socket: Socket, tcp: Socket, http2: Http2Server | null): void {
     this.#settle(tcp);
-    if (http2 === null) this.#options.app.server.emit("connection", socket);
-    else http2.accept(socket);
+    this.#guarded(tcp, () => {
+      if (http2 === null) this.#options.app.server.emit("connection", socket);
+      else http2.accept(socket);
+    });
+  }
+
+  #guarded(tcp: Socket, step: () => unknown): void {
+    guardConnection(this.#scheduler.guard, tcp, step);
   }
 
   #closeAfter(tcp: Socket, ms: number): void {

@@ -11,10 +11,10 @@ import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { Shares } from "../lib/shares.ts";
-import { Client } from "./client.ts";
+import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
-type Budget = Pick<Scheduler, "hasTime" | "defer">;
+type Budget = Pick<Scheduler, "hasTime" | "defer" | "guard">;
 
 /**
  * Stops reading from the clients of a server when the time of an iteration is used up. It notices
@@ -138,7 +138,7 @@ class Pipeline {
     this.#atWork += 1;
     // It comes once, and `once` would take longer.
     response.on("close", this.#leave);
-    this.#room.begin(response);
+    guardConnection(this.#room.scheduler.guard, this.#socket, () => this.#room.begin(response));
   }
 
   #queueUp(): void {

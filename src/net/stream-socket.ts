@@ -9,8 +9,10 @@ import { CONNECTION_FIELDS, valueOf } from "../http2/fields.ts";
 import { encodeFields } from "../http2/hpack.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
+import type { Guard } from "../lib/guard.ts";
 import { noteTlsConnection, tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
+import { guardConnection } from "./client.ts";
 
 const CRLF = "\r\n";
 const CONTINUE = encodeFields([[":status", "100"]]);
@@ -19,7 +21,7 @@ const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect"]);
 /** The window of an upload grows with what the server has taken of it, up to this size. */
 const WINDOW_BYTES_MAX = 1024 * 1024;
 
-type Deferrer = Pick<Scheduler, "defer">;
+type Deferrer = Pick<Scheduler, "defer" | "guard">;
 type Done = (error?: Error | null) => void;
 
 /** `carrier` is the connection of the stream. The result has its address and its certificate. */
@@ -33,6 +35,7 @@ export function socketOf(stream: Stream, carrier: Socket, scheduler: Deferrer): 
 class StreamSocket extends Duplex {
   readonly remoteAddress: string | undefined;
   readonly #stream: Stream;
+  readonly #guard: Guard;
   readonly #isChunked: boolean;
   #receivedBytes = 0;
   #widenAt = 0;
@@ -47,6 +50,7 @@ class StreamSocket extends Duplex {
     super();
     this.remoteAddress = remoteAddress;
     this.#stream = stream;
+    this.#guard = scheduler.guard;
     this.#isChunked = !stream.isRequestComplete && stream.head.contentLength === null;
     stream.handler = {
       onData: (bytes) => this.#onData(bytes),
@@ -77,6 +81,10 @@ class StreamSocket extends Duplex {
   }
 
   override _writev(writes: readonly { readonly chunk: Buffer }[], done: Done): void {
+    guardConnection(this.#guard, this, () => this.#send(writes, done));
+  }
+
+  #send(writes: readonly { readonly chunk: Buffer }[], done: Done): void {
     const onSent = () => {
       this.#timer?.refresh();
       // The stream may call this from within another of its methods.

@@ -233,12 +233,15 @@ export class MemoryBudget {
     this.#isEvicting = true;
     this.clock.after(EVICT_MS, () => {
       const refused = [...this.#refused];
-      this.#evict("buffers", refused);
-      this.#refused.clear();
-      this.#evict("work", [...this.#queues.keys()]);
-      this.#evict("unread", [...new Set(this.#paused.values())]);
+      try {
+        this.#evict("buffers", refused);
+        this.#refused.clear();
+        this.#evict("work", [...this.#queues.keys()]);
+        this.#evict("unread", [...new Set(this.#paused.values())]);
+      } finally {
+        this.#isEvicting = false;
+      }
       // These checks start the timer again if a request still has no room.
-      this.#isEvicting = false;
       this.#grant();
       this.#wake((client) => this.hasRoom("unread", client));
     });

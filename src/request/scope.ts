@@ -152,9 +152,13 @@ export class RequestScope {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#runClosers();
-    this.#response?.close();
-    if (this.#reservation !== null) this.layer.memory.cancel(this.#reservation);
-    if (this.#running === 0) this.#release();
+    try {
+      this.#response?.close();
+      if (this.#reservation !== null) this.layer.memory.cancel(this.#reservation);
+      if (this.#running === 0) this.#release();
+    } catch (error) {
+      this.fail(error);
+    }
   }
 
   get response(): ResponseStream {

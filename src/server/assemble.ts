@@ -1,7 +1,6 @@
 /** Creates and connects the parts of a node. None of them listens or runs yet. */
 import { randomBytes } from "node:crypto";
 import type { Config } from "./config.ts";
-import { Guard } from "../lib/guard.ts";
 import type { Histogram } from "../lib/histogram.ts";
 import { Prng } from "../lib/random.ts";
 import type { Turns } from "../lib/turns.ts";
@@ -116,8 +115,10 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   let node: RaftNode<KvResult> | null = null;
   let service: KvService | null = null;
   const { transport, peers } = connect(options, { self, book, disk, random, nodeOf: () => node });
-  const leaders = new LeaderWatch(config.name);
-  const store = new KvStore(undefined, guardOf(options));
+  const { scheduler } = options.requests;
+  const { guard } = scheduler;
+  const leaders = new LeaderWatch(config.name, guard);
+  const store = new KvStore(undefined, guard);
   const { opened, identity, damage } = await open({
     identity: self.identity,
     newIncarnation,
@@ -131,7 +132,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     machine: store,
     onConfiguration: (now) => {
       if (node !== null) follow(peers, node);
-      service?.members.update();
+      guard.contained("a membership request", () => service?.members.update());
       log.info(membersLine(now));
       monitoring.eventLog.onConfiguration(now, leaders.leader);
       noteVoters({ disk, self }, now);
@@ -156,8 +157,8 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     store,
     leaders,
     calls: transport.calls,
-    clock: nodeClock,
-    scheduler: options.requests.scheduler,
+    clock: scheduler.clock,
+    scheduler,
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { log, self, peers, transport, opened }),
     signedTokens,
@@ -198,13 +199,6 @@ function observersOf(options: AssembleOptions) {
     onApplied: (ms: number) => options.monitoring.applies.observe(performance.now(), ms),
     onSnapshot: (event: SnapshotEvent) => tellOfSnapshot(event, options),
   };
-}
-
-function guardOf({ log, requests }: AssembleOptions): Guard {
-  return new Guard({
-    failStop: (error) => failStop(log, error),
-    report: (error, what) => requests.report(error, what),
-  });
 }
 
 interface ServiceParts extends Pick<Parts, "self" | "peers" | "transport" | "opened"> {

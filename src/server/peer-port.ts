@@ -42,6 +42,7 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
   };
   const isInUse = (sender: Sender) => peers.silentMs(sender) < inUseMs(config);
   const proofs = new Proofs({
+    guard: requests.scheduler.guard,
     knows,
     peers: () => peers.members.map(({ id }) => id),
     vouch: (peer, claim) => vouch(transport, peer, claim),

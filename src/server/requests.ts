@@ -1,9 +1,11 @@
 /** Creates the request layer of a node, with its log lines and its metrics. */
 import { clientServerLimits } from "../http/limits.ts";
+import { Guard } from "../lib/guard.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import type { Turns } from "../lib/turns.ts";
 import { RequestLayer } from "../request/scope.ts";
+import { failStop } from "./lifetime.ts";
 import { clientMemoryBytes } from "./limits.ts";
 import type { Log } from "./log.ts";
 import type { Metrics } from "./monitoring/metrics.ts";
@@ -11,8 +13,12 @@ import { throttled } from "./report.ts";
 
 export function createRequestLayer(log: Log, turns: Turns, metrics: Metrics): RequestLayer {
   const bytesMax = clientMemoryBytes();
-  const requests = new RequestLayer({
-    scheduler: new Scheduler(nodeClock, (what) => turns.begin(what)),
+  const guard = new Guard({
+    failStop: (error) => failStop(log, error),
+    report: (error, what) => requests.report(error, what),
+  });
+  const requests: RequestLayer = new RequestLayer({
+    scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),
     memory: { bytesMax, patienceMs: clientServerLimits.patienceMs },
     onError: throttled((error: unknown, what: string) => {
       log.error(

@@ -144,6 +144,7 @@ export class KvService {
   constructor(deps: KvServiceDeps) {
     const { node, store, leaders, clock, limits, capacity, audit } = deps;
     const { callTimeoutMs, requestsPerSecond } = limits;
+    const { guard } = store;
     this.#deps = deps;
     this.audit = audit;
     const hasLeader = () => leaders.leader !== null;
@@ -153,10 +154,10 @@ export class KvService {
     this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: limits.watches });
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
-    const readIndexes = readIndexCalls({ ...deps, callTimeoutMs });
+    const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });
     const freshness = new Freshness({ ...deps, readIndexes, load: this.load });
     this.#freshness = freshness;
-    const forwarding = forwardCalls({ ...deps, callTimeoutMs });
+    const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
     const permissions = new Permissions({ store, audit });
     this.permissions = permissions;
     const writer = new Writer({
@@ -178,7 +179,7 @@ export class KvService {
     this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });
     this.backups = new Backups(shared);
     this.authenticator = new Authenticator(shared);
-    const propagation = new Propagation(deps);
+    const propagation = new Propagation({ ...deps, guard });
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     this.consistencyCheck = new ConsistencyCheck({

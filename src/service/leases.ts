@@ -56,10 +56,10 @@ export class Renewals {
     const all = this.#waiting;
     if (all.length === 0) return;
     this.#waiting = [];
-    const command = encodeCommand({ type: "renew", ids: all.map(({ id }) => id) });
     // Renewals with an earlier deadline have timers of their own.
     const deadline = Math.max(...all.map((each) => each.deadline)) as Millis;
     try {
+      const command = encodeCommand({ type: "renew", ids: all.map(({ id }) => id) });
       const result = await this.#deps.writer.write(command, deadline);
       const leases = must(result.ok ? (result.leases ?? null) : null, "renewals are not refused");
       all.forEach(({ resolve }, at) => resolve(leases[at] ?? null));

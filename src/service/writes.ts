@@ -36,7 +36,7 @@ export interface WriteLimits {
 export interface WriterDeps {
   readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied" | "currentMembers">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
-  readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands" | "alarms">;
+  readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands" | "alarms" | "guard">;
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly leaders: LeaderWatch;
   readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "ask">;
@@ -115,12 +115,13 @@ export class Writer {
     this.#bytes += command.length;
     const begunAt = clock.now();
     return new Promise((resolve, reject) => {
-      const end = (result: KvResult | ServiceError) => {
+      const end = (result: KvResult | Error) => {
         load.writesUnderWay -= 1;
         this.#bytes -= command.length;
-        if (result instanceof ServiceError) {
+        if (result instanceof Error) {
           load.failedWrites += 1;
-          if (result.code !== "NO_SPACE") return reject(result);
+          if (!(result instanceof ServiceError) || result.code !== "NO_SPACE")
+            return reject(result);
           const raised = this.#deps.onNoSpace(command.length, deadline);
           return void raised.then(() => reject(result), reject);
         }
@@ -137,7 +138,7 @@ class PendingWrite implements LeaderRequestSteps {
   readonly #deps: WriterDeps;
   #command: Uint8Array;
   readonly #deadline: Millis;
-  readonly #end: (result: KvResult | ServiceError) => void;
+  readonly #end: (result: KvResult | Error) => void;
   readonly #request: LeaderRequest;
   #isChecked = false;
   /** When this write first found a cluster without commands. */
@@ -153,7 +154,7 @@ class PendingWrite implements LeaderRequestSteps {
   constructor(
     deps: WriterDeps,
     { command, deadline }: Pending,
-    end: (result: KvResult | ServiceError) => void,
+    end: (result: KvResult | Error) => void,
   ) {
     this.#deps = deps;
     this.#command = command;
@@ -206,8 +207,9 @@ class PendingWrite implements LeaderRequestSteps {
       else if (store.hasRoom(this.#command)) this.#request.attempt();
       else this.#finish(noSpace());
     };
-    // This rejects at the deadline only, which ends the write anyway.
-    freshness.caughtUp(this.#deadline).then(decide, () => {});
+    // A ServiceError comes at the deadline only, which ends the write anyway.
+    const fail = (error: unknown) => error instanceof ServiceError || this.#request.fail(error);
+    store.guard.detach("a write", freshness.caughtUp(this.#deadline).then(decide).catch(fail));
   }
 
   #onReply(reply: Forwarded): void {
@@ -281,7 +283,11 @@ class PendingWrite implements LeaderRequestSteps {
     this.#finish(new ServiceError("NO_LEADER", `${text}: the write was not applied`));
   }
 
-  #finish(result: KvResult | ServiceError): void {
+  onError(error: unknown): void {
+    this.#finish(error instanceof Error ? error : new Error(String(error)));
+  }
+
+  #finish(result: KvResult | Error): void {
     this.#stopWaiting();
     this.#request.end();
     this.#end(result);

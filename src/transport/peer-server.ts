@@ -6,7 +6,9 @@ import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { assert, must } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
+import { nodeClock } from "../lib/node-clock.ts";
 import { hostIn, isFor, tlsConnectionOf } from "../lib/node-tls.ts";
+import { Scheduler } from "../lib/scheduler.ts";
 import { isPlainName } from "../lib/text.ts";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
@@ -131,7 +133,8 @@ function createServer(limits: PeerServerLimits, requests: RequestLayer) {
     },
   });
   const limit = peerLimit(limits.connectionsMax);
-  const listener = new Listener({ app, limit, silenceMs: limits.headersTimeoutMs });
+  const scheduler = new Scheduler(nodeClock, undefined, requests.scheduler.guard);
+  const listener = new Listener({ app, limit, scheduler, silenceMs: limits.headersTimeoutMs });
   app.addHook("onClose", async () => listener.cut());
   app.removeAllContentTypeParsers();
   app.addContentTypeParser(MEDIA_TYPE, { parseAs: "buffer" }, (_request, body, done) => {

@@ -1,6 +1,7 @@
 /** How long a change of rights waits for the other members. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
+import { UNGUARDED } from "../../src/lib/guard.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -20,6 +21,7 @@ function twoMembers() {
   let reply = Promise.withResolvers<boolean>();
   const configuration = configurationOf({ voters: [n1], learners: [n2] });
   const propagation = new Propagation({
+    guard: UNGUARDED,
     node: { currentMembers: () => ({ configuration, index: asIndex(0), isCommitted: true }) },
     leaders: { self: n1 },
     calls: { catchUp: () => reply.promise },

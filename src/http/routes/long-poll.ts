@@ -132,7 +132,7 @@ export function changeOrQuiet(
 ): Promise<number | null> {
   return new Promise((resolve, reject) => {
     const finish = (found: number | null | ServiceError) => {
-      clearTimeout(timer);
+      stopTimer();
       stopListening?.();
       watch.close();
       if (found instanceof ServiceError) reject(found);
@@ -141,10 +141,9 @@ export function changeOrQuiet(
     const sink = new OneChange(since, finish);
     const wanted = { ...selection, kinds: new Set(EVENT_KINDS), withPrevious: false };
     const watch = service.watch({ selection: wanted, since, sink }, call);
-    const timer = setTimeout(
-      () => sink.isOver({ isAhead: service.revision <= since }),
-      Math.max(waitMs, 0),
-    );
+    const stopTimer = service.scheduler.clock.after(waitMs, () => {
+      sink.isOver({ isAhead: service.revision <= since });
+    });
     const stopListening = call.scope?.onClose(() => finish(since));
   });
 }

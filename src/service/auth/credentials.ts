@@ -159,7 +159,7 @@ export class Authenticator {
     const author = this.#authorOf(token.user);
     const isSession = token.purpose === null;
     if (isSession && token.endsAt - time < token.ttlMs * RENEWAL_SHARE)
-      void this.#renew(hash, author);
+      store.guard.detach("the renewal of a session", this.#renew(hash, author));
     return isSession ? author : { ...author, token: hash };
   }
 

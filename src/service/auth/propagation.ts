@@ -3,6 +3,7 @@
  * and watches by its own state, so the change holds at a node only once it is applied there.
  */
 import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Guard } from "../../lib/guard.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { membersOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
@@ -16,6 +17,7 @@ export interface PropagationDeps {
   readonly leaders: Pick<LeaderWatch, "self">;
   readonly calls: Pick<PeerCalls, "catchUp">;
   readonly clock: Clock;
+  readonly guard: Guard;
 }
 
 /** A member that has not caught up after this time counts as unreachable. */
@@ -50,7 +52,7 @@ export class Propagation {
   }
 
   async #waitFor(id: NodeId, waitMs: number): Promise<void> {
-    const { calls, clock } = this.#deps;
+    const { calls, clock, guard } = this.#deps;
     const ended = Promise.withResolvers<void>();
     const timers: (() => void)[] = [];
     const endAfter = (ms: number) => void timers.push(clock.after(ms, ended.resolve));
@@ -63,7 +65,7 @@ export class Propagation {
       if (reply === true) ended.resolve();
       else endAfter(SHORT_PROPAGATION_MS);
     };
-    void confirm();
+    guard.detach("a change of rights", confirm());
     await ended.promise;
     for (const stop of timers) stop();
   }

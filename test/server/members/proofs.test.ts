@@ -1,6 +1,7 @@
 /** Who speaks is who it says, or nobody listens. */
 import { expect, test } from "vitest";
 import { Proofs } from "../../../src/cluster/proofs.ts";
+import { UNGUARDED } from "../../../src/lib/guard.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import type { Claim } from "../../../src/transport/call-schemas.ts";
 import type { Sender } from "../../../src/transport/identity.ts";
@@ -16,6 +17,7 @@ function node() {
   const asked: { peer: NodeId; claim: Claim; answer: (isTrue: boolean) => void }[] = [];
   const unknown: string[] = [];
   const proofs = new Proofs({
+    guard: UNGUARDED,
     knows: ({ incarnation }) => incarnation === "known",
     peers: () => [n2, n3],
     vouch: (peer, claim) => new Promise((resolve) => asked.push({ peer, claim, answer: resolve })),

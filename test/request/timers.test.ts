@@ -1,0 +1,63 @@
+/** Exceptions in the timers and callbacks of requests, where no scope is on the stack. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { readIndexCalls } from "../../src/cluster/leader-calls.ts";
+import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
+import { Guard } from "../../src/lib/guard.ts";
+import { nodeClock } from "../../src/lib/node-clock.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
+import { eventually } from "../eventually.ts";
+import { Lab, linearizable, putOf, within } from "../service/lab.ts";
+
+const BUG = new Error("an injected bug");
+
+function bug(): never {
+  throw BUG;
+}
+
+function guarded() {
+  const reported: unknown[] = [];
+  const guard = new Guard({ failStop: bug, report: (error) => reported.push(error) });
+  return { guard, reported };
+}
+
+test("an exception in a retry fails its write or read alone", async () => {
+  const lab = await Lab.start(["n1"]);
+  onTestFinished(() => lab.close());
+  const { node, service } = await lab.leader();
+  vi.spyOn(node, "submit")
+    .mockImplementationOnce((_, taken) => taken("not_leader"))
+    .mockImplementationOnce(bug);
+  await expect(service.write(putOf("k", "v"), within())).rejects.toBe(BUG);
+  expect(service.load.writesUnderWay).toBe(0);
+  vi.spyOn(node, "readIndex")
+    .mockImplementationOnce((done) => done(null, "quorum"))
+    .mockImplementationOnce(bug);
+  await expect(service.reads.get("k", null, linearizable())).rejects.toBe(BUG);
+  expect(await service.write(putOf("k", "v"), within())).toMatchObject({ revision: 2 });
+});
+
+test("timers, slices and listeners report their exceptions, and the next ones run", async () => {
+  const { guard, reported } = guarded();
+  const scheduler = new Scheduler(nodeClock, undefined, guard);
+  const leaders = new LeaderWatch("n1", guard);
+  for (let left = 2; left > 0; left--) {
+    scheduler.clock.after(0, bug);
+    scheduler.clock.defer(bug);
+    scheduler.defer("a slice", bug);
+    leaders.listen(() => bug());
+  }
+  leaders.update({ term: 1, role: "follower", leader: "n2" });
+  await eventually(() => expect(reported).toEqual(Array(8).fill(BUG)));
+});
+
+test("a call to the leader that throws is reported, and does not block the next", async () => {
+  const { guard, reported } = guarded();
+  const leaders = new LeaderWatch("n1");
+  leaders.update({ term: 1, role: "follower", leader: "n2" });
+  const readIndex = vi.fn(async () => ({ type: "confirmed", index: 7 }));
+  readIndex.mockImplementationOnce(bug);
+  const calls = readIndexCalls({ calls: { readIndex }, leaders, clock: nodeClock, guard });
+  calls.ask("quorum", () => {});
+  await eventually(() => expect(reported).toEqual([BUG]));
+  expect(await new Promise((done) => calls.ask("quorum", done))).toMatchObject({ index: 7 });
+});
