@@ -5,7 +5,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
 import type { Millis } from "../lib/clock.ts";
 import { type Call } from "../request/call.ts";
-import { SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { SMALL_BYTES, UNCOUNTED_BYTES, workBytes } from "../request/limits.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import {
@@ -100,6 +100,8 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   readonly #inbox: Uint8Array[] = [];
   #inboxBytes = 0;
   #transportBytes = 0;
+  /** Of the credentials, if they are large. They are all that is kept of the headers. */
+  #headerBytes = 0;
   /** The results of a stream's requests that are being handled. */
   readonly #pending: Promise<unknown>[] = [];
   #hasRequest = false;
@@ -202,6 +204,11 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   admit(scope: RequestScope): Promise<void> | null {
     this.#scope = scope;
     scope.timeoutMs = this.#caller.timeoutMs ?? PATIENCE_MS;
+    const { token = "", authorization = "" } = this.#caller;
+    if (token.length + authorization.length > UNCOUNTED_BYTES) {
+      this.#headerBytes = token.length + 2 * authorization.length;
+      if (!scope.buffer(this.#headerBytes)) throw failure("tooManyRequests");
+    }
     if (this.#caller.needsLeader) this.#target.access.requireLeader();
     return this.#target.access.admit(this.#target.served.method, this.#sender);
   }
@@ -344,7 +351,8 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   }
 
   #count(): void {
-    if (this.isOver || this.scope.buffer(this.#inboxBytes + this.#transportBytes)) return;
+    const bytes = this.#inboxBytes + this.#transportBytes + this.#headerBytes;
+    if (this.isOver || this.scope.buffer(bytes)) return;
     this.#inbox.length = 0;
     this.fail(failure("tooManyRequests"));
   }

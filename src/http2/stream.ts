@@ -14,6 +14,7 @@ export interface StreamHandler {
 
 /** After the response has ended or the stream is closed, the methods do nothing. */
 export interface Stream {
+  /** Valid only while the application gets the stream, as thousands may stay open for long. */
   readonly head: RequestHead;
   /** The application sets it when it gets the stream. */
   handler: StreamHandler;
@@ -57,11 +58,13 @@ export interface StreamLink {
 }
 
 const EMPTY = new Uint8Array(0);
+const NO_HEAD = { method: "", path: "", authority: null, contentLength: null, fields: [] };
 const IGNORE: StreamHandler = { onData() {}, onEnd() {}, onClose() {} };
 
 export class StreamState implements Stream {
   readonly id: number;
-  readonly head: RequestHead;
+  head: RequestHead;
+  readonly contentLength: number | null;
   handler = IGNORE;
   isRequestComplete = false;
   isClosed = false;
@@ -81,7 +84,12 @@ export class StreamState implements Stream {
   constructor(id: number, head: RequestHead, link: StreamLink) {
     this.id = id;
     this.head = head;
+    this.contentLength = head.contentLength;
     this.link = link;
+  }
+
+  dropHead(): void {
+    this.head = NO_HEAD;
   }
 
   openWindow(bytes = 0): void {

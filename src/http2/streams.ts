@@ -56,6 +56,7 @@ export class Streams implements StreamLink {
     stream.isRequestComplete = block.isEndStream;
     this.open.set(id, stream);
     this.options.onStream(stream);
+    stream.dropHead();
     if (block.isEndStream) this.onRequestEnd(stream);
   }
 
@@ -222,7 +223,7 @@ export class Streams implements StreamLink {
 }
 
 /** Whether the data so far agrees with `content-length`. */
-function fitsLength({ head: { contentLength }, receivedBytes }: StreamState, isEnd: boolean) {
+function fitsLength({ contentLength, receivedBytes }: StreamState, isEnd: boolean) {
   if (contentLength === null) return true;
   return isEnd ? receivedBytes === contentLength : receivedBytes <= contentLength;
 }

@@ -9,6 +9,7 @@ import { CONNECTION_FIELDS, valueOf } from "../http2/fields.ts";
 import { encodeFields } from "../http2/hpack.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
+import { ByteWriter } from "../lib/bytes.ts";
 import type { Guard } from "../lib/guard.ts";
 import { noteTlsConnection, tlsConnectionOf } from "../lib/node-tls.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
@@ -39,6 +40,9 @@ class StreamSocket extends Duplex {
   readonly #isChunked: boolean;
   #receivedBytes = 0;
   #widenAt = 0;
+  /** Data that came while the server did not read, joined: a chunk takes some hundred bytes. */
+  #waiting: ByteWriter | null = null;
+  #isWanted = true;
   /** The start of the response. Null: its headers are sent. */
   #head: string | null = "";
   /** By `content-length`, so that the end of the stream leaves with the last data. */
@@ -47,14 +51,18 @@ class StreamSocket extends Duplex {
   #timer: NodeJS.Timeout | undefined;
 
   constructor(stream: Stream, remoteAddress: string | undefined, scheduler: Deferrer) {
-    super();
+    // The HTTP server gives its request the same mark, so neither queues more than a chunk or two.
+    super({ readableHighWaterMark: 1 });
     this.remoteAddress = remoteAddress;
     this.#stream = stream;
     this.#guard = scheduler.guard;
     this.#isChunked = !stream.isRequestComplete && stream.head.contentLength === null;
     stream.handler = {
       onData: (bytes) => this.#onData(bytes),
-      onEnd: () => void (this.#isChunked && this.push(`0${CRLF}${CRLF}`)),
+      onEnd: () => {
+        this.#pushWaiting();
+        if (this.#isChunked) this.push(`0${CRLF}${CRLF}`);
+      },
       onClose: () => {
         // Thousands of streams are cancelled at once when their connection closes.
         if (!this.#hasEnded) scheduler.defer("a cancelled request", () => this.destroy());
@@ -74,6 +82,8 @@ class StreamSocket extends Duplex {
   }
 
   override _read(): void {
+    this.#isWanted = true;
+    this.#pushWaiting();
     const bytes = Math.min(this.#receivedBytes, WINDOW_BYTES_MAX);
     if (this.#receivedBytes < this.#widenAt) return this.#stream.openWindow();
     this.#widenAt = this.#receivedBytes + bytes / 2;
@@ -128,6 +138,19 @@ class StreamSocket extends Duplex {
     if (this.destroyed) return;
     this.#timer?.refresh();
     this.#receivedBytes += bytes.length;
+    if (this.#isWanted) return this.#pushBody(bytes);
+    this.#waiting ??= new ByteWriter();
+    this.#waiting.bytes(bytes);
+  }
+
+  #pushWaiting(): void {
+    const waiting = this.#waiting;
+    this.#waiting = null;
+    if (waiting !== null) this.#pushBody(waiting.finish());
+  }
+
+  #pushBody(bytes: Uint8Array): void {
+    this.#isWanted = false;
     const size = this.#isChunked ? bytes.length.toString(16) + CRLF : "";
     // A copy, as a paused request would keep all that was read from the connection with it.
     this.push(Buffer.concat([Buffer.from(size), bytes, Buffer.from(size.slice(-CRLF.length))]));

@@ -39,6 +39,7 @@ import type { EventLog } from "./monitoring/event-log.ts";
 import { collectGarbage } from "./gc-flags.ts";
 import { failStop } from "./lifetime.ts";
 import {
+  clientMemoryBytes,
   fitted,
   quotaBytes,
   raftOptions,
@@ -217,7 +218,7 @@ function serviceOptions(
     memberOf(node.currentMembers().configuration, id)?.profile?.clientUrls.find(isClientUrl) ??
     null;
   return {
-    limits: serviceLimits(config.electionMs, serviceSettings(config)),
+    limits: serviceLimits(config.electionMs, serviceSettings(config), clientMemoryBytes()),
     clientUrlOf: (id) => (id === name ? config.clientUrl : clientUrlOf(id)),
     peerUrlOf: (id) => (id === name ? self.peerUrl : (peers.get(id)?.url ?? null)),
     formatOf: (id) => (id === name ? FORMAT : transport.formatOf(id)),

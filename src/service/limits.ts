@@ -26,10 +26,11 @@ const MIB = 1024 * 1024;
 export function serviceLimits(
   electionMs: number,
   settings: Omit<ServiceLimits, "writes" | "electionMs" | "callTimeoutMs">,
+  clientMemoryBytes = 512 * MIB,
 ): ServiceLimits {
   return {
-    // A leader takes about as many writes in a second.
-    writes: { writesMax: 20_000, bytesMax: 128 * MIB },
+    // A leader takes about as many writes in a second. Their commands are copies of the requests.
+    writes: { writesMax: 20_000, bytesMax: clientMemoryBytes / 4 },
     electionMs,
     // A leader that works answers much sooner, and clients do not wait too long for an error.
     callTimeoutMs: 4 * electionMs,

@@ -5,6 +5,7 @@ import { connect } from "node:net";
 import Fastify from "fastify";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { PIPELINES } from "../../src/http/limits.ts";
+import { UNGUARDED } from "../../src/lib/guard.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { limitPipelines } from "../../src/net/pipelining.ts";
@@ -110,7 +111,8 @@ test("a connection that brings too many at once is closed, and others are not", 
 test("without time in an iteration, requests wait, and the connections take turns", async () => {
   const app = Fastify();
   const slices: (() => void)[] = [];
-  const scheduler = { hasTime: () => false, defer: (_what, run) => void slices.push(run) };
+  const defer = (_what, run) => void slices.push(run);
+  const scheduler = { hasTime: () => false, defer, guard: UNGUARDED };
   limitPipelines(app.server, { atWorkMax: 8, aheadMax: 9, waitingMax: 99 }, scheduler);
   const [begun, parsed] = [[] as string[], vi.fn()];
   app.get("/:name", ({ url }) => new Promise(() => begun.push(url)));

@@ -123,10 +123,17 @@ describe("input", () => {
   });
 
   test("the authority of etcdctl 3.4 is accepted", () => {
-    const wire = new Wire();
+    const heads = [];
+    const wire = new Wire({}, ({ head }) => void heads.push(head));
     const authority = "#initially=[http://127.0.0.1:2379;http://127.0.0.1:22379]";
     wire.send(headers(1, requestBlock({ ":authority": authority })));
-    expect(wire.streams[0]?.head.authority).toBe(authority);
+    expect(heads).toMatchObject([{ authority }]);
+  });
+
+  test("an open stream does not keep its headers", () => {
+    const wire = new Wire();
+    wire.send(headers(1, requestBlock({ "x-large": "kept".repeat(1_000) })));
+    expect(wire.streams).toMatchObject([{ isClosed: false, head: { fields: [] } }]);
   });
 
   test.each<[string, Record<string, string>]>([

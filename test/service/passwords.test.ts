@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
+import { RateLimit } from "../../src/lib/rate-limit.ts";
 import { hashPassword } from "../../src/service/auth/node-secrets.ts";
 import { Passwords } from "../../src/service/auth/passwords.ts";
 import { Lab, within } from "./lab.ts";
@@ -124,4 +125,11 @@ test("a password that was used before signs in during a flood, until it is chang
   const author = { user: "root", authRevision: users.status.revision };
   await users.setPassword({ user: "root", password: "other" }, { ...call(), author });
   await expect(login("right")).rejects.toMatchObject(LIMITED);
+});
+
+test("a failed attempt does not keep the name of its user", async () => {
+  const take = vi.spyOn(RateLimit.prototype, "take");
+  onTestFinished(() => take.mockRestore());
+  await new Passwords(nodeClock).check({ user: "\0".repeat(256), password: "" }, null, "a");
+  expect(take.mock.calls.map(([key]) => key.length <= 64)).toEqual([true, true, true]);
 });

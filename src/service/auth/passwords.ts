@@ -25,7 +25,7 @@ const KNOWN_MAX = 10_000;
 interface Attempt {
   /** Distinguishes this attempt from those with another address, user, password or stored hash. */
   readonly id: string;
-  /** The address and the user. */
+  /** The address and the user, as a hash: a name may be long, and is kept after a failure. */
   readonly account: string;
   readonly client: string;
 }
@@ -71,7 +71,7 @@ export class Passwords {
   #attemptOf({ user, password }: Password, hash: string | null, client: string): Attempt {
     // Without the name, unknown users would share one check, and timing would show who exists.
     const id = hashToken(JSON.stringify([this.#secret, client, user, hash, password]));
-    return { id, account: JSON.stringify([client, user]), client };
+    return { id, account: hashToken(JSON.stringify([client, user])), client };
   }
 
   async #check(password: string, hash: string | null, attempt: Attempt): Promise<boolean> {
