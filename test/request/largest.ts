@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
-import { Cluster } from "../integration/cluster.ts";
+import { Cluster, type Member } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
 import { Prng } from "../prng.ts";
 import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
@@ -34,7 +34,7 @@ export interface Run {
 }
 
 /** Reads cover all data, and deletes a range of their own. */
-function valuesFor({ method }: Target, random: Prng) {
+function valuesFor({ method }: Target, random: Prng, peerUrl: string) {
   const isTxn = method.name === "Txn";
   const count = isTxn ? random.pick([1, 128]) : 128;
   const isDelete = ({ parent }) => parent.name === "DeleteRangeRequest";
@@ -42,17 +42,23 @@ function valuesFor({ method }: Target, random: Prng) {
   return {
     bytes(field) {
       const isRange = field.parent.fields.some(({ name }) => name === "range_end");
+      // A compare looks at every key of its range, and has no limit.
+      if (field.name === "range_end" && field.parent.name === "Compare") return Buffer.from("k/11");
       if (field.name === "range_end") return Buffer.from(isDelete(field) ? "d0" : "l0");
       if (isRange && field.name === "key") return Buffer.from(isDelete(field) ? "d/" : "k/");
       if (field.name === "value")
         return Buffer.alloc(isTxn ? VALUE_BYTES / 3 / count : VALUE_BYTES, "v");
       return Buffer.from(`p/${keys++}`.padEnd(isTxn ? 100 : KEY_BYTES - 32, "k"));
     },
-    text: () => "n".repeat(256),
+    text: ({ name }) => (/^peer_?urls$/i.test(name) ? peerUrl : "n".repeat(256)),
     number({ name, parent }) {
       if (name === "ID") return parent.name === "LeaseRevokeRequest" ? 0 : LEASE;
+      // To cancel is the only valid action: there is no version to downgrade to.
+      if (name === "action" && parent.name === "DowngradeRequest") return 2;
       // A transaction that reads too many keys is refused.
       if (name === "limit") return isTxn ? 300 : 0;
+      // Each delete would count the large values of its range again.
+      if (name === "prev_kv" && isTxn && count > 1) return Number(!isDelete({ parent }));
       if (name === "sort_target") return isTxn ? 0 : random.between(0, 4);
       return Number(/^(prev_kv|keys|start_revision)$/.test(name));
     },
@@ -86,7 +92,7 @@ function pathFor({ route, verb, path }: Target): string {
 }
 
 /** The example with the largest values and lists, filled to the largest body with spaces. */
-function bodyFor({ route, verb }: Target, random: Prng): Buffer | undefined {
+function bodyFor({ route, verb }: Target, random: Prng, peerUrl: string): Buffer | undefined {
   if (verb === "GET" || route.body === undefined) return undefined;
   const body = { ...route.example.body };
   if ("value" in body) body.value = random.pick(["v", "\u0001"]).repeat(MIB);
@@ -94,8 +100,10 @@ function bodyFor({ route, verb }: Target, random: Prng): Buffer | undefined {
     body.keys = Array.from({ length: 1_000 }, (_, at) => (at < 2 ? `l/${at}` : `k/${at}`));
   if ("failure" in body) body.failure = body.success = [{ get: { prefix: "l/" } }];
   if ("permissions" in body) body.permissions = permissions();
-  // A change of members would end the cluster of one, as it should.
-  if (route.path.startsWith("/v1/cluster")) body.unknown = true;
+  // The node is a member already, so it stays alone, and calls no other address.
+  const own = { name: "n1", peer_url: peerUrl };
+  if ("peer_url" in body) Object.assign(body, own);
+  if ("add" in body) body.add = [own];
   return Buffer.from(JSON.stringify(body).padEnd(random.pick([0, JSON_BODY_BYTES_MAX])));
 }
 
@@ -143,10 +151,22 @@ async function metric(url: string, name: string): Promise<number> {
   return Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)?.[1]);
 }
 
+/**
+ * Whether the request is malformed or beyond a limit, so that it tests nothing. The state may refuse
+ * a valid one, as a crowd can create or delete a thing only once, and so may the load.
+ */
+function isInvalid(status: string, text: string): boolean {
+  const code = /^grpc (\d+)$/.exec(status)?.[1] ?? /"code":(\d+),/.exec(text)?.[1];
+  if (code === undefined) return /^(400|405|41[345]|422|431|501)$/.test(status);
+  return ["3", "12", "13"].includes(code) || (code === "8" && /larger than max/.test(text));
+}
+
 /** One client in four reads nothing. Resolves to how the requests ended. */
-async function crowd(url: string, target: Target, { clients, random, stayMs }): Promise<string> {
+async function crowd({ url, peerUrl }: Member, target: Target, { clients, random, stayMs }) {
   const isHttp = target.kind === "http";
-  const body = isHttp ? bodyFor(target, random) : bodyOfCall(target, valuesFor(target, random));
+  const body = isHttp
+    ? bodyFor(target, random, peerUrl)
+    : bodyOfCall(target, valuesFor(target, random, peerUrl));
   const count = Math.min(clients, Math.ceil(UPLOAD_BYTES / (body?.length ?? 1)));
   const sessions = [0, 1].map(() =>
     connect(url, { maxSessionMemory: 1_000 }).on("error", () => {}),
@@ -161,8 +181,10 @@ async function crowd(url: string, target: Target, { clients, random, stayMs }): 
     return send(target, { ...common, session: sessions[Number(isDeaf)], isDeaf });
   });
   const statuses = {};
+  let invalid: string | undefined;
   const ended = all.map(async (sent) => {
-    const { status } = await sent.ended;
+    const { status, text } = await sent.ended;
+    if (isInvalid(status, text)) invalid ??= `${status} ${text}`;
     statuses[status] = (statuses[status] ?? 0) + 1;
   });
   const read = Promise.all(ended.filter((_, at) => at % 4 !== 3));
@@ -172,10 +194,11 @@ async function crowd(url: string, target: Target, { clients, random, stayMs }): 
   const line = `${count} x ${body?.length ?? 0} bytes: ${JSON.stringify(statuses)}`;
   for (const session of sessions) session.destroy();
   for (const sent of all) sent.cancel();
+  if (invalid !== undefined) throw new Error(`${target.name} is refused as invalid: ${invalid}`);
   return line;
 }
 
-/** Rejects unless the node serves after each target, and releases all request memory. */
+/** Rejects unless each request is valid, and the node serves after it and releases its memory. */
 export async function runLargest({
   targets,
   clients,
@@ -187,10 +210,11 @@ export async function runLargest({
   const random = new Prng(String(seed));
   const cluster = await startNode();
   try {
-    const { url, process: node } = await cluster.leader();
+    const leader = await cluster.leader();
+    const { url, process: node } = leader;
     await fill(url, keys);
     for (const target of targets) {
-      const line = await crowd(url, target, { clients, random, stayMs });
+      const line = await crowd(leader, target, { clients, random, stayMs });
       const served = await fetch(`${url}/keys/k/0/?timeout=60s`).catch(() => null);
       await served?.text();
       if (served?.status !== 200)

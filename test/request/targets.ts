@@ -43,7 +43,7 @@ export function bodyOfCall({ kind, method: { input } }: Target, values: Values):
 }
 
 export interface Sent {
-  /** Resolves to the HTTP status, `grpc N`, or `reset`; and to the end of an HTTP body. */
+  /** Resolves to the HTTP status, `grpc N`, or `reset`; and to the end of the body or error. */
   readonly ended: Promise<{ readonly status: string; readonly text: string }>;
   cancel(): void;
 }
@@ -66,12 +66,14 @@ export function send(
     const headers = { ":method": "POST", ":path": path, "content-type": "application/grpc" };
     const stream = session.request(headers).on("error", () => {});
     let status = "reset";
-    const note = ({ "grpc-status": code }) =>
-      (status = code === undefined ? status : `grpc ${code}`);
+    let text = "";
+    const note = ({ "grpc-status": code, "grpc-message": message = "" }) => {
+      if (code !== undefined) [status, text] = [`grpc ${code}`, message];
+    };
     stream
       .on("response", note)
       .on("trailers", note)
-      .on("close", () => resolve({ status, text: "" }));
+      .on("close", () => resolve({ status, text }));
     if (!isDeaf) stream.resume();
     stream.end(body);
     return { ended, cancel: () => stream.destroy() };
