@@ -19,8 +19,6 @@ export interface LeaderCallsDeps {
   readonly callTimeoutMs: number;
 }
 
-const WHAT = "a call to the leader";
-
 /** How requests of one kind are put into calls. */
 interface Kind<Request, Reply> {
   /** At most so many calls to one leader run at once. New requests wait for the next call. */
@@ -83,7 +81,7 @@ export class LeaderCalls<Request, Reply> {
       return;
     }
     while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#kind.callsMax) {
-      this.#deps.guard.detach(WHAT, this.#call(leader, this.#take()));
+      this.#call(leader, this.#take()).catch(this.#deps.guard.reporter("a call to the leader"));
     }
   }
 

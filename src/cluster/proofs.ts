@@ -36,7 +36,7 @@ export class Proofs {
   /** Whether the sender is proven. If not, starts to ask the peers. */
   has(sender: Sender): boolean {
     if (this.#knows(sender)) return true;
-    this.#deps.guard.detach("the check of another node", this.find(sender));
+    this.find(sender).catch(this.#deps.guard.reporter("the check of another node"));
     return false;
   }
 

@@ -48,8 +48,8 @@ export class QuotaKeeper {
   }
 
   /**
-   * Called by the first leader of a new or restored cluster. It raises the format at once, as clients
-   * may need it: a member that is not known to be older has started with the same version.
+   * Called by the first leader of a new or restored cluster. It raises the format at once, as
+   * clients may need it: a member that is not known to be older has started with the same version.
    */
   begin(): void {
     const { store, formatOf, clusterIds } = this.#deps;

@@ -37,9 +37,9 @@ export class Guard {
     }
   }
 
-  /** Reports the rejection of a promise that no request waits for. */
-  detach(what: string, work: Promise<unknown>): void {
-    work.catch((error: unknown) => this.deps.report(error, what));
+  /** Returns the error handler for asynchronous work that no request waits for. */
+  reporter(what: string): (error: unknown) => void {
+    return (error) => this.deps.report(error, what);
   }
 
   /** A clock whose timers and deferred calls are contained. */

@@ -106,7 +106,7 @@ export interface AssembleOptions extends Pick<PeerJoinOptions, "releasePeerPort"
  * signal fires.
  */
 export async function assemble(options: AssembleOptions): Promise<Parts> {
-  const { log, monitoring, signedTokens } = options;
+  const { log, monitoring } = options;
   const { disk, config: given } = await openDisk(options);
   const self = new LocalIdentity(await identityOf(disk, options), given.peerUrl);
   // From here on the name is the id of the node, which can differ from the name in the settings.
@@ -116,8 +116,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   let node: RaftNode<KvResult> | null = null;
   let service: KvService | null = null;
   const { transport, peers } = connect(options, { self, book, disk, random, nodeOf: () => node });
-  const { scheduler } = options.requests;
-  const { guard } = scheduler;
+  const { guard } = options.requests.scheduler;
   const leaders = new LeaderWatch(config.name, guard);
   const store = new KvStore(undefined, guard);
   const { opened, identity, damage } = await open({
@@ -158,11 +157,9 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
     store,
     leaders,
     calls: transport.calls,
-    clock: scheduler.clock,
-    scheduler,
+    ...sharedWithService(options),
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { log, self, peers, transport, opened }),
-    signedTokens,
     clusterIds: newClusterIds(self),
     foundedAt: foundedAt({ self, book, opened, store }),
   });
@@ -193,6 +190,10 @@ function identityOf(disk: NodeDisk, options: AssembleOptions): Promise<NodeIdent
 /** Raft's turns come before the sliced work for clients. */
 function runtimeOf({ requests: { scheduler } }: AssembleOptions): Runtime {
   return { ...nodeClock, defer: (run) => scheduler.first(run), doing: scheduler.onWork };
+}
+
+function sharedWithService({ requests: { scheduler }, signedTokens }: AssembleOptions) {
+  return { clock: scheduler.clock, scheduler, signedTokens };
 }
 
 function observersOf(options: AssembleOptions) {

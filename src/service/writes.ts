@@ -209,7 +209,8 @@ class PendingWrite implements LeaderRequestSteps {
     };
     // A ServiceError comes at the deadline only, which ends the write anyway.
     const fail = (error: unknown) => error instanceof ServiceError || this.#request.fail(error);
-    store.guard.detach("a write", freshness.caughtUp(this.#deadline).then(decide).catch(fail));
+    const decided = freshness.caughtUp(this.#deadline).then(decide);
+    decided.catch(fail).catch(store.guard.reporter("a write"));
   }
 
   #onReply(reply: Forwarded): void {

@@ -6,6 +6,7 @@ import { expect, test, vi } from "vitest";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { socketOf } from "../../src/net/stream-socket.ts";
+import { eventually } from "../eventually.ts";
 
 test.for([null, 1_000])("tiny frames of a paused upload are joined: length %s", async (length) => {
   const fields = length === null ? [] : [{ name: "content-length", value: String(length) }];
@@ -26,7 +27,7 @@ test.for([null, 1_000])("tiny frames of a paused upload are joined: length %s", 
   let read = "";
   request.on("data", (chunk) => (read += chunk));
   const ended = once(request, "end");
-  await vi.waitFor(() => expect(read).toBe(body));
+  await eventually(() => expect(read).toBe(body));
   stream.handler.onEnd();
   await ended;
   socket.destroy();

@@ -152,8 +152,8 @@ async function metric(url: string, name: string): Promise<number> {
 }
 
 /**
- * Whether the request is malformed or beyond a limit, so that it tests nothing. The state may refuse
- * a valid one, as a crowd can create or delete a thing only once, and so may the load.
+ * Whether the request is malformed or beyond a limit, so that it tests nothing. The state may
+ * refuse a valid one, as a crowd can create or delete a thing only once, and so may the load.
  */
 function isInvalid(status: string, text: string): boolean {
   const code = /^grpc (\d+)$/.exec(status)?.[1] ?? /"code":(\d+),/.exec(text)?.[1];

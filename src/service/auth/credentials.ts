@@ -159,7 +159,7 @@ export class Authenticator {
     const author = this.#authorOf(token.user);
     const isSession = token.purpose === null;
     if (isSession && token.endsAt - time < token.ttlMs * RENEWAL_SHARE)
-      store.guard.detach("the renewal of a session", this.#renew(hash, author));
+      this.#renew(hash, author).catch(store.guard.reporter("the renewal of a session"));
     return isSession ? author : { ...author, token: hash };
   }
 

@@ -65,7 +65,7 @@ export class Propagation {
       if (reply === true) ended.resolve();
       else endAfter(SHORT_PROPAGATION_MS);
     };
-    guard.detach("a change of rights", confirm());
+    confirm().catch(guard.reporter("a change of rights"));
     await ended.promise;
     for (const stop of timers) stop();
   }

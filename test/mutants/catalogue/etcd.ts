@@ -10,8 +10,8 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/kv-service.ts",
-        from: "const isNew = node.status().lastIndex <= 1;",
-        to: "const isNew = node.status().lastIndex < 1;",
+        from: "const isNew = node.status().lastIndex <= foundedAt + 1;",
+        to: "const isNew = node.status().lastIndex < foundedAt + 1;",
       },
     ],
     tests: ["test/integration/start-and-stop.e2e.test.ts"],

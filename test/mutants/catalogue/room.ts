@@ -65,8 +65,8 @@ export const room: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/writes.ts",
-        from: "caughtUp(this.#deadline).then(decide, () => {});",
-        to: "decide();",
+        from: "freshness.caughtUp(this.#deadline).then(decide);",
+        to: "Promise.resolve().then(decide);",
       },
     ],
     tests: ["test/service/writes.test.ts"],

@@ -43,8 +43,8 @@ export const strangers: readonly Mutation[] = [
     edits: [
       {
         file: proofs,
-        from: "answers).then(() => resolve(false))",
-        to: "answers).then(() => resolve(true))",
+        from: "answers).then(() => resolve(false)",
+        to: "answers).then(() => resolve(true)",
       },
     ],
     tests: ["test/server/members/proofs.test.ts"],
