@@ -10,7 +10,7 @@ import type { Claim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 
 export interface ProofsDeps {
-  readonly guard: Guard;
+  readonly guard: Pick<Guard, "reporter">;
   /** Whether this node itself knows that the claim is true. */
   knows(claim: Claim): boolean;
   peers(): Iterable<NodeId>;

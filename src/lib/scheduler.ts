@@ -6,6 +6,9 @@
 import type { Clock } from "./clock.ts";
 import { type Guard, UNGUARDED } from "./guard.ts";
 
+/** The part of the guard that protocols may have: it cannot stop the process. */
+export type Containment = Omit<Guard, "critical">;
+
 /** No slice begins after this time in an iteration. A slice should take about a millisecond. */
 const SLICES_MS = 4;
 /** The most slices in an iteration. It is the only limit where the clock is simulated. */
@@ -20,7 +23,7 @@ const INLINE_MS = 20;
 export class Scheduler {
   /** For requests: an exception in its timers is contained, as one in a slice is. */
   readonly clock: Clock;
-  readonly guard: Guard;
+  readonly guard: Containment;
   private readonly loop: Clock;
   /** Names the work that begins, to explain later what blocked the event loop. */
   readonly onWork: (what: string) => void;
@@ -36,7 +39,11 @@ export class Scheduler {
   private slicesEndAt: number | null = null;
   private inlineEndsAt: number | null = null;
 
-  constructor(clock: Clock, onWork: (what: string) => void = () => {}, guard = UNGUARDED) {
+  constructor(
+    clock: Clock,
+    onWork: (what: string) => void = () => {},
+    guard: Containment = UNGUARDED,
+  ) {
     this.loop = clock;
     this.clock = guard.containedClock("a timer", clock);
     this.guard = guard;

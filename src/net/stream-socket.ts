@@ -10,9 +10,8 @@ import { encodeFields } from "../http2/hpack.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
 import { ByteWriter } from "../lib/bytes.ts";
-import type { Guard } from "../lib/guard.ts";
 import { noteTlsConnection, tlsConnectionOf } from "../lib/node-tls.ts";
-import type { Scheduler } from "../lib/scheduler.ts";
+import type { Containment, Scheduler } from "../lib/scheduler.ts";
 import { guardConnection } from "./client.ts";
 
 const CRLF = "\r\n";
@@ -36,7 +35,7 @@ export function socketOf(stream: Stream, carrier: Socket, scheduler: Deferrer): 
 class StreamSocket extends Duplex {
   readonly remoteAddress: string | undefined;
   readonly #stream: Stream;
-  readonly #guard: Guard;
+  readonly #guard: Containment;
   readonly #isChunked: boolean;
   #receivedBytes = 0;
   #widenAt = 0;

@@ -50,6 +50,7 @@ import {
 import type { Log } from "./log.ts";
 import type { Security } from "./tls/security.ts";
 import { changeLine, membersLine, SlowDisk, snapshotLine } from "./report.ts";
+import { guardOf } from "./requests.ts";
 import { warnOfFullDisk } from "./space-watch.ts";
 import type { RequestLayer } from "../request/scope.ts";
 import type { Runtime } from "../lib/clock.ts";
@@ -116,7 +117,7 @@ export async function assemble(options: AssembleOptions): Promise<Parts> {
   let node: RaftNode<KvResult> | null = null;
   let service: KvService | null = null;
   const { transport, peers } = connect(options, { self, book, disk, random, nodeOf: () => node });
-  const { guard } = options.requests.scheduler;
+  const guard = guardOf(log, (error, what) => options.requests.report(error, what));
   const leaders = new LeaderWatch(config.name, guard);
   const store = new KvStore(undefined, guard);
   const { opened, identity, damage } = await open({

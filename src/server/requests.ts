@@ -1,6 +1,6 @@
 /** Creates the request layer of a node, with its log lines and its metrics. */
 import { clientServerLimits } from "../http/limits.ts";
-import { Guard } from "../lib/guard.ts";
+import { Guard, type GuardDeps } from "../lib/guard.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import type { Turns } from "../lib/turns.ts";
@@ -11,12 +11,13 @@ import type { Log } from "./log.ts";
 import type { Metrics } from "./monitoring/metrics.ts";
 import { throttled } from "./report.ts";
 
+export function guardOf(log: Log, report: GuardDeps["report"]): Guard {
+  return new Guard({ failStop: (error) => failStop(log, error), report });
+}
+
 export function createRequestLayer(log: Log, turns: Turns, metrics: Metrics): RequestLayer {
   const bytesMax = clientMemoryBytes();
-  const guard = new Guard({
-    failStop: (error) => failStop(log, error),
-    report: (error, what) => requests.report(error, what),
-  });
+  const guard = guardOf(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({
     scheduler: new Scheduler(nodeClock, (what) => turns.begin(what), guard),
     memory: { bytesMax, patienceMs: clientServerLimits.patienceMs },
