@@ -19,8 +19,9 @@ export class EventQueue {
     return this.now as Millis;
   }
 
+  /** As with real timers, a deadline in the past is due at once. */
   after(ms: number, run: () => void): void {
-    this.heap.push({ at: this.now + ms, order: this.order++, run });
+    this.heap.push({ at: this.now + Math.max(0, ms), order: this.order++, run });
     this.up(this.heap.length - 1);
   }
 

@@ -1,6 +1,7 @@
 /** The simulator with a few fixed seeds, and with the scenarios that failed once. */
 import { expect, test } from "vitest";
 import { type Scenario, scenarioOf } from "./cluster.ts";
+import { EventQueue } from "./events.ts";
 import { minimize } from "./minimize.ts";
 import { expectRepeatable, testRegressions, testSeeds } from "./seeds.ts";
 
@@ -11,6 +12,14 @@ test("one seed is one history", async () => {
 });
 
 testRegressions("regressions");
+
+test("an overdue timer does not turn the time back", () => {
+  const events = new EventQueue();
+  const times = [];
+  events.after(10, () => events.after(-3, () => times.push(events.now)));
+  while (events.step());
+  expect(times).toEqual([10]);
+});
 
 test("a failing scenario becomes simple", async () => {
   const start = scenarioOf("1");
