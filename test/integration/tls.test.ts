@@ -271,4 +271,5 @@ test.each([
   await once(socket, "end");
   await closed(socket.resetAndDestroy());
   expect((await hello(own.agent("n2"))).status).toBe(412);
+  expect(node.messages("error").join("\n")).not.toContain("internal error");
 });

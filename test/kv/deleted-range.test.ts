@@ -143,7 +143,7 @@ test("however many ranges were deleted, only reads of the past look into them", 
   const looks = [vi.spyOn(DeletedRange.prototype, "of"), vi.spyOn(DeletedRange.prototype, "from")];
   write();
   const { revision } = store;
-  expect(allAt(store, revision)).toHaveLength(NAMES.length);
+  expect(countsAt(store, revision)).toEqual([NAMES.length, NAMES.length, NAMES.length]);
   for (const look of looks) expect(look).not.toHaveBeenCalled();
   for (const look of looks) look.mockRestore();
   const found = Array.from({ length: revision }, (_, at) => countsAt(store, at + 1));

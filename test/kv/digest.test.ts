@@ -186,6 +186,12 @@ describe("the digest of a page", () => {
     expect(walk(restored(chunksOf(one)), revision)).toEqual(before);
   });
 
+  test("does not depend on where the next page begins, which differs between versions", () => {
+    const [store] = twins();
+    const page = pageAt(store, "", store.revision);
+    expect(digestOfPage({ ...page, next: key("elsewhere") })).toBe(digestOfPage(page));
+  });
+
   test.each<[string, Partial<Version>]>([
     ["one bit of a value", { stored: "value 32" }],
     ["the version", { version: 9 }],

@@ -55,7 +55,7 @@ export const ranges: readonly Mutation[] = [
   },
   {
     id: "D6-write-looks-into-all-ranges",
-    breaks: "To write a new key takes the longer, the more ranges were deleted.",
+    breaks: "Reading a key takes longer with each deleted range.",
     edits: [
       {
         file: newest,
