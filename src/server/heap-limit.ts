@@ -20,8 +20,13 @@ const NOT_INHERITED = /--inspect|\/dev\/fd\/|\/proc\/self\/fd\//;
 /**
  * Makes the GNU C library map each slab of values by itself, and so return it to the system when it
  * is freed. By default it would soon put them among small blocks, where their memory stays in use.
+ * It would also give each helper thread an arena of its own, which keeps free memory too.
  */
-const ALLOCATOR = { MALLOC_MMAP_THRESHOLD_: String(MIB), MALLOC_TRIM_THRESHOLD_: String(16 * MIB) };
+const ALLOCATOR = {
+  MALLOC_MMAP_THRESHOLD_: String(MIB),
+  MALLOC_TRIM_THRESHOLD_: String(16 * MIB),
+  MALLOC_ARENA_MAX: "2",
+};
 
 /** What decides whether a process is replaced. */
 export interface Launch {
