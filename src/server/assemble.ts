@@ -36,7 +36,7 @@ import { joinByPeers, type PeerJoinOptions } from "./members/peer-join.ts";
 import { Peers } from "../cluster/peers.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
-import { collectGarbage } from "./gc-flags.ts";
+import { collectGarbage } from "./v8-flags.ts";
 import { failStop } from "./lifetime.ts";
 import {
   clientMemoryBytes,

@@ -49,13 +49,13 @@ export async function start(
 ): Promise<never> {
   // Imported here, as the client commands start faster without it.
   const [
-    { setGcFlags },
+    { setV8Flags },
     { openLog, openLogOutput },
     { runUntilSignal, StartError },
     ports,
     { serve },
   ] = await Promise.all([
-    import("./gc-flags.ts"),
+    import("./v8-flags.ts"),
     import("./log.ts"),
     import("./lifetime.ts"),
     import("./open-ports.ts"),
@@ -64,7 +64,7 @@ export async function start(
   const confirmOpenPorts = ports.checkOpenPorts(config);
   // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
   flushCompileCache();
-  setGcFlags();
+  setV8Flags();
   const { name, logLevel: level, logFormat } = config;
   const fds = config.logOutput.map(openLogOutput);
   const isColourful = fds.every((fd) => isatty(fd));

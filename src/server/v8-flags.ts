@@ -1,5 +1,5 @@
 /**
- * Flags for the garbage collector, for a process that keeps much memory and replaces little of it.
+ * Flags of V8, for a process that keeps much memory and replaces little of it.
  *
  * A full collection visits every object, and a state of a gigabyte has millions. By default, V8
  * starts one after every 64 MB of new byte arrays, and does a step of up to 10 ms for each 128 KB
@@ -32,8 +32,7 @@ type Heap = Pick<HeapInfo, "used_heap_size" | "external_memory" | "heap_size_lim
 
 /** The flags for a version of V8, such as `14.6.202.34-node.34`. */
 export function gcFlags(version: string, heap: Heap): readonly string[] {
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  const isFrom = (m: number, n: number) => major > m || (major === m && minor >= n);
+  const isFrom = (major: number, minor: number) => isAtLeast(version, major, minor);
   // Older versions cannot count byte arrays as other memory, and limit them separately.
   const external = isFrom(13, 6) ? heap.external_memory : 0;
   const bytes = Math.max(
@@ -46,6 +45,19 @@ export function gcFlags(version: string, heap: Heap): readonly string[] {
   return needsFlag ? [growth, "--external-memory-accounted-in-global-limit"] : [growth];
 }
 
+/**
+ * Most of a node's code runs once for each batch, and gains less from V8's slowest compiler than
+ * the compilation costs. So it waits for hotter code, where Node.js enables the middle compiler.
+ */
+export function compilerFlags(version: string): readonly string[] {
+  return isAtLeast(version, 13, 6) ? ["--invocation-count-for-turbofan=20000"] : [];
+}
+
+function isAtLeast(version: string, major: number, minor: number): boolean {
+  const [ownMajor = 0, ownMinor = 0] = version.split(".").map(Number);
+  return ownMajor > major || (ownMajor === major && ownMinor >= minor);
+}
+
 /** Frees all memory that is not in use, at once. */
 export function collectGarbage(): void {
   setFlagsFromString("--expose-gc");
@@ -53,7 +65,8 @@ export function collectGarbage(): void {
 }
 
 /** Sets the flags of this process, now and after each full collection. */
-export function setGcFlags(): void {
+export function setV8Flags(): void {
+  for (const flag of compilerFlags(process.versions.v8)) setFlagsFromString(flag);
   const set = () => {
     for (const flag of gcFlags(process.versions.v8, getHeapStatistics())) setFlagsFromString(flag);
   };

@@ -1,7 +1,7 @@
-/** How the collector of a node is set up: with flags that its V8 has. */
+/** A node sets only flags that its V8 has. */
 import { execFileSync } from "node:child_process";
 import { describe, expect, test } from "vitest";
-import { gcFlags } from "../../src/server/gc-flags.ts";
+import { compilerFlags, gcFlags } from "../../src/server/v8-flags.ts";
 
 const ACCOUNTED = "--external-memory-accounted-in-global-limit";
 const MIB = 1024 * 1024;
@@ -12,9 +12,9 @@ const heapOf = (used: number, limit = 4096) => ({
 });
 const HEAP = heapOf(100);
 
-describe("the flags of the collector", () => {
+describe("the flags of V8", () => {
   test("this Node knows them", () => {
-    const flags = gcFlags(process.versions.v8, HEAP);
+    const flags = [...gcFlags(process.versions.v8, HEAP), ...compilerFlags(process.versions.v8)];
     const run = () => execFileSync(process.execPath, [...flags, "--eval", "0"], { stdio: "pipe" });
     expect(run).not.toThrow();
     expect(() => execFileSync(process.execPath, ["--no-such-flag", "--eval", "0"])).toThrow();
@@ -39,4 +39,9 @@ describe("the flags of the collector", () => {
     expect(growth(1024)).toEqual(["--heap-growing-percent=16"]);
     expect(growth(64, 512)).toEqual(["--heap-growing-percent=25"]);
   });
+});
+
+test("optimization is delayed only where a faster compiler fills the gap", () => {
+  expect(compilerFlags("12.4.254.21-node.33")).toEqual([]);
+  expect(compilerFlags("13.6.233.10-node.28")).toHaveLength(1);
 });
