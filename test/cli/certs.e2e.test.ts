@@ -83,19 +83,20 @@ test("a renewal keeps names and hosts, and a revocation stops the old ones, too"
 });
 
 test("a list counts beside certificates, and beside one of another authority", async () => {
-  const other = new CertsFolder(join(folder, "other"), 9);
-  await other.makeAuthority();
-  await other.certify({ name: "carol", hosts: [] });
-  const lists = [join(dir, "ca.crt"), join(dir, "ca.crl"), await other.revoke("carol")];
-  const read = (files: readonly string[]) =>
-    files.map((file) => readFileSync(file, "utf8")).join("");
-  const carol = new X509Certificate(readFileSync(join(other.path, "carol.crt")));
-  for (const files of [lists, lists.toReversed()]) {
-    expect([certificateOf("n1"), certificateOf("n2"), carol].map(revokedBy(read(files)))).toEqual([
-      true,
-      false,
-      true,
-    ]);
+  const [own, other] = ["own", "other"].map((name) => new CertsFolder(join(folder, name), 9));
+  for (const each of [own, other]) {
+    await each.makeAuthority();
+    for (const name of ["carol", "dave"]) await each.certify({ name, hosts: [] });
+  }
+  const files = [join(own.path, "ca.crt"), await own.revoke("carol"), await other.revoke("carol")];
+  const certificates = [
+    join(own.path, "carol.crt"),
+    join(own.path, "dave.crt"),
+    join(other.path, "carol.crt"),
+  ].map((file) => new X509Certificate(readFileSync(file)));
+  for (const order of [files, files.toReversed()]) {
+    const text = order.map((file) => readFileSync(file, "utf8")).join("");
+    expect(certificates.map(revokedBy(text))).toEqual([true, false, true]);
   }
 });
 

@@ -1,6 +1,6 @@
 /** The server of gRPC alone, with a service that answers when the test says so. */
 import Fastify from "fastify";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
 import { type Handlers, type Served, served } from "../../src/etcd/exchange.ts";
 import { frameOf } from "./frames.ts";
@@ -132,7 +132,10 @@ test("a stream whose responses are not read handles no more requests", async () 
   expect(handled()).toBe(1);
 });
 
-test("what is sent while a call waits to be let in counts as memory", async () => {
+test.for([
+  { length: 16_000, frames: 1 },
+  { length: 65_536, frames: 4 },
+])("a part of $length bytes that waits for admission counts as memory", async (message) => {
   const gate = new Gate();
   gate.catchingUp = () => new Promise(() => {});
   const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
@@ -141,6 +144,22 @@ test("what is sent while a call waits to be let in counts as memory", async () =
   const payload = callHeaders("/etcdserverpb.KV/Put");
   connection.send({ type: Type.headers, flags: Flag.endHeaders, stream: 1, payload });
   const data = { type: Type.data, stream: 1, payload: Buffer.alloc(15_000) };
-  connection.send({ ...data, payload: Buffer.of(0, 0, 1, 0, 0) }, ...Array<Frame>(4).fill(data));
-  await until("it is counted", () => memory.bytes > 50_000);
+  const prefix = Buffer.alloc(5);
+  prefix.writeUInt32BE(message.length, 1);
+  connection.send({ ...data, payload: prefix }, ...Array<Frame>(message.frames).fill(data));
+  await until("it is counted", () => memory.bytes >= message.frames * data.payload.length);
+});
+
+test("a response that comes after the end of its call does not reach the transport", () => {
+  const watch = (exchange) => {
+    exchange.end(null);
+    exchange.send(Uint8Array.of(1));
+  };
+  const deps = { requests: testLayer(), access: new CallAccess(new Gate()) };
+  const [method] = rpcMethodsOf(new Map(served(Watch, { watch })), deps).values();
+  const transport = { end: vi.fn(), beginMessage: vi.fn(), write: vi.fn() };
+  method.open({ client: "", timeoutMs: null }, transport).close();
+  expect(transport.end).toHaveBeenCalledExactlyOnceWith(null);
+  expect(transport.beginMessage).not.toHaveBeenCalled();
+  expect(transport.write).not.toHaveBeenCalled();
 });

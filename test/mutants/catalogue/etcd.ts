@@ -102,9 +102,9 @@ export const etcd: readonly Mutation[] = [
   },
   {
     id: "B8-gateway-writes-after-the-end",
-    breaks: "A stream of the gateway in which two requests fail ends the node.",
+    breaks: "A response is written to a stream of the gateway after its end.",
     edits: [{ file: "src/etcd/call.ts", from: "    if (this.isOver) return true;\n", to: "" }],
-    tests: ["test/integration/hostile-users.e2e.test.ts"],
+    tests: ["test/grpc/server.test.ts"],
   },
   {
     id: "B8-snapshot-is-read-after-the-end",
