@@ -99,6 +99,7 @@ const OTHER_NUMBERS = {
     "command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
     "format.ts: FORMAT FORMAT_3",
+    "oldest-format.ts: LOWERED_FORMAT",
     "operation.ts: RETURN_PREVIOUS VALUE_STAYS",
     "query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
   ],
