@@ -41,6 +41,12 @@ function needsOwnProcess(file: string): boolean {
 
 const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter(needsOwnProcess);
 
+/** Chromium cancels its requests when a container starts, as that changes the machine's network. */
+function withBrowser(tier: string): string[] {
+  const files = globSync(tier, { cwd: ROOT });
+  return files.filter((file) => reachOf(ROOT, file).has("test/integration/browser.ts"));
+}
+
 function project(name: string, groupOrder: number, own: ProjectConfig): { test: ProjectConfig } {
   return { test: { ...common, name, sequence: { groupOrder }, ...own } };
 }
@@ -64,10 +70,15 @@ export default defineConfig({
       // Most files share a process: starting one and importing the source costs more than a file.
       project("fast", 0, { include: [ALL], exclude: [E2E, FULL, ...isolated], isolate: false }),
       project("fast-isolated", 1, { include: isolated }),
-      project("e2e", 2, { include: [E2E] }),
-      project("full", 3, { include: [FULL], exclude: [CHAOS], maxWorkers: 2 }),
+      project("e2e", 2, { include: [E2E], exclude: withBrowser(E2E) }),
+      project("e2e-browser", 3, { include: withBrowser(E2E) }),
+      project("full", 4, {
+        include: [FULL],
+        exclude: [CHAOS, ...withBrowser(FULL)],
+        maxWorkers: 2,
+      }),
       // These run alone: a container that starts meanwhile can keep their disks mounted.
-      project("full-chaos", 4, { include: [CHAOS], maxWorkers: 1 }),
+      project("full-alone", 5, { include: [CHAOS, ...withBrowser(FULL)], maxWorkers: 1 }),
     ],
   },
 });

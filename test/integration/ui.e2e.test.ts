@@ -41,6 +41,8 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
     await put(node, "app/eu/host-7", "ten");
     ui = await ConsolePage.open(browser, `${node.url}/`);
     page = ui.page;
+    // Without the page, each test would wait for its whole timeout.
+    await page.locator("main").waitFor();
   });
 
   afterAll(async () => {
