@@ -30,8 +30,8 @@ export function startCompaction(deps: CompactionDeps): () => void {
   const { leaders, store } = deps;
   const clock = deps.scheduler.clockFor("compaction");
   const look = () => {
-    if (leaders.leader === leaders.self) compactIfDue(deps);
     stopLooking = clock.after(INTERVAL_MS, look);
+    if (leaders.leader === leaders.self) compactIfDue(deps);
   };
   const purge = () => {
     const hasMore = store.purge(PURGE_MAX) === PURGE_MAX;

@@ -1,6 +1,10 @@
 /** Forgetting, by real nodes. */
-import { afterEach, expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
+import { Guard } from "../../src/lib/guard.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
+import { startCompaction } from "../../src/service/compaction.ts";
+import { ManualClock } from "../watch/world.ts";
 import { keyFor, Lab, within } from "./lab.ts";
 import { eventually } from "../eventually.ts";
 
@@ -8,11 +12,9 @@ const TIMEOUT_MS = 10_000;
 /** More than all commands together free by themselves. */
 const KEYS = 20_000;
 
-let lab: Lab;
-afterEach(() => lab.close());
-
 test("what is compacted is freed soon on every node, though nobody writes any more", async () => {
-  lab = await Lab.start(["n1", "n2", "n3"]);
+  const lab = await Lab.start(["n1", "n2", "n3"]);
+  onTestFinished(() => lab.close());
   const { service } = await lab.leader();
   const txn = { type: "txn", compares: [], failure: [] } as const;
   for (let at = 0; at < KEYS; at += TXN_LENGTH_MAX) {
@@ -36,4 +38,23 @@ test("what is compacted is freed soon on every node, though nobody writes any mo
   for (const { store } of lab.nodes) {
     await eventually(() => expect(store["keyspace"]["history"].length).toBe(1));
   }
+});
+
+test("an exception in one check for old history does not end the checks", () => {
+  const clock = new ManualClock();
+  const report = vi.fn();
+  const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));
+  const compactionDue = () => {
+    throw new Error("a bug");
+  };
+  const store = { compactionDue, purge: () => 0 };
+  const stop = startCompaction({
+    leaders: { leader: "n1", self: "n1" },
+    store,
+    scheduler,
+    retention: {},
+  });
+  clock.pass(3_500);
+  stop();
+  expect(report).toHaveBeenCalledTimes(3);
 });
