@@ -11,6 +11,7 @@ import { Waiters } from "../src/node/waiters.ts";
 import { asIndex, asTerm } from "../src/raft/types.ts";
 import { LockQueues } from "../src/service/locks/queues.ts";
 import { apply, ask, key, run, pageQuery } from "../test/kv/fixtures.ts";
+import { watchLimits } from "../src/watch/limits.ts";
 import { Client, World } from "../test/watch/world.ts";
 
 export interface ScalingCase {
@@ -115,7 +116,7 @@ function watches(rangeOf: (at: number) => KeyRange, { isLate = false, writes = 1
         step(at);
         if (at % (isLate ? 10 : 100) === 0) world.clock.turn();
       });
-      world.clock.pass(20);
+      world.clock.pass(2 * watchLimits.roundMsMax);
     };
     const write = () => paced(Math.min(count, writes), (at) => putEach(world.store, at));
     if (isLate) write();
