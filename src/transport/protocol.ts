@@ -19,8 +19,8 @@ export const ANSWERED = 0;
 export const REFUSED = 1;
 
 /**
- * The newest format of commands that a node can read. All its responses have this header, except
- * those of version 0.1, which reads format 1.
+ * The newest format of commands that a node can read. Its requests and responses have this header.
+ * Version 0.1 sends it only in responses, or not at all if it reads only format 1.
  */
 export const FORMAT_HEADER = "quorate-format";
 
