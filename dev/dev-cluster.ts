@@ -10,7 +10,7 @@ import { DevNode } from "./dev-node.ts";
 const FOUNDERS = ["n1", "n2", "n3"];
 /** So many names there are: each has its ports. */
 const NODES_MAX = 9;
-/** For the cluster to agree on who is a member. */
+/** For the cluster to agree on who is a member, or the leader. */
 const CHANGE_MS = 10_000;
 const POLL_MS = 100;
 /** The life of the token by which a node joins. */
@@ -18,6 +18,14 @@ const JOIN_SECONDS = 60;
 
 const USERS_WITHOUT_CERTS =
   "this cluster has users: start it with CERTS=certs, as described in docs/SECURITY.md";
+
+/** The body of an error response. */
+interface Refusal {
+  readonly code: string;
+  readonly error: string;
+  readonly retryable: boolean;
+  readonly outcome: string;
+}
 
 export interface DevClusterOptions {
   readonly folder: string;
@@ -80,9 +88,20 @@ export class DevCluster {
     return null;
   }
 
+  /** Waits for an election, or for a leader that is slow to respond. */
+  async #awaitLeader(): Promise<DevNode | null> {
+    const giveUpAt = performance.now() + CHANGE_MS;
+    for (;;) {
+      const leader = await this.leader();
+      const hasQuorum = 2 * this.nodes.filter((node) => node.isRunning).length > this.#nodes.size;
+      if (leader !== null || !hasQuorum || performance.now() > giveUpAt) return leader;
+      await sleep(POLL_MS);
+    }
+  }
+
   async killLeader(): Promise<string> {
-    const leader = await this.leader();
-    if (leader === null) return "error: there is no leader; try again in a second";
+    const leader = await this.#awaitLeader();
+    if (leader === null) return "error: there is no leader; make start restarts stopped nodes";
     await leader.kill();
     const { name } = leader;
     return `${name} was the leader, and was killed with kill -9. To restart it: make start`;
@@ -121,7 +140,7 @@ export class DevCluster {
 
   /** Undefined: the cluster has no users. */
   async #joinToken(): Promise<string | undefined> {
-    const leader = await this.leader();
+    const leader = await this.#awaitLeader();
     const body = { purpose: "join", ttl: JOIN_SECONDS };
     const response = leader && (await this.#ask(`${leader.url}/v1/tokens`, "POST", body));
     return response?.ok === true ? ((await response.json()) as { token: string }).token : undefined;
@@ -154,14 +173,29 @@ export class DevCluster {
     const others = this.nodes.filter((other) => other !== node && other.isRunning);
     let complaint = "no other node is running";
     for (const { name, url } of others) {
-      const response = await this.#ask(`${url}/v1/cluster/members/${node.name}`, "DELETE");
-      // One that was asked before may have done it, and not have said so.
-      if (response?.ok === true || response?.status === 404) return null;
-      const said = (await response?.json()) as { error: string; retryable: boolean } | undefined;
-      complaint = said?.error ?? `${name} does not respond`;
-      if (said?.retryable === false) break;
+      const refusal = await this.#delete(`${url}/v1/cluster/members/${node.name}`);
+      if (refusal === null) return null;
+      complaint = refusal?.error ?? `${name} does not respond`;
+      if (refusal?.retryable === false && refusal.outcome !== "unknown") break;
     }
     return complaint;
+  }
+
+  /**
+   * Waits for other changes, such as the promotion of a node that was just added. Null: the member
+   * is gone. Undefined: there was no response.
+   */
+  async #delete(memberUrl: string): Promise<Refusal | null | undefined> {
+    const giveUpAt = performance.now() + CHANGE_MS;
+    for (;;) {
+      const response = await this.#ask(memberUrl, "DELETE");
+      // One that was asked before may have done it, and not have said so.
+      if (response?.ok === true || response?.status === 404) return null;
+      const refusal = (await response?.json()) as Refusal | undefined;
+      const isBusy = refusal?.code === "CONFIG_CHANGE_IN_PROGRESS";
+      if (!isBusy || performance.now() > giveUpAt) return refusal;
+      await sleep(POLL_MS);
+    }
   }
 
   #nodeOf(name: string): DevNode {

@@ -77,7 +77,8 @@ export class DevNode {
     for (const stream of [child.stdout, child.stderr]) {
       if (stream !== null) createInterface(stream).on("line", print);
     }
-    child.once("exit", (code, signal) => {
+    // At "exit", its last lines may still be unread.
+    child.once("close", (code, signal) => {
       this.#process = null;
       if (this.#isWanted) this.#options.onLost(signal ?? `exit code ${code}`);
     });
@@ -97,7 +98,7 @@ export class DevNode {
     const child = this.#process;
     if (child === null) return;
     this.#isWanted = false;
-    const exited = once(child, "exit");
+    const exited = once(child, "close");
     child.kill(signal);
     await exited;
   }
