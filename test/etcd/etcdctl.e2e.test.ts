@@ -20,7 +20,8 @@ describe.skipIf(isMissing)(`etcdctl${isMissing ? ": it is missing" : ""}`, () =>
   const hosts = () => cluster.members.map(({ url }) => new URL(url).host);
   const run = async (endpoints: readonly string[], ...args: readonly string[]) => {
     const env = { ...process.env, ETCDCTL_API: "3" };
-    const all = ["--endpoints", endpoints.join(","), ...args];
+    const timeouts = ["--dial-timeout=15s", "--command-timeout=15s"];
+    const all = ["--endpoints", endpoints.join(","), ...timeouts, ...args];
     const { stdout } = await promisify(execFile)("etcdctl", all, { env, timeout: 20_000 });
     return stdout;
   };

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { ObjectSplitter } from "../../src/etcd/json-requests.ts";
 import { eventually } from "../eventually.ts";
-import { within } from "../service/lab.ts";
+import { keyFor, putOf, within } from "../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
 
 const key = btoa("k");
@@ -83,9 +83,11 @@ test("locks and watches outlast the socket's timeout, and a wait is no handling 
   const stats = site.methods.get("/v3lockpb.Lock/Lock")?.stats;
   const firstMs = stats?.durations?.sumMs ?? 0;
   await sleep(600);
-  await post(site, "lock/unlock", { key: held.key });
+  // Not through the gateway, where a slow fsync would run into the socket's timeout.
+  const unlock = { key: keyFor(atob(held.key)), conditions: [], returnPrevious: false };
+  await site.service.write({ type: "delete", ...unlock }, within());
   expect(await waiting).toMatchObject({ status: 200 });
-  await post(site, "kv/put", { key });
+  await site.service.write(putOf("k", ""), within());
   expect((await next()).result.events).toHaveLength(1);
   expect(stats?.durations?.count).toBe(2);
   expect((stats?.durations?.sumMs ?? 0) - firstMs).toBeLessThan(performance.now() - begunAt - 590);

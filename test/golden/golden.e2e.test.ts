@@ -18,6 +18,7 @@ import type { Disk } from "../../src/storage/disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { StorageError } from "../../src/storage/storage-error.ts";
 import { call } from "../integration/client.ts";
+import { settled } from "../integration/retry.ts";
 import { until } from "../integration/until.ts";
 import { contentsOf, type Expected, readExpected, REPEATED } from "./contents.ts";
 import { clientUrl, GoldenNodes, KEPT } from "./nodes.ts";
@@ -139,15 +140,19 @@ describe.each(versions)("U3: the data directories of %s", (version) => {
       const found = await contentsOf(clientUrl(name), expected.past);
       expect({ ...found, version: expected.version }).toEqual(expected);
     }
-    const [n1, , n4] = KEPT.map(clientUrl);
-    const again = await call(`${n4}${REPEATED.path}`, {
+    // An election may interrupt a write. With its idempotency key, it is still applied only once.
+    const again = await settled([{ url: clientUrl("n4") }], REPEATED.path, {
       method: "POST",
       body: { by: REPEATED.by },
       headers: { "idempotency-key": REPEATED.key },
     });
     expect(again.headers["idempotency-replayed"]).toBe("true");
     expect(again.body["value"]).toBe(REPEATED.by);
-    const written = await call(`${n1}/v1/kv/new`, { method: "PUT", body: { value: "v" } });
+    const written = await settled([{ url: clientUrl("n1") }], "/v1/kv/new", {
+      method: "PUT",
+      body: { value: "v" },
+      headers: { "idempotency-key": "new" },
+    });
     expect(written.body["mod_revision"]).toBe(expected.revision + 1);
     const at = `/v1/admin/hash?consistency=stale&min_revision=${expected.revision + 1}`;
     const hashes = await Promise.all(KEPT.map((name) => call(clientUrl(name) + at)));

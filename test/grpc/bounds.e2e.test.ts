@@ -206,7 +206,10 @@ test("requests that never end are refused when they take too much memory", async
   );
   // The others are cut off in the middle.
   for (const end of ends.splice(0)) end();
-  await sleep(200);
+  await until("their memory is free", async () => {
+    const metrics = await (await fetch(`${node.url}/metrics`)).text();
+    return /^quorate_request_memory_bytes 0$/m.test(metrics);
+  });
   await expectServed();
 });
 

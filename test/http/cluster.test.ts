@@ -21,12 +21,25 @@ beforeAll(async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
 });
 
+/** A commit needs only a majority, so a member's disk may still be behind after it. */
+function allKeepUp(): Promise<void> {
+  return eventually(async () => {
+    const { members } = bodyOf<ClusterBody>(await site.ask("/v1/cluster"));
+    const started = members.filter(({ name }) => name !== n4.name);
+    for (const member of started) expect(member).toMatchObject({ lag: 0, keeps_up: true });
+  });
+}
+
 beforeEach(async () => {
   leader = await lab.leader();
   follower = await lab.follower();
   site = siteOf(leader);
   behind = siteOf(follower);
+  await allKeepUp();
   return async () => {
+    lab.heal();
+    lab.isLost = () => false;
+    lab.resumeClock();
     await site.close();
     await behind.close();
   };
@@ -148,6 +161,7 @@ describe("members change through any node", () => {
     const demoted = await behind.ask(...post(`${MEMBERS}/${follower.id}/demote`));
     expect(demoted.status).toBe(200);
     expect(seatsIn(demoted)).toContain(`+${follower.id}`);
+    await allKeepUp();
     const promoted = await behind.ask(...post(`${MEMBERS}/${follower.id}/promote`));
     expect(promoted.status).toBe(200);
     expect(seatsIn(promoted)).toBe("n1 n2 n3");
@@ -166,6 +180,7 @@ describe("members change through any node", () => {
     expect(seatsIn(await site.ask("/v1/cluster"))).toContain(`+${follower.id}`);
     const moved = { name: "n4", peer_url: "http://n4.test:5002" };
     expect((await change({ move: [moved] })).text).toContain("http://n4.test:5002");
+    await allKeepUp();
     const last = await change({ promote: [follower.id], remove: ["n4"] });
     expect(seatsIn(last)).toBe("n1 n2 n3");
   });
@@ -185,7 +200,12 @@ describe("members change through any node", () => {
   test("a change that cannot be through in time is unknown, and others wait for it", async () => {
     const third = lab.nodes.find(({ id }) => id !== leader.id && id !== follower.id);
     lab.isLost = ({ to, type }) => type === "append" && to !== leader.id;
-    const late = await site.ask(`${MEMBERS}?timeout=50ms`, { method: "POST", body: n4 });
+    const lastIndex = () => leader.service.raftStatus().lastIndex;
+    const before = lastIndex();
+    const add = () => site.ask(...post(`${MEMBERS}?timeout=50ms`, n4));
+    let late = await add();
+    // On a busy machine, the timeout can pass before the change reaches the log.
+    while (errorIn(late).outcome === "not_applied" && lastIndex() === before) late = await add();
     expect(failureIn(late)).toEqual({ status: 504, code: "COMMIT_TIMEOUT", outcome: "unknown" });
     const second = await site.ask(...post(`${MEMBERS}/${third?.id}/demote`));
     expect(failureIn(second)).toMatchObject({ status: 409, code: "CONFIG_CHANGE_IN_PROGRESS" });
@@ -264,13 +284,17 @@ describe("/v1/cluster/leader", () => {
 
   test("POST hands over to a target, through any node", async () => {
     const third = lab.nodes.find(({ id }) => id !== leader.id && id !== follower.id);
+    // A transfer is abandoned after an election timeout, which two slow fsyncs can take.
+    lab.stopClock();
     const reply = await behind.ask(...post("/v1/cluster/leader", { target: third?.id ?? "" }));
+    lab.resumeClock();
     expect(reply.status).toBe(200);
     expect(bodyOf(reply)).toMatchObject({ leader: third?.id });
     expect((await lab.leader()).id).toBe(third?.id);
   });
 
   test("POST without a body hands over to somebody else", async () => {
+    lab.stopClock();
     const reply = await behind.ask("/v1/cluster/leader", { method: "POST" });
     expect(reply.status).toBe(200);
     expect(bodyOf<{ leader: string }>(reply).leader).not.toBe(leader.id);
@@ -293,7 +317,6 @@ describe("/v1/cluster/leader", () => {
       const reply = await behind.ask(...post("/v1/cluster/leader?timeout=1s", { target: id }));
       expect(failureIn(reply)).toMatchObject({ status: 409, code: "UNSAFE_CHANGE" });
     });
-    lab.heal();
   });
 
   test("503 where no leader is known", async () => {
@@ -303,7 +326,6 @@ describe("/v1/cluster/leader", () => {
     expect(failureIn(shown)).toMatchObject({ status: 503, code: "NO_LEADER" });
     const asked = await behind.ask("/v1/cluster/leader?timeout=50ms", { method: "POST" });
     expect(failureIn(asked)).toMatchObject({ status: 503, code: "NO_LEADER" });
-    lab.heal();
   });
 });
 

@@ -8,23 +8,22 @@ import { keyFor } from "../service/lab.ts";
 import { connectionsOf, parseRaw, type RawConnection, Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
 
-const LIMITS = {
-  headersTimeoutMs: 300,
-  requestTimeoutMs: 600,
-  keepAliveTimeoutMs: 300,
-  connectionsMax: 7,
-};
+const SHORT_TIMEOUTS = { headersTimeoutMs: 300, requestTimeoutMs: 600, keepAliveTimeoutMs: 300 };
 /** Of one address. */
 const CONNECTIONS_MAX = 6;
 const PUT_HEAD = "PUT /keys/k/ HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n";
 
 let site: Site;
+/** In front of the same node, with timeouts that a test can wait for. */
+let hasty: Site;
 let lab: Lab;
 let node: LabNode;
 const connections: RawConnection[] = [];
 
 beforeAll(async () => {
-  ({ site, lab, node } = await Site.alone({ limits: LIMITS }));
+  ({ site, lab, node } = await Site.alone({ limits: { connectionsMax: 7 } }));
+  hasty = new Site("n1", SHORT_TIMEOUTS);
+  hasty.gate.serve(node.service);
 });
 
 afterEach(async () => {
@@ -33,12 +32,13 @@ afterEach(async () => {
 });
 
 afterAll(async () => {
+  await hasty.close();
   await site.close();
   await lab.close();
 });
 
-async function connect(): Promise<RawConnection> {
-  const connection = await site.connect();
+async function connect(to = site): Promise<RawConnection> {
+  const connection = await to.connect();
   connections.push(connection);
   return connection;
 }
@@ -162,14 +162,36 @@ describe("a whole request before something that is none", () => {
   });
 });
 
+/**
+ * Uploads a body for three times `silenceMs`, and returns the response. Null: the machine stalled
+ * for so long that the connection really was silent, and the response says nothing.
+ */
+async function trickle(to: Site, silenceMs: number): Promise<string | null> {
+  const times = [performance.now()];
+  const endsAt = performance.now() + 3 * silenceMs;
+  const connection = await connect(to);
+  const head = `${PUT_HEAD.replace("/k/", "/slow/")}connection: close\r\n`;
+  connection.send(`${head}transfer-encoding: chunked\r\n\r\na\r\n{"value":"\r\n`);
+  while (performance.now() < endsAt) {
+    connection.send("1\r\nx\r\n");
+    await pause(silenceMs / 20);
+    times.push(performance.now());
+  }
+  connection.send('2\r\n"}\r\n0\r\n\r\n');
+  const response = await connection.untilClosed();
+  times.push(performance.now());
+  const hasStalled = times.some((time, at) => time - (times[at - 1] ?? time) > silenceMs / 2);
+  return hasStalled && !response.includes("200 OK") ? null : response;
+}
+
 describe("what comes slowly", () => {
   test("a connection that says nothing is closed", async () => {
-    const connection = await connect();
+    const connection = await connect(hasty);
     expect(await connection.untilClosed()).toBe("");
   });
 
   test("headers must come in time", async () => {
-    const connection = await connect();
+    const connection = await connect(hasty);
     connection.send("GET /keys/k/ HTTP/1.1\r\nhost: x\r\n");
     const timer = setInterval(() => connection.send("x: y\r\n"), 50);
     const text = await connection.untilClosed();
@@ -179,7 +201,7 @@ describe("what comes slowly", () => {
 
   test("a body that comes steadily must be whole in time, and is not written in part", async () => {
     const { revision } = node.store;
-    const connection = await connect();
+    const connection = await connect(hasty);
     connection.send(`${PUT_HEAD}content-length: 1000\r\n\r\n{"value":"`);
     const timer = setInterval(() => connection.send("x"), 50);
     const text = await connection.untilClosed();
@@ -199,15 +221,9 @@ describe("what comes slowly", () => {
     try {
       const silent = await patient.site.connect();
       silent.send(`${PUT_HEAD}content-length: 1000\r\n\r\n{"value":"`);
-      const slow = await patient.site.connect();
-      const endsAt = performance.now() + 3 * silenceMs;
-      slow.send(`${PUT_HEAD}transfer-encoding: chunked\r\n\r\na\r\n{"value":"\r\n`);
-      while (performance.now() < endsAt) {
-        slow.send("1\r\nx\r\n");
-        await pause(silenceMs / 20);
-      }
-      slow.send('2\r\n"}\r\n0\r\n\r\n');
-      await slow.until(/200 OK/);
+      let response = await trickle(patient.site, silenceMs);
+      while (response === null) response = await trickle(patient.site, silenceMs);
+      expect(response).toMatch(/200 OK/);
       const text = await silent.untilClosed();
       expect(errorIn(text)).toEqual({
         status: 408,
@@ -215,8 +231,8 @@ describe("what comes slowly", () => {
         outcome: "not_applied",
       });
       expect(text).toMatch(/connection: close/i);
-      expect(patient.node.store.get(keyFor("k"))?.version).toBe(1);
-      slow.destroy();
+      expect(patient.node.store.get(keyFor("slow"))).not.toBeNull();
+      expect(patient.node.store.get(keyFor("k"))).toBeNull();
     } finally {
       await patient.site.close();
       await patient.lab.close();
@@ -224,7 +240,7 @@ describe("what comes slowly", () => {
   });
 
   test("an idle connection is closed after a while", async () => {
-    const connection = await connect();
+    const connection = await connect(hasty);
     connection.send("GET /livez HTTP/1.1\r\nhost: x\r\n\r\n");
     const text = await connection.untilClosed();
     expect(parseRaw(text)).toMatchObject({ status: 200, body: "ok\n" });

@@ -27,28 +27,35 @@ async function start(leaseMs: number): Promise<{ leader: Site; follower: Site; n
   const node = await lab.leader();
   const leader = siteOf(node);
   await leader.ask("/keys/k/", { method: "PUT", body: { value: "v" } });
-  return { leader, follower: siteOf(await lab.follower()), node };
+  const follower = siteOf(await lab.follower());
+  // While the clock stands, no heartbeat would bring it the commit index.
+  await follower.ask("/keys/k/");
+  return { leader, follower, node };
 }
 
 const PATHS = ["/keys/k/", "/v1/kv/k", "/v1/kv?prefix=k", "/v1/kv?prefix=k&count_only"];
 
-function leased(site: Site, path = "/keys/k/", timeout = "1s"): Promise<Reply> {
+function leased(site: Site, path = "/keys/k/", timeout = "30s"): Promise<Reply> {
   const sign = path.includes("?") ? "&" : "?";
   return site.ask(`${path}${sign}consistency=lease&timeout=${timeout}`);
 }
 
-/**
- * What comes of `ask` while the leader has a lease, and nobody can confirm that it leads. A lease
- * is short for a busy machine, so it may take several.
- */
-async function alone(leader: Site, ask: () => Promise<readonly Reply[]>, expected: string) {
+/** Gives the leader a lease that does not expire, however slow the machine is. */
+async function holdLease(leader: Site): Promise<void> {
   await eventually(async () => {
-    lab.isLost = () => false;
-    expect(modeOf(await leased(leader))).toBe("200 lease");
-    lab.isLost = ({ type }) => type === "heartbeatResponse";
-    const replies = await ask();
-    expect([...new Set(replies.map(modeOf))]).toEqual([expected]);
+    lab.stopClock();
+    const mode = modeOf(await leased(leader));
+    if (mode !== "200 lease") lab.resumeClock();
+    expect(mode).toBe("200 lease");
   });
+}
+
+/** What comes of `ask` while the leader has a lease, and nobody can confirm that it leads. */
+async function alone(leader: Site, ask: () => Promise<readonly Reply[]>, expected: string) {
+  await holdLease(leader);
+  lab.isLost = ({ type }) => type === "heartbeatResponse";
+  const replies = await ask();
+  expect([...new Set(replies.map(modeOf))]).toEqual([expected]);
 }
 
 /** How the reads were answered. */
@@ -82,7 +89,7 @@ describe("with a lease", () => {
 
   test("a linearizable read still asks a quorum, also beside one by lease", async () => {
     const { leader, follower } = await start(LEASE_MS);
-    await eventually(async () => expect(modeOf(await leased(leader))).toBe("200 lease"));
+    await holdLease(leader);
     const [byLease, plain] = await Promise.all([leased(leader), leader.ask("/keys/k/")]);
     expect([byLease, plain].map(modeOf)).toEqual(["200 lease", "200 linearizable"]);
     // Both share one call to the leader, which asks a quorum for both.
@@ -102,7 +109,7 @@ describe("with a lease", () => {
 
   test("R7: a leader that hands over answers by it no more", async () => {
     const { leader, node } = await start(LEASE_MS);
-    await eventually(async () => expect(modeOf(await leased(leader))).toBe("200 lease"));
+    await holdLease(leader);
     // The one that is told to stand does not hear of it: leadership stays for a while.
     lab.isLost = ({ type }) => type === "timeoutNow";
     node.node.transfer(null, () => {});

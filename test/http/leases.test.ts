@@ -1,5 +1,5 @@
 /** TTL and leases (http-api.md, sections 2 and 6). */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import type { Lab } from "../service/lab.ts";
 import { failureIn, type Question, Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
@@ -194,13 +194,19 @@ describe("leases", () => {
   });
 
   test("live as long as they are renewed, and not much longer", async () => {
+    // Time passes only between the requests, so a slow fsync cannot use up the TTL.
+    lab.stopClock();
+    onTestFinished(() => lab.resumeClock());
     const { id } = await post("/v1/leases", { ttl: 0.4 });
     await json(`/v1/kv/${name}?lease=${String(id)}`, { method: "PUT", body: { value: "v" } });
     for (let round = 0; round < 8; round++) {
+      lab.resumeClock();
       await new Promise((resolve) => setTimeout(resolve, 100));
+      lab.stopClock();
       expect(await json(`/v1/leases/${String(id)}`, { method: "PUT" })).toMatchObject({ id });
     }
     expect(await isThere(name)).toBe(true);
+    lab.resumeClock();
     await eventually(async () => expect(await isThere(name)).toBe(false));
   });
 

@@ -1,5 +1,5 @@
 /** Locks (http-api.md, section 2). */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { openRequest, testLayer } from "../request/layer.ts";
 import { type Lab, type LabNode, within } from "../service/lab.ts";
 import { connectionsOf, failureIn, type Question, Site } from "./site.ts";
@@ -153,6 +153,9 @@ describe("locks", () => {
 
 describe("requests of one owner, of which one is late or came twice", () => {
   const long = { ttlMs: 30_000, waitMs: 0 };
+
+  // A lock with a short TTL would expire during a later test, and change the revision there.
+  afterEach(() => json(`/v1/kv?prefix=locks/${name}/`, { method: "DELETE" }));
 
   test("a late one whose client is gone leaves the lock to its holder (X7)", async () => {
     const held = await post(url(), { owner: "o", ttl: 30 });

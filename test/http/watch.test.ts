@@ -229,8 +229,10 @@ describe("bounds", () => {
     const { site: quick, lab: other } = await Site.alone({ limits: { socketTimeoutMs: 100 } });
     const port = await quick.listen();
     const path = "/v1/watch?key=k";
-    const outgoing = httpRequest({ host: "127.0.0.1", port, path, agent: false }).end();
-    const [response] = (await once(outgoing, "response")) as [IncomingMessage];
+    // The timeout applies until the stream has begun, which can take longer on a busy machine.
+    const [response] = (await eventually(() =>
+      once(httpRequest({ host: "127.0.0.1", port, path, agent: false }).end(), "response"),
+    )) as [IncomingMessage];
     const stream = await new Stream(response).greeted();
     // Idle for several times as long, by a second connection that is cut as it should be.
     for (let i = 0; i < 3; i++) {

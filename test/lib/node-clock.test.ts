@@ -77,12 +77,12 @@ test("a bare timer would come before it: the pause of the test is a real one", a
 
 test("a stopped clock ticks no more, not even a tick that was due", async () => {
   let ticks = 0;
-  const stop = nodeClock.every(1, () => {
-    ticks += 1;
-  });
   await new Promise<void>((resolve) => {
     // In the next timers phase the clock is due, and puts its work off; then this stops it.
     setImmediate(() => {
+      const stop = nodeClock.every(1, () => {
+        ticks += 1;
+      });
       setTimeout(() => {
         stop();
         setImmediate(() => setImmediate(resolve));

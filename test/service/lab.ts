@@ -11,9 +11,9 @@ import type { Quota } from "../../src/kv/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
-import type { Runtime } from "../../src/lib/clock.ts";
+import type { Millis, Runtime } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { openNode } from "../../src/node/open-node.ts";
+import { type OpenNode, openNode } from "../../src/node/open-node.ts";
 import type { Transport } from "../../src/node/ports.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/message.ts";
@@ -81,6 +81,9 @@ export class Lab {
   readonly #nodes = new Map<NodeId, LabNode>();
   readonly #cut = new Set<NodeId>();
   readonly #closers: (() => Promise<void> | void)[] = [];
+  #stoppedAt: Millis | null = null;
+  /** How far the nodes' clock is behind the real one. */
+  #behindMs = 0;
 
   get #format(): number {
     return this.#options.format ?? FORMAT;
@@ -143,14 +146,31 @@ export class Lab {
     this.#cut.clear();
   }
 
+  /**
+   * Stops the clock of Raft and of cluster time: no heartbeat is due, and no election timeout or
+   * lease expires, however slow the machine is. Requests keep their real deadlines.
+   */
+  stopClock(): void {
+    this.#stoppedAt = this.#now();
+  }
+
+  /** The clock continues from where it stopped. */
+  resumeClock(): void {
+    if (this.#stoppedAt !== null) this.#behindMs = performance.now() - this.#stoppedAt;
+    this.#stoppedAt = null;
+  }
+
   async close(): Promise<void> {
     for (const close of this.#closers.splice(0).reverse()) await close();
   }
 
+  #now(): Millis {
+    return this.#stoppedAt ?? ((performance.now() - this.#behindMs) as Millis);
+  }
+
   #runtime(): Runtime {
     const { sleptMs = () => 0 } = this.#options;
-    const awakeAndAsleep = () => nodeClock.awakeAndAsleep() + sleptMs();
-    return { ...nodeClock, awakeAndAsleep };
+    return { ...nodeClock, now: () => this.#now(), awakeAndAsleep: () => this.#now() + sleptMs() };
   }
 
   #isCut(a: NodeId, b: NodeId): boolean {
@@ -161,33 +181,33 @@ export class Lab {
     const disk = await this.#openDisk();
     const store = new KvStore();
     const leaders = new LeaderWatch(id);
-    const opened = await new Promise<{ readonly node: RaftNode<KvResult> } | StorageError>(
-      (done) => {
-        openNode<KvResult>(
-          {
-            raft: this.#raftOptions(id, ids),
-            recoveringAs: null,
-            random: new Prng(randomUUID()),
-            snapshots: {
-              entries: this.#options.snapshotEntries ?? 10_000,
-              logBytes: 64 * MIB,
-              trailingEntries: 0,
-            },
-            segmentBytesMax: 64 * MIB,
-            disk,
-            runtime: this.#runtime(),
-            transport: this.#transportOf(id, disk),
-            machine: store,
-            onChange: (now) => leaders.update(now),
-            onConfiguration: () => this.#nodes.get(id)?.service.members.update(),
-            onSnapshot: () => {},
+    const opened = await new Promise<OpenNode<KvResult> | StorageError>((done) => {
+      openNode<KvResult>(
+        {
+          raft: this.#raftOptions(id, ids),
+          recoveringAs: null,
+          random: new Prng(randomUUID()),
+          snapshots: {
+            entries: this.#options.snapshotEntries ?? 10_000,
+            logBytes: 64 * MIB,
+            trailingEntries: 0,
           },
-          done,
-        );
-      },
-    );
+          segmentBytesMax: 64 * MIB,
+          disk,
+          runtime: this.#runtime(),
+          transport: this.#transportOf(id, disk),
+          machine: store,
+          onChange: (now) => leaders.update(now),
+          onConfiguration: () => this.#nodes.get(id)?.service.members.update(),
+          onSnapshot: () => {},
+        },
+        done,
+      );
+    });
     if (opened instanceof Error) throw opened;
-    const { node } = opened;
+    const { node, raft } = opened;
+    // With the lab's short timeouts, one slow fsync would count as a hung disk and end a term.
+    raft.core.writingMs = () => 0;
     const retention = { ageMs: 300_000, bytesMax: 64 * MIB };
     const settings = { retention, valueBytesMax: MIB, requestsPerSecond: null };
     const limits = { ...serviceLimits(ELECTION_MS, settings), ...this.#options.limits };

@@ -170,7 +170,11 @@ test("who leaves by a change that it has asked for is told that it is committed"
   const asker = await lab.follower();
   const leader = await lab.leader();
   const answer = ask(asker, { type: "remove", id: asker.id }, learner("n8"));
-  await eventually(() => expect(isMember(leader, asker.id)).toBe(false));
+  // A node leaves only when its removal is committed.
+  await eventually(() => {
+    expect(isMember(leader, asker.id)).toBe(false);
+    expect(leader.node.currentMembers().isCommitted).toBe(true);
+  });
   leave(asker);
   await answer;
 });

@@ -172,6 +172,8 @@ describe("the past", () => {
       limits: { retention: { ageMs: 3_600_000, bytesMax: 10_000 } },
     });
     const { service, store } = await lab.leader();
+    // The leader looks every second, and the writes may take longer.
+    const compactionDue = vi.spyOn(store, "compactionDue").mockReturnValue(null);
     for (let at = 1; at <= 100; at++) await service.write(putOf("k", `v${at}`), within());
     const key = keyFor("k");
     const { found } = await service.reads.get(key, 50, linearizable());
@@ -181,6 +183,7 @@ describe("the past", () => {
       details: { current: 101 },
     });
     // The history is larger than it may be, and the leader sees to it.
+    compactionDue.mockRestore();
     await eventually(() => expect(store.historyBytes).toBeLessThanOrEqual(10_000));
     expect(await errorOf(service.reads.get(key, 2, linearizable()))).toMatchObject({
       code: "REVISION_COMPACTED",

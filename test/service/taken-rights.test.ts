@@ -79,7 +79,7 @@ test.each(Object.entries(waiting))(
     const author = await withEve(node, "");
     const held: (() => void)[] = [];
     const defer = vi.spyOn(nodeClock, "defer").mockImplementation((run) => void held.push(run));
-    const asked = failure(ask(node, { ...stale(), author }));
+    const asked = failure(ask(node, { ...stale(), ...within(60_000), author }));
     await eventually(() => expect(held).not.toEqual([]));
     await takeRights(node);
     await node.service.write(putOf("s/a", "secret"), byRoot(node));

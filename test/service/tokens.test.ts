@@ -11,10 +11,12 @@ test("a token ends on a follower, although nothing else is written (X15)", async
   const { users, authenticator } = (await lab.follower()).service;
   await users.enable("secret", within());
   const author = await authenticator.verify({ user: "root", password: "secret" }, "");
+  lab.stopClock();
   const wanted = { user: "root", purpose: "test", ttlMs: 1_000 };
   const { token } = await users.createToken(wanted, { ...within(), author });
   const sent = { credentials: { token }, client: "", deadline: within().deadline };
   expect(await authenticator.identify(sent)).toMatchObject({ user: "root" });
+  lab.resumeClock();
   await eventually(() => expect(authenticator.known(sent)).toBeUndefined());
 });
 

@@ -318,6 +318,8 @@ test("kill -9 at any moment: what was durable is found again", async () => {
     });
     await once(child.stdout, "data");
     await new Promise((resolve) => setTimeout(resolve, 10 * round));
+    // However slow the disk is, the log gets past its first snapshot.
+    if (round === 12) await expect.poll(() => output).toMatch(/^(?!100$)\d{3,}\n/m);
     child.kill("SIGKILL");
     await once(child, "close");
     const lines = output.split("\n").slice(0, -1);

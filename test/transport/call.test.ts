@@ -1,13 +1,14 @@
 /** Calls: their answers, and the honest word about whether the peer may have acted (X4). */
 import type { Socket } from "node:net";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { must } from "../../src/lib/assert.ts";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
 import type { CallRefused } from "../../src/transport/call-schemas.ts";
 import type { HttpTransport } from "../../src/transport/http-transport.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
 import { n1, n2, n3 } from "./arbitrary.ts";
-import { Lab, until } from "./peers.ts";
+import { Lab, PATIENT_MS, until } from "./peers.ts";
 import { REPORT } from "./report-example.ts";
 
 const lab = new Lab();
@@ -53,7 +54,7 @@ describe("answers", () => {
         },
       },
     });
-    const reply = await connected(server.url).calls.forward(n2, put, 1000);
+    const reply = await connected(server.url).calls.forward(n2, put, PATIENT_MS);
     expect(reply).toEqual({
       type: "taken",
       term,
@@ -70,8 +71,8 @@ describe("answers", () => {
     const answer = () => Promise.resolve(refused);
     const server = await lab.server({ handlers: { forward: answer, readIndex: answer } });
     const { calls } = connected(server.url);
-    expect(await calls.forward(n2, put, 1000)).toEqual(refused);
-    expect(await calls.readIndex(n2, false, 1000)).toEqual(refused);
+    expect(await calls.forward(n2, put, PATIENT_MS)).toEqual(refused);
+    expect(await calls.readIndex(n2, false, PATIENT_MS)).toEqual(refused);
   });
 
   test("read index, by a lease where that will do", async () => {
@@ -83,8 +84,8 @@ describe("answers", () => {
     });
     const { calls } = connected(server.url);
     const confirmed = { type: "confirmed", term, index: 12 };
-    expect(await calls.readIndex(n2, false, 1000)).toEqual({ ...confirmed, byLease: false });
-    const leased = await calls.readIndex(n2, true, 1000);
+    expect(await calls.readIndex(n2, false, PATIENT_MS)).toEqual({ ...confirmed, byLease: false });
+    const leased = await calls.readIndex(n2, true, PATIENT_MS);
     expect(leased).toEqual({ ...confirmed, byLease: true });
   });
 
@@ -102,17 +103,17 @@ describe("answers", () => {
     const majority = { round: 3, chain: null, page: "fedcba9876543210" };
     const about = { term, round: 4, commandCount: 12, start: Uint8Array.of(0xff), revision: 9 };
     const question = { ...about, majority };
-    expect(await connected(server.url).calls.digest(n2, question, 1000)).toEqual(answer);
+    expect(await connected(server.url).calls.digest(n2, question, PATIENT_MS)).toEqual(answer);
     expect(seen).toEqual([n1, question]);
   });
 
   test("how a node is doing; one of an older version cannot tell", async () => {
     const server = await lab.server();
-    expect(await connected(server.url).calls.report(n2, null, 1000)).toEqual(REPORT);
+    expect(await connected(server.url).calls.report(n2, null, PATIENT_MS)).toEqual(REPORT);
     const old = await lab.raw((socket) => {
       socket.once("data", () => socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
     });
-    const error = await failure(connected(old.url).calls.report(n2, null, 1000));
+    const error = await failure(connected(old.url).calls.report(n2, null, PATIENT_MS));
     expect(error.isUnknownPath).toBe(true);
   });
 
@@ -128,7 +129,7 @@ describe("answers", () => {
         },
       },
     });
-    const reply = await connected(server.url).calls.hello(n2, null, 1000);
+    const reply = await connected(server.url).calls.hello(n2, null, PATIENT_MS);
     expect(reply).toEqual({ ...about, knowsAnother: true, silentMs: 17 });
   });
 
@@ -145,7 +146,7 @@ describe("answers", () => {
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 4 } });
     const numbers = Array.from({ length: 100 }, (_, i) => i);
     const replies = await Promise.all(
-      numbers.map((i) => calls.forward(n2, [Uint8Array.of(i)], 5000)),
+      numbers.map((i) => calls.forward(n2, [Uint8Array.of(i)], PATIENT_MS)),
     );
     const indexes = replies.map((r) => (r.type === "taken" ? r.positions[0]?.index : null));
     expect(indexes).toEqual(numbers);
@@ -154,7 +155,9 @@ describe("answers", () => {
   test("more proposals than a peer takes at once are a bug of the caller", async () => {
     const server = await lab.server();
     const many = Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => Uint8Array.of(1));
-    await expect(connected(server.url).calls.forward(n2, many, 1000)).rejects.toThrow("too many");
+    await expect(connected(server.url).calls.forward(n2, many, PATIENT_MS)).rejects.toThrow(
+      "too many",
+    );
   });
 
   test.each([1, 3])(
@@ -164,7 +167,7 @@ describe("answers", () => {
       const server = await lab.server({
         handlers: { forward: () => ({ type: "taken", term, positions }) },
       });
-      const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
+      const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
       expect(error.sent).toBe(true);
     },
   );
@@ -173,7 +176,10 @@ describe("answers", () => {
 describe("certainly nothing happened (sent: false)", () => {
   test("nobody listens", async () => {
     const { calls } = connected(await lab.deadUrl());
-    expect(await failure(calls.forward(n2, put, 1000))).toMatchObject({ sent: false, peer: n2 });
+    expect(await failure(calls.forward(n2, put, PATIENT_MS))).toMatchObject({
+      sent: false,
+      peer: n2,
+    });
   });
 
   test("the name means nothing", async () => {
@@ -183,21 +189,23 @@ describe("certainly nothing happened (sent: false)", () => {
 
   test("no address is known", async () => {
     const { calls } = connected(await lab.deadUrl());
-    expect(await failure(calls.forward("n9" as NodeId, put, 1000))).toMatchObject({ sent: false });
+    expect(await failure(calls.forward("n9" as NodeId, put, PATIENT_MS))).toMatchObject({
+      sent: false,
+    });
   });
 
   test("the transport is closed", async () => {
     const server = await lab.server();
     const transport = connected(server.url);
     await transport.close();
-    expect(await failure(transport.calls.readIndex(n2, false, 1000))).toMatchObject({
+    expect(await failure(transport.calls.readIndex(n2, false, PATIENT_MS))).toMatchObject({
       sent: false,
     });
   });
 
   test("the peer refuses this node", async () => {
     const server = await lab.server({ admission: { admit: () => "no" } });
-    const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
+    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
     expect(error).toMatchObject({ sent: false, refusal: "WRONG_INCARNATION" });
     expect(error.message).toBe("n2: knows n1 with another data directory");
   });
@@ -206,7 +214,7 @@ describe("certainly nothing happened (sent: false)", () => {
     const old = await lab.raw((socket) => {
       socket.on("data", () => socket.write("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
     });
-    const error = await failure(connected(old.url).calls.forward(n2, put, 1000));
+    const error = await failure(connected(old.url).calls.forward(n2, put, PATIENT_MS));
     expect(error).toMatchObject({ sent: false, refusal: null });
   });
 
@@ -234,7 +242,7 @@ describe("certainly nothing happened (sent: false)", () => {
     expect(await failure(calls.forward(n2, put, 20))).toMatchObject({ sent: false });
     answer();
     expect(await first).toMatchObject({ type: "confirmed" });
-    expect(await calls.forward(n2, put, 1000)).toMatchObject({ type: "taken" });
+    expect(await calls.forward(n2, put, PATIENT_MS)).toMatchObject({ type: "taken" });
     expect(server.posts).toBe(2);
     expect(connections).toBe(1);
   });
@@ -243,14 +251,14 @@ describe("certainly nothing happened (sent: false)", () => {
 describe("nobody knows (sent: true)", () => {
   test("the connection was cut after the request was sent", async () => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.destroy()));
-    const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
+    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
     expect(error).toMatchObject({ sent: true, refusal: null });
   });
 
   test("the connection was cut in the middle of a large request", async () => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.resetAndDestroy()));
     const large = [new Uint8Array(8 * 1024 * 1024)];
-    const error = await failure(connected(server.url).calls.forward(n2, large, 5000));
+    const error = await failure(connected(server.url).calls.forward(n2, large, PATIENT_MS));
     expect(error.sent).toBe(true);
   });
 
@@ -258,15 +266,24 @@ describe("nobody knows (sent: true)", () => {
     const server = await lab.raw((socket) => {
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nabc"));
     });
-    expect(await failure(connected(server.url).calls.forward(n2, put, 1000))).toMatchObject({
+    expect(await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS))).toMatchObject({
       sent: true,
     });
   });
 
   test("there was no answer in time", async () => {
     const server = await lab.hung();
-    const error = await failure(connected(server.url).calls.forward(n2, put, 50));
-    expect(error).toMatchObject({ sent: true, message: "n2: no response within 50 ms" });
+    const timers = vi.spyOn(globalThis, "setTimeout");
+    onTestFinished(() => timers.mockRestore());
+    const error = failure(connected(server.url).calls.forward(n2, put, 50_000));
+    // A short timeout could expire before the request is sent.
+    await until(() => (server.sockets[0]?.bytesRead ?? 0) > 0, "it is sent");
+    const [expire] = must(
+      timers.mock.calls.find(([, ms]) => ms === 50_000),
+      "a deadline",
+    );
+    expire();
+    expect(await error).toMatchObject({ sent: true, message: "n2: no response within 50000 ms" });
   });
 
   test.each([
@@ -279,7 +296,7 @@ describe("nobody knows (sent: true)", () => {
     ["is no HTTP", "hello\r\n\r\n"],
   ])("the answer %s", async (_what, answer) => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.write(answer)));
-    const error = await failure(connected(server.url).calls.forward(n2, put, 1000));
+    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
     expect(error).toMatchObject({ sent: true, refusal: null });
   });
 
@@ -307,7 +324,8 @@ describe("nothing is ever sent twice (X4)", () => {
     });
     const { calls } = connected(server.url);
     for (let call = 1; call <= 6; call++) {
-      await failure(calls.forward(n2, put, 1000)); // An empty answer is no answer, so all fail.
+      // An empty answer is no answer, so all fail.
+      await failure(calls.forward(n2, put, PATIENT_MS));
       expect(requests).toBe(call);
     }
     expect(server.sockets).toHaveLength(3);
@@ -325,7 +343,7 @@ describe("nothing is ever sent twice (X4)", () => {
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 1 } });
     for (let call = 1; call <= 50; call++) {
       const before = requests;
-      const { sent, message } = await failure(calls.forward(n2, put, 1000));
+      const { sent, message } = await failure(calls.forward(n2, put, PATIENT_MS));
       expect(requests - before).toBeLessThanOrEqual(1);
       if (requests > before) expect({ sent, message }).toMatchObject({ sent: true });
     }
@@ -348,7 +366,7 @@ describe("nothing is ever sent twice (X4)", () => {
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 3 } });
     const ids = Array.from({ length: 200 }, (_, i) => `call-${i}!`);
     const sent = await Promise.all(
-      ids.map(async (id) => (await failure(calls.forward(n2, [Buffer.from(id)], 5000))).sent),
+      ids.map(async (id) => (await failure(calls.forward(n2, [Buffer.from(id)], PATIENT_MS))).sent),
     );
     for (const [i, id] of ids.entries()) {
       expect(seen.get(id) ?? 0).toBeLessThanOrEqual(1);

@@ -167,8 +167,9 @@ describe("a peer that is not well", () => {
     transport.send(n2, [append(1)]);
     await until(() => first.received.length === 1, "it is up");
     await first.app.close();
+    await until(() => onUnreachable.mock.calls.length === 1, "the stream is lost");
     transport.send(n2, [append(2)]);
-    await until(() => onUnreachable.mock.calls.length > 0, "it is down");
+    await until(() => onUnreachable.mock.calls.length === 2, "the batch is lost");
     const second = await lab.server({ port: first.port });
     transport.send(n2, [append(3)]);
     await until(() => second.received.length > 0, "it is back");

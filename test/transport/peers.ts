@@ -23,9 +23,13 @@ import {
 import type { PeerHandlers } from "../../src/transport/peer-calls.ts";
 import type { RequestLayer } from "../../src/request/scope.ts";
 import { testLayer } from "../request/layer.ts";
+import { freePorts } from "../integration/ports.ts";
 import { n1, n2 } from "./arbitrary.ts";
 import { eventually } from "../eventually.ts";
 import { REPORT } from "./report-example.ts";
+
+/** A timeout that must not expire, however long the machine stalls. */
+export const PATIENT_MS = 60_000;
 
 export function identityOf(id: NodeId): Identity {
   const peerUrl = "http://127.0.0.1:1";
@@ -154,11 +158,7 @@ export class Lab {
 
   /** An address where nobody listens. */
   async deadUrl(): Promise<string> {
-    const server = createServer().listen(0, "127.0.0.1");
-    await once(server, "listening");
-    const { port } = server.address() as AddressInfo;
-    server.close();
-    await once(server, "close");
+    const [port] = await freePorts(1);
     return `http://127.0.0.1:${port}`;
   }
 
@@ -168,7 +168,12 @@ export class Lab {
     const onRefused = vi.fn<TransportOptions["onRefused"]>();
     const transport = new HttpTransport({
       self: plan.self ?? identityOf(n1),
-      limits: { ...transportLimits(100), backoffMinMs: 2, backoffMaxMs: 20, ...plan.limits },
+      limits: {
+        ...transportLimits(PATIENT_MS / 10),
+        backoffMinMs: 2,
+        backoffMaxMs: 20,
+        ...plan.limits,
+      },
       random: plan.random ?? new Prng("transport"),
       readAt: plan.readAt ?? (() => expectNoRead()),
       epochOf: () => null,

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { isRefusalCode, REFUSALS } from "../../src/transport/identity.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
-import { identityOf, Lab, type RunningServer, until } from "./peers.ts";
+import { identityOf, Lab, PATIENT_MS, type RunningServer, until } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -150,9 +150,9 @@ describe("the transport", () => {
     for (const { transport } of [certain, doubtful]) {
       transport.setPeers(new Map([[n2, server.url]]));
     }
-    await expect(certain.transport.calls.hello(n2, null, 1000)).rejects.toThrow("newer data");
+    await expect(certain.transport.calls.hello(n2, null, PATIENT_MS)).rejects.toThrow("newer data");
     expect(certain.onRefused.mock.calls.map(([, code]) => code)).toEqual(["NAME_IN_USE"]);
-    await doubtful.transport.calls.hello(n2, null, 1000);
+    await doubtful.transport.calls.hello(n2, null, PATIENT_MS);
   });
 
   test("does not take a hello that was answered for the end of a refusal", async () => {
@@ -160,8 +160,10 @@ describe("the transport", () => {
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
     for (let i = 0; i < 3; i++) {
-      await transport.calls.hello(n2, null, 1000);
-      await expect(transport.calls.readIndex(n2, false, 1000)).rejects.toThrow("does not know n1");
+      await transport.calls.hello(n2, null, PATIENT_MS);
+      await expect(transport.calls.readIndex(n2, false, PATIENT_MS)).rejects.toThrow(
+        "does not know n1",
+      );
     }
     expect(onRefused).toHaveBeenCalledTimes(1);
   });

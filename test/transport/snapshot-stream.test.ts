@@ -1,10 +1,11 @@
 /** Snapshot files arrive whole, whatever happens on the way, or the transfer ends (S5, S8). */
 import { connect } from "node:net";
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { ChunkReply, SnapshotChunk } from "../../src/transport/call-schemas.ts";
+import { PeerLink } from "../../src/transport/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
-import { Lab, type RawServer, type RunningServer, until } from "./peers.ts";
+import { Lab, PATIENT_MS, type RawServer, type RunningServer, until } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -32,7 +33,7 @@ class Receiver {
 function sender(url: string, limits = {}) {
   const reads: number[] = [];
   const { transport } = lab.transport({
-    limits: { snapshotChunkBytesMax: CHUNK, snapshotProgressTimeoutMs: 5000, ...limits },
+    limits: { snapshotChunkBytesMax: CHUNK, snapshotProgressTimeoutMs: PATIENT_MS, ...limits },
     readAt: (_name, { offset, length }, done) => {
       reads.push(offset);
       setImmediate(() => done(file.subarray(offset, offset + length)));
@@ -50,6 +51,13 @@ function sender(url: string, limits = {}) {
 async function ended(done: ReturnType<ReturnType<typeof sender>["send"]>): Promise<unknown> {
   await until(() => done.mock.calls.length > 0, "the transfer has ended");
   return done.mock.calls;
+}
+
+/** Stops the clock by which a transfer measures its progress. Returns how to advance it. */
+function stopClock(): (ms: number) => void {
+  const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
+  onTestFinished(() => now.mockRestore());
+  return (ms) => void now.mockReturnValue(performance.now() + ms);
 }
 
 /** Passes bytes on to the server; `tamper` may change what goes there. */
@@ -172,11 +180,18 @@ describe("a transfer that gets nowhere ends", () => {
 
   test("the receiver stalls", async () => {
     const hung = await lab.hung();
-    const start = performance.now();
+    const advance = stopClock();
+    const call = vi.spyOn(PeerLink.prototype, "call");
+    onTestFinished(() => call.mockRestore());
     const done = sender(hung.url, { snapshotProgressTimeoutMs: 300 }).send();
+    await until(() => call.mock.calls.length > 0, "the first attempt has begun");
+    advance(250);
+    await until(() => hung.sockets.length > 1, "another connection is tried");
+    expect(done).not.toHaveBeenCalled();
+    // A dead connection is not waited for so long.
+    expect(call.mock.calls[0]?.[1].timeoutMs).toBeLessThanOrEqual(150);
+    advance(51);
     expect(await ended(done)).toEqual([[false]]);
-    expect(performance.now() - start).toBeGreaterThan(250);
-    expect(hung.sockets.length).toBeGreaterThan(1); // A dead connection is not waited for so long.
   });
 
   test("the receiver is gone", async () => {
@@ -206,15 +221,15 @@ describe("a transfer that gets nowhere ends", () => {
 
   test("a slow one that goes on is left in peace, however long it takes", async () => {
     const receiver = new Receiver();
-    const slow = async (from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
-      await new Promise((resolve) => setTimeout(resolve, 20));
-      return receiver.snapshot(from, chunk);
+    const advance = stopClock();
+    receiver.before = () => {
+      advance(PATIENT_MS / 4);
+      return null;
     };
-    const server = await lab.server({ handlers: { snapshot: slow } });
+    const server = await lab.server({ handlers: receiver });
     const start = performance.now();
-    const done = sender(server.url, { snapshotProgressTimeoutMs: 300 }).send();
-    expect(await ended(done)).toEqual([[true]]);
-    expect(performance.now() - start).toBeGreaterThan(500);
+    expect(await ended(sender(server.url).send())).toEqual([[true]]);
+    expect(performance.now() - start).toBeGreaterThan(6 * PATIENT_MS);
   });
 });
 
@@ -261,6 +276,8 @@ test("messages and calls go on beside a transfer that hangs", async () => {
   const { transport, send } = sender(server.url);
   const done = send();
   await until(() => server.posts === 1, "a chunk is under way");
-  expect(await transport.calls.readIndex(n2, false, 1000)).toMatchObject({ type: "confirmed" });
+  expect(await transport.calls.readIndex(n2, false, PATIENT_MS)).toMatchObject({
+    type: "confirmed",
+  });
   expect(done).not.toHaveBeenCalled();
 });

@@ -89,6 +89,11 @@ test("a node serves all its addresses, and a survivor can force a new cluster", 
   const stopSurvivor = await start(folder, joining);
   const read = async () => (await post(`${own}/v3/kv/range`, { key: pair.key })).body.kvs;
   expect(await read()).toMatchObject([pair]);
+  // A new member is a learner at first, without which the quorum would stay.
+  await until("the survivor votes", async () => {
+    const member = await (await fetch(`${own}/v1/cluster/members/survivor`)).json();
+    return member.role === "voter";
+  });
   await stopSurvivor();
   const health = async (query = "") => (await fetch(`${metrics}/health${query}`)).status;
   await until("the quorum is lost", async () => (await health()) === 503);
@@ -103,4 +108,4 @@ test("a node serves all its addresses, and a survivor can force a new cluster", 
     expect((await post(`${own}/v3/cluster/member/list`, {})).body.members).toMatchObject(expected);
     await stopAgain();
   }
-}, 60_000);
+});

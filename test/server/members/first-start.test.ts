@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import {
   clusterIdOf,
   identityFor,
@@ -191,6 +191,9 @@ test("one node that knows another directory is enough: that one is lost", async 
 });
 
 test("a directory is lost only when nobody has heard of it for a while", async () => {
+  // If these rounds took too long, the name would count as in use.
+  const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
+  onTestFinished(() => now.mockRestore());
   const rounds = [5, 50].map((silentMs) => ({ n2: known(silentMs), n3: known(IN_USE_MS) }));
   const { answer, asked } = await ask([...rounds, { n2: known(IN_USE_MS) }]);
   expect(answer).toBe("lost");
