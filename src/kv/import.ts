@@ -64,7 +64,7 @@ export const importCodec: Bytes<Import> = fields({
   revisions: list(fields({ revision: number, changes: list(change) })),
 });
 
-/** Why the command is invalid; null: it is valid. */
+/** Which part of the command is out of bounds; null: none is. */
 export function problemOfImport({ leases, revisions }: Import): string | null {
   const changeCount = revisions.reduce((sum, { changes }) => sum + changes.length, 0);
   if (Math.max(leases.length, revisions.length, changeCount) > IMPORT_PARTS_MAX) {
@@ -81,8 +81,6 @@ export function problemOfImport({ leases, revisions }: Import): string | null {
       const problem = problemOfChange(each, revision, changeCount);
       if (problem !== null) return problem;
     }
-    const keys = new Set(changes.map((each) => (each.type === "put" ? each : each.range).key));
-    if (keys.size < changes.length) return `a key is changed twice in revision ${revision}`;
   }
   return null;
 }

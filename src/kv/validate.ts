@@ -10,7 +10,7 @@ import { type Author, USER_BYTES_MAX } from "./auth/users.ts";
 import type { Command, Once, PlainCommand } from "./command-types.ts";
 import { type Condition, CONDITIONS_MAX, kindOf } from "./compare.ts";
 import { FORMAT } from "./format.ts";
-import { problemOfImport } from "./import.ts";
+import { type Import, problemOfImport } from "./import.ts";
 import { isKeySize, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "./key.ts";
 import {
   type LeaseChoice,
@@ -66,10 +66,8 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
       return ofNumber(command.format, "a format");
     case "auth":
       return ofChange(command.change);
-    case "import": {
-      const problem = problemOfImport(command);
-      return problem === null ? null : invalid(problem);
-    }
+    case "import":
+      return ofImport(command);
     case "alarm": {
       const problem = problemOfAlarm(command);
       return problem === null ? ofNumber(command.neededBytes, "a size") : invalid(problem);
@@ -148,6 +146,16 @@ function ofOperation(operation: Operation, valueBytesMax: number): Problem {
     default:
       return unreachable(operation);
   }
+}
+
+function ofImport(command: Import): Problem {
+  const problem = problemOfImport(command);
+  if (problem !== null) return invalid(problem);
+  return first(command.revisions, ({ revision, changes }) => {
+    const keys = new Set(changes.map((each) => (each.type === "put" ? each : each.range).key));
+    if (keys.size === changes.length) return null;
+    return invalid(`a key is changed twice in revision ${revision}`);
+  });
 }
 
 /** A single key must be one that can be stored. The bounds of a range may have any length. */

@@ -1,7 +1,7 @@
 /** The command that repeats changes of another cluster. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { decodeCommand, encodeCommand } from "../../src/kv/command.ts";
+import { checkForwarded, decodeCommand, encodeCommand, encodeValid } from "../../src/kv/command.ts";
 import { formatOf } from "../../src/kv/format.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { validateCommand } from "../../src/kv/validate.ts";
@@ -86,6 +86,13 @@ test.for([
   importOf(5, [], [{ id: 0, ttlMs: 1, leftMs: 1 }]),
 ])("an invalid import does not enter the log: %#", (command) => {
   expect(validateCommand(command)).toMatchObject({ code: "INVALID_PARAM" });
+});
+
+test("a key that is changed twice is refused before the log, not by the decoder", () => {
+  const command = importOf(5, [putOf("a"), deleteOf("a")]);
+  const bytes = encodeValid(command);
+  expect(() => checkForwarded(bytes)).toThrow("a key is changed twice in revision 5");
+  expect(decodeCommand(bytes)).toEqual(command);
 });
 
 test("imported history survives snapshots of both kinds", () => {
