@@ -2,6 +2,7 @@
 import { Argument, InvalidArgumentError, Option } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
+import { leaseIdOf } from "../client/values.ts";
 import { originIn, withScheme } from "../lib/node-url.ts";
 import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
 
@@ -45,8 +46,12 @@ export function wholeNumber(min: number, max = Number.MAX_SAFE_INTEGER): (text: 
 
 /** From 2^53 on it stays a string, as the IDs of etcd's leases are too large for a number. */
 export function readLeaseId(text: string): number | string {
-  const isLarge = /^[1-9]\d*$/.test(text) && !Number.isSafeInteger(Number(text));
-  return isLarge && BigInt(text) < 2n ** 64n ? text : wholeNumber(1)(text);
+  try {
+    return leaseIdOf("id", text);
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    throw new InvalidArgumentError("Use a whole number from 1.");
+  }
 }
 
 /** A time such as `30s`, in milliseconds. A bare number counts seconds. */

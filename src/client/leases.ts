@@ -126,7 +126,7 @@ export class Leases {
 
   /** A lease that another client was granted. Rejects with LEASE_NOT_FOUND if it has ended. */
   async find(id: number | string, options: CallOptions = {}): Promise<Lease> {
-    const call = { kind: "read", method: "GET", path: pathOf(leaseIdOf("id", id) ?? id) } as const;
+    const call = { kind: "read", method: "GET", path: pathOf(leaseIdOf("id", id)) } as const;
     const found = await this.#caller.call<LeaseJson>(call, options);
     return new Lease(this.#caller, { id: found.id, ttlMs: found.ttl_ms, startedAt: null });
   }

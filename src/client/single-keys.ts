@@ -209,7 +209,7 @@ export function lifeOf({ ttlMs, keepTtl, lease }: LifeOptions) {
   const given = [ttlMs !== undefined, keepTtl === true, lease !== undefined].filter(Boolean);
   if (given.length > 1) throw new TypeError("specify at most one of ttlMs, keepTtl and lease");
   const ttl = keepTtl === true ? "keep" : secondsOf("ttlMs", ttlMs);
-  return { ttl, lease: leaseIdOf("lease", lease) };
+  return { ttl, lease: lease === undefined ? undefined : leaseIdOf("lease", lease) };
 }
 
 function conditionsOf({ ifVersion, ifRevision }: WriteConditions) {

@@ -112,13 +112,13 @@ export function queryOf(
 }
 
 /** Throws TypeError unless it is undefined or a whole number of at least `min`. */
-export function wholeNumber(name: string, value: number | undefined, min = 0): number | undefined {
+export function wholeNumber<T extends number | undefined>(name: string, value: T, min = 0): T {
   if (value === undefined || (Number.isSafeInteger(value) && value >= min)) return value;
   throw new TypeError(`${name} must be a whole number of at least ${min}, not ${value}`);
 }
 
 /** A lease ID as the HTTP API takes it: a number below 2^53, or else digits. Throws TypeError. */
-export function leaseIdOf(name: string, id: number | string | undefined, min = 1) {
+export function leaseIdOf(name: string, id: number | string, min = 1): number | string {
   if (typeof id !== "string") return wholeNumber(name, id, min);
   if (!/^\d{1,20}$/.test(id) || BigInt(id) >= 2n ** 64n) {
     throw new TypeError(`${name} must be a whole number below 2^64, not ${JSON.stringify(id)}`);

@@ -1,0 +1,12 @@
+/** Arguments of commands. */
+import { expect, test } from "vitest";
+import { readLeaseId } from "../../src/cli/readers.ts";
+
+test("a lease ID stays text if a number cannot hold it", () => {
+  const texts = ["1", "007", "9007199254740991", "9007199254740992", "18446744073709551615"];
+  expect(texts.map(readLeaseId)).toEqual([1, 7, 2 ** 53 - 1, ...texts.slice(3)]);
+});
+
+test.each(["", "0", "-1", "1.5", "1e3", "x", "18446744073709551616"])("%j is no lease ID", (id) => {
+  expect(() => readLeaseId(id)).toThrow("Use a whole number from 1.");
+});
