@@ -43,7 +43,8 @@ const COLOURS: Readonly<Record<WatchEventKind, Colour>> = {
   expire: "yellow",
 };
 
-const RESET = "changes were missed because of a restore or a compaction: listing the current keys";
+const RESET =
+  "changes were missed because of a restore, a compaction or an outage: listing the current keys";
 
 const NOTES = `
 The watch runs until Ctrl-C, survives node failures, and shows each change once. A program after --

@@ -71,10 +71,13 @@ export class Followed<T> {
   ): Promise<void> {
     const { signal } = this.#closing;
     const onCurrent = (isCurrent: boolean) => (this.#isStale = !isCurrent);
+    // Until the first value, nobody has this object and could close it.
+    const mayRetry = () => this.#count > 0;
+    const options = { ...range, initial: true, signal, onCurrent, mayRetry };
     let entries = new Map<string, Entry>();
     let isWhole = false;
     try {
-      for await (const event of watch(caller, { ...range, initial: true, signal, onCurrent })) {
+      for await (const event of watch(caller, options)) {
         if (event.type === "progress") continue;
         if (event.type === "put") entries.set(event.key, event);
         if (event.type === "delete" || event.type === "expire") entries.delete(event.key);

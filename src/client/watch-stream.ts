@@ -34,8 +34,9 @@ export interface BookmarkEvent {
 }
 
 /**
- * The watch missed changes: the cluster was restored or replaced, or compacted them too early.
- * Discard the state built from earlier events. The keys that exist follow as puts, then `synced`.
+ * The watch missed changes, as the cluster was restored or replaced, or compacted them too early;
+ * or an outage interrupted its list of keys. Discard the state built from earlier events. The keys
+ * that exist follow as puts, then `synced`.
  */
 export interface ResetEvent {
   readonly type: "reset";

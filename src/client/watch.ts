@@ -6,7 +6,7 @@
  */
 import type { Caller } from "./caller.ts";
 import { isTransient, QuorateError } from "./error.ts";
-import type { HttpStream } from "./http-client.ts";
+import type { HttpRequest, HttpStream } from "./http-client.ts";
 import { listAll, listPage } from "./lists.ts";
 import { backoffMs, pause } from "./retries.ts";
 import { keyOf, queryOf, textOf, wholeNumber } from "./values.ts";
@@ -35,6 +35,8 @@ export interface WatchOptions {
 interface Observed extends WatchOptions {
   /** Called with true when all changes were sent, and with false when a node stops sending them. */
   readonly onCurrent?: (isCurrent: boolean) => void;
+  /** Whether a watch that has started waits for the end of an outage. By default it does. */
+  readonly mayRetry?: () => boolean;
 }
 
 /** How far a watch is. */
@@ -51,7 +53,7 @@ interface Position {
 interface Start {
   readonly signal: AbortSignal;
   readonly position: Position;
-  readonly isReset?: boolean;
+  readonly isReset: boolean;
 }
 
 /** The cluster lacks the changes after the position: it was compacted, restored or replaced. */
@@ -62,8 +64,8 @@ const KINDS: readonly unknown[] = ["put", "delete", "expire"];
 /**
  * Starts when the first event is asked for. Throws TypeError. The events reject with QuorateError
  * if the watch cannot start in time, or not at `since`: REVISION_COMPACTED or REVISION_IN_FUTURE.
- * A watch that has started outlives every outage; if it missed changes, it sends `reset` and the
- * keys that exist.
+ * A watch that has sent an event survives every outage. If it missed changes, or its list of keys
+ * was interrupted, it sends `reset` and the keys that exist.
  */
 export function watch(caller: Caller, options: Observed): AsyncIterableIterator<WatchEvent> {
   checkOptions(options);
@@ -97,28 +99,29 @@ async function* eventsOf(
   signal: AbortSignal,
 ): AsyncGenerator<WatchEvent, void, void> {
   const position: Position = { revision: options.since ?? 0, bookmark: -1, cluster: null };
-  if (options.initial === true) yield* currentKeys(caller, options, { signal, position });
-  else if (options.since === undefined) {
+  const { initial = false, since, mayRetry = () => true } = options;
+  if (!initial && since === undefined) {
     position.cluster = await currentCluster(caller, signal);
     position.revision = await currentRevision(caller, options, signal);
   }
-  const startBy = performance.now() + caller.timeoutMs;
+  // The caller has already retried the requests of a list.
+  const startBy = initial ? 0 : performance.now() + caller.timeoutMs;
   let hasStarted = false;
-  let isLost = false;
+  let needsKeys = initial;
   for (let failures = 0; ; ) {
     try {
-      if (isLost) yield* currentKeys(caller, options, { signal, position, isReset: true });
-      isLost = false;
-      const path = pathOf(options, position.revision);
-      // A node waits for a `since` in the near future, but refuses an event id that it never sent.
-      const isGiven = position.revision === options.since && position.bookmark < 0;
-      const headers = isGiven ? {} : { "last-event-id": String(position.revision) };
-      const stream = await caller.open({ method: "GET", path, headers }, { signal });
+      const start: Start = { signal, position, isReset: hasStarted || !initial };
+      for await (const event of needsKeys ? currentKeys(caller, options, start) : []) {
+        hasStarted = true;
+        yield event;
+      }
+      needsKeys = false;
+      const stream = await caller.open(requestOf(options, position), { signal });
       hasStarted = true;
-      isLost = isOfAnotherCluster(stream, position);
+      needsKeys = isOfAnotherCluster(stream, position);
       for await (const batch of batchesIn(stream.chunks)) {
         // Leaving the loop closes the stream.
-        if (isLost) break;
+        if (needsKeys) break;
         failures = 0;
         yield* unsent(batch, position);
         position.revision = Math.max(position.revision, batch.revision);
@@ -128,9 +131,9 @@ async function* eventsOf(
     } catch (error) {
       signal.throwIfAborted();
       if (!(error instanceof QuorateError)) throw error;
-      isLost ||= POSITION_LOST.has(error.code) && (hasStarted || options.since === undefined);
-      if (!isLost && !isTransient(error)) throw error;
-      if (!hasStarted && performance.now() > startBy) throw error;
+      const isPatient = hasStarted ? mayRetry() : performance.now() < startBy;
+      if (POSITION_LOST.has(error.code) && (hasStarted || since === undefined)) needsKeys = true;
+      else if (!isTransient(error) || !isPatient) throw error;
     } finally {
       options.onCurrent?.(false);
     }
@@ -162,7 +165,7 @@ function* unsent({ events }: Batch, position: Position): Generator<WatchEvent, v
 async function* currentKeys(
   caller: Caller,
   options: WatchOptions,
-  { signal, position, isReset = false }: Start,
+  { signal, position, isReset }: Start,
 ): AsyncGenerator<WatchEvent, void, void> {
   const { events } = options;
   const range = rangeOf(options);
@@ -211,9 +214,13 @@ function rangeOf({ key, prefix }: WatchOptions) {
   return key === undefined ? { prefix } : { start: key, end: `${key}\0` };
 }
 
-function pathOf({ key, prefix, events, previous }: WatchOptions, since: number): string {
+function requestOf(options: WatchOptions, { revision: since, bookmark }: Position): HttpRequest {
+  const { key, prefix, events, previous } = options;
   const query = queryOf({ key, prefix, since, events: events?.join(","), prev: previous });
-  return `/v1/watch${query}`;
+  // A node waits for a `since` in the near future, but refuses an event id that it never sent.
+  const isGiven = since === options.since && bookmark < 0;
+  const headers = isGiven ? {} : { "last-event-id": String(since) };
+  return { method: "GET", path: `/v1/watch${query}`, headers };
 }
 
 function checkOptions({ key, prefix, since, initial, events }: WatchOptions): void {
