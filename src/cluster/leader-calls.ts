@@ -2,6 +2,7 @@
 import { assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Guard } from "../lib/guard.ts";
+import { TransientSet } from "../lib/transient.ts";
 import type { ReadProof } from "../node/node.ts";
 import type { Refusal } from "../raft/message.ts";
 import type { Index, NodeId, Position } from "../raft/types.ts";
@@ -41,7 +42,7 @@ interface Waiting<Request, Reply> {
 export class LeaderCalls<Request, Reply> {
   readonly #deps: LeaderCallsDeps;
   readonly #kind: Kind<Request, Reply>;
-  readonly #waiting = new Set<Waiting<Request, Reply>>();
+  readonly #waiting = new TransientSet<Waiting<Request, Reply>>();
   readonly #calls = new Map<NodeId, number>();
   #isDeferred = false;
 
@@ -76,7 +77,7 @@ export class LeaderCalls<Request, Reply> {
     const { leader, self } = this.#deps.leaders;
     if (leader === null || leader === self) {
       const all = [...this.#waiting];
-      this.#waiting.clear();
+      for (const waiting of all) this.#waiting.delete(waiting);
       for (const { done } of all) done(this.#kind.notLeader);
       return;
     }

@@ -1,5 +1,6 @@
 /** Knows the leader, and notifies listeners when it changes. */
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
+import { TransientSet } from "../lib/transient.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { NodeId, Term } from "../raft/types.ts";
 
@@ -14,7 +15,7 @@ export class LeaderWatch {
   #now: Leadership = { term: 0 as Term, role: "follower", leader: null };
   #isRemoved = false;
   #changesSeen = 0;
-  readonly #listeners = new Set<() => void>();
+  readonly #listeners = new TransientSet<() => void>();
   readonly #guard: Guard;
 
   constructor(self: NodeId, guard = UNGUARDED) {

@@ -1,4 +1,5 @@
 /** The streams of a connection: opens them, delivers their requests, and closes them. */
+import { TransientMap } from "../lib/transient.ts";
 import { requestHeadOf } from "./fields.ts";
 import type { FloodGuard } from "./flood-guard.ts";
 import { checkSize, type Frame, unpadded } from "./frame-reader.ts";
@@ -25,7 +26,7 @@ export interface StreamsOptions {
 
 export class Streams implements StreamLink {
   readonly sender: Sender;
-  readonly open = new Map<number, StreamState>();
+  readonly open = new TransientMap<number, StreamState>();
   /** The highest id that the client has used. */
   lastId = 0;
   /** Streams with a higher id are ignored, as GOAWAY has announced. */

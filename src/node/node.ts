@@ -11,6 +11,7 @@ import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { ClusterTime, Configuration, Index, NodeId, Position } from "../raft/types.ts";
 import type { Millis, Runtime } from "../lib/clock.ts";
+import { TransientMap } from "../lib/transient.ts";
 import type { FrozenState, StateMachine, Transport } from "./ports.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
@@ -86,7 +87,7 @@ export class RaftNode<Result> {
   private inbox: Input[] = [];
   private requests: ((now: Millis) => void)[] = [];
   private reads: ReadsAsked = { quorum: [], lease: [] };
-  private readonly pendingReads = new Map<number, ReadDone>();
+  private readonly pendingReads = new TransientMap<number, ReadDone>();
   private readToken = 0;
   private writesUnderWay = 0;
   private gatherUntil = 0;

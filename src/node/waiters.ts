@@ -1,6 +1,7 @@
 /** Calls back when entries are applied, with their results. */
 import { must } from "../lib/assert.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
+import { TransientMap } from "../lib/transient.ts";
 import type { Index, Position, Term } from "../raft/types.ts";
 
 /**
@@ -43,9 +44,9 @@ export class Waiters<Result> {
   private readonly recent: (Applied<Result> | undefined)[] = [];
   private recentBytes = 0;
   private readonly bytesOf: (result: Result) => number;
-  private readonly proposals = new Map<Index, WaitingProposal<Result>[]>();
+  private readonly proposals = new TransientMap<Index, WaitingProposal<Result>[]>();
   /** Reads that were confirmed together share an index, so there are few indexes. */
-  private readonly indexes = new Map<Index, Set<{ readonly done: () => void }>>();
+  private readonly indexes = new TransientMap<Index, Set<{ readonly done: () => void }>>();
   private readonly guard: Guard;
 
   /** `bytesOf`: about how many bytes of memory a result keeps in use. */

@@ -9,6 +9,7 @@
 import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import { Shares } from "../lib/shares.ts";
+import { TransientMap, TransientSet } from "../lib/transient.ts";
 import { ServiceError } from "./errors.ts";
 
 export interface MemoryLimits {
@@ -55,16 +56,16 @@ export class MemoryBudget {
   readonly clock: Clock;
   readonly #limits: MemoryLimits;
   readonly #pools: Readonly<Record<Pool, Shares>>;
-  readonly #holders = new Set<Reservation>();
+  readonly #holders = new TransientSet<Reservation>();
   /** The requests that were granted memory, and do not wait for more. They end by themselves. */
-  readonly #working = new Set<Reservation>();
+  readonly #working = new TransientSet<Reservation>();
   /** By address, the oldest ticket first. No queue is empty. */
   readonly #queues = new Map<string, Waiter[]>();
   /** The streams that wait for room, with their addresses. */
   readonly #paused = new Map<() => void, string>();
   /** The addresses that found no room for buffers since the last eviction. */
   readonly #refused = new Set<string>();
-  readonly #shared = new Map<Uint8Array, Set<SharedBytes>>();
+  readonly #shared = new TransientMap<Uint8Array, Set<SharedBytes>>();
   #tickets = 0;
   #isEvicting = false;
 

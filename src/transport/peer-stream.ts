@@ -7,6 +7,7 @@
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../lib/bytes.ts";
 import type { Histogram } from "../lib/histogram.ts";
+import { TransientMap } from "../lib/transient.ts";
 import { type Frame, FrameReader, idAfter, writeFrame } from "./frames.ts";
 import { PostError } from "./post.ts";
 import { ANSWERED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
@@ -43,7 +44,7 @@ export function patienceMs(timeoutMs: number, bytes: number): number {
 export class PeerStream {
   readonly #options: PeerStreamOptions;
   readonly #frames = new FrameReader();
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new TransientMap<number, Waiting>();
   #lastId = 0;
   #unread = 0;
   #pingedAt = 0;
@@ -60,11 +61,11 @@ export class PeerStream {
     socket.on("error", () => socket.destroy());
     socket.on("end", () => socket.destroy());
     socket.on("close", () => {
-      for (const { timer, reject } of this.#waiting.values()) {
+      for (const [id, { timer, reject }] of this.#waiting) {
+        this.#waiting.delete(id);
         clearTimeout(timer);
         reject(new PostError(new Error("the connection was closed"), true));
       }
-      this.#waiting.clear();
       if (!this.#isClosing) options.onLost();
     });
   }
