@@ -80,9 +80,13 @@ export class LeaderLoss {
     this.#isChecking = this.#untilSilent.size > 0;
     if (!this.#isChecking) return;
     clock.after(electionMs / CHECKS_PER_ELECTION, () => {
-      const isSilent = leaders.leader === null || (node.status().lastContactMs ?? 0) > electionMs;
-      if (isSilent && silentChecks > 0) this.#notify(this.#untilSilent);
-      this.#checkLater(isSilent ? silentChecks + 1 : 0);
+      let isSilent = false;
+      try {
+        isSilent = leaders.leader === null || (node.status().lastContactMs ?? 0) > electionMs;
+        if (isSilent && silentChecks > 0) this.#notify(this.#untilSilent);
+      } finally {
+        this.#checkLater(isSilent ? silentChecks + 1 : 0);
+      }
     });
   }
 

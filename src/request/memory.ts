@@ -26,7 +26,7 @@ const POOLS = {
   buffers: 0.3,
   /** Stream messages that clients have not read. Streams pause while it is full. */
   unread: 0.2,
-  /** Watches and waiters, which last as long as their clients like. */
+  /** Watches, waiters and large headers, which last as long as their clients like. */
   kept: 0.2,
 } as const;
 
@@ -241,10 +241,10 @@ export class MemoryBudget {
         this.#evict("unread", [...new Set(this.#paused.values())]);
       } finally {
         this.#isEvicting = false;
+        // These checks start the timer again if a request still has no room.
+        this.#grant();
+        this.#wake((client) => this.hasRoom("unread", client));
       }
-      // These checks start the timer again if a request still has no room.
-      this.#grant();
-      this.#wake((client) => this.hasRoom("unread", client));
     });
   }
 

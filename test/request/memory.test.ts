@@ -1,6 +1,7 @@
 /** The memory budget: turns, deadlines, eviction, and what streams hold. */
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
+import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { runRequest } from "../../src/request/scope.ts";
 import { ManualClock } from "../watch/world.ts";
@@ -86,6 +87,24 @@ test("a stalled request is evicted when its memory is needed, but not for a larg
   clock.pass(200);
   expect([small, large, reading].map(({ isAborted }) => isAborted)).toEqual([false, true, false]);
   expect(response.hasRoom()).toBe(true);
+});
+
+test("an exception in one search for stalled requests does not end the searches", () => {
+  const clock = new ManualClock();
+  const report = vi.fn();
+  const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));
+  const layer = testLayer({ bytesMax: 1_000 * KB, patienceMs: 0, scheduler });
+  const stalled = openRequest(layer);
+  stalled.scope.response.write(new Uint8Array(200 * KB));
+  vi.spyOn(stalled.scope, "close").mockImplementationOnce(() => {
+    throw new Error("a bug");
+  });
+  const { response } = openRequest(layer).scope;
+  expect(response.hasRoom()).toBe(false);
+  void response.drained();
+  clock.pass(300);
+  expect(report).toHaveBeenCalledOnce();
+  expect(layer.memory.bytes).toBe(0);
 });
 
 test("bytes that several streams send count once, until the last has sent them", () => {

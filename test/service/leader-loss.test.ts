@@ -1,0 +1,24 @@
+/** The checks for a silent leader. */
+import { expect, test, vi } from "vitest";
+import { LeaderLoss } from "../../src/cluster/leader-loss.ts";
+import { Guard } from "../../src/lib/guard.ts";
+import { Scheduler } from "../../src/lib/scheduler.ts";
+import { ManualClock } from "../watch/world.ts";
+
+test("an exception in one check for a silent leader does not end the checks", () => {
+  const clock = new ManualClock();
+  const report = vi.fn();
+  const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));
+  const status = vi.fn(() => ({ lastContactMs: 101 }));
+  status.mockImplementationOnce(() => {
+    throw new Error("a bug");
+  });
+  const deps = { node: { status }, leaders: { leader: "n2" }, scheduler, electionMs: 100 };
+  const onSilent = vi.fn();
+  new LeaderLoss({ ...deps, clock: scheduler.clock }).whenSilent(onSilent);
+  clock.pass(25);
+  expect(report).toHaveBeenCalledOnce();
+  expect(onSilent).not.toHaveBeenCalled();
+  clock.pass(10);
+  expect(onSilent).toHaveBeenCalledOnce();
+});
