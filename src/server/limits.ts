@@ -42,6 +42,9 @@ const QUOTA_BYTES_MIN = 4 * MIB;
 const CLIENTS_SHARE = 1 / 8;
 const CLIENTS_BYTES_MIN = 80 * MIB;
 const CLIENTS_BYTES_MAX = 512 * MIB;
+/** The memory for each connection, which takes up to 19 KB with a request that waits. */
+const CONNECTION_SHARE_BYTES = 40 * 1024;
+const CONNECTIONS_MIN = 1_024;
 /** The share of the memory for an old state while a received snapshot is loaded beside it. */
 const BESIDE_SHARE = 1 / 16;
 const BESIDE_BYTES_MAX = 64 * MIB;
@@ -71,6 +74,11 @@ function availableBytes(): number {
 export function clientMemoryBytes(): number {
   const bytes = Math.min(Math.floor(availableBytes() * CLIENTS_SHARE), CLIENTS_BYTES_MAX);
   return Math.max(bytes, CLIENTS_BYTES_MIN);
+}
+
+/** How many connections of clients fit beside the data. They are outside the budget of requests. */
+export function connectionsFor(bytes = availableBytes()): number {
+  return Math.max(Math.floor((bytes - IDLE_BYTES) / CONNECTION_SHARE_BYTES), CONNECTIONS_MIN);
 }
 
 /** How much data this node can hold, as `src/kv/quota.ts` counts it. */

@@ -28,7 +28,7 @@ import { isToJoin } from "./members/join.ts";
 import { PUT_BACK } from "../cluster/put-back.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import type { Running } from "./lifetime.ts";
-import { DRAIN_MS, largeQuotaLine } from "./limits.ts";
+import { connectionsFor, DRAIN_MS, largeQuotaLine } from "./limits.ts";
 import { listen, reserveAll, withTls } from "./listen.ts";
 import { processorMs } from "./long-turns.ts";
 import type { Log } from "./log.ts";
@@ -70,7 +70,7 @@ interface Options extends ServeOptions {
 }
 
 const wantedConnections = {
-  clients: clientServerLimits.connectionsMax,
+  clients: Math.min(clientServerLimits.connectionsMax, connectionsFor()),
   peers: peerServerLimits.connectionsMax,
 };
 

@@ -1,7 +1,12 @@
 /** What a node can hold, as its memory and its disk allow. */
 import { expect, test } from "vitest";
 import { KvStore } from "../../src/kv/store.ts";
-import { largeQuotaLine, quotaBytes, serviceSettings } from "../../src/server/limits.ts";
+import {
+  connectionsFor,
+  largeQuotaLine,
+  quotaBytes,
+  serviceSettings,
+} from "../../src/server/limits.ts";
 import { apply, put } from "../kv/fixtures.ts";
 
 test("a quota that needs more memory than the node has is warned of, with one that fits", () => {
@@ -13,6 +18,13 @@ test("a quota that needs more memory than the node has is warned of, with one th
   const most = Number(/Use (\d+) or less/.exec(line ?? "")?.[1]);
   expect(Math.round(most / usual)).toBe(2);
   expect(largeQuotaLine({ quotaBytes: most })).toBe(null);
+});
+
+test("connections take under half of a small node, and 512 MiB serve 10,000 watchers", () => {
+  const MIB = 1024 * 1024;
+  expect(19_000 * connectionsFor(256 * MIB)).toBeLessThan(128 * MIB);
+  expect((connectionsFor(512 * MIB) * 10) / 11).toBeGreaterThan(10_000);
+  expect(connectionsFor(32 * MIB)).toBe(1_024);
 });
 
 test("data takes a quarter of a small disk, unless the operator sets a quota", () => {
