@@ -1,11 +1,15 @@
 /**
  * Sends routes and RPCs at their largest sizes and counts, many at once, to a node with a heap of
- * 256 MB. `npm run largest -- [clients] [seed] [stayMs]` sends all of them.
+ * 256 MB. `npm run largest -- [clients] [seed] [stayMs] [pattern of names]` sends all of them.
+ * Requests that wait, and the largest headers, come from as many clients as a node takes.
  */
 import { readFileSync } from "node:fs";
+import { get } from "node:http";
 import { connect } from "node:http2";
+import { connect as connectTcp } from "node:net";
+import { text as readAll } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
+import { clientServerLimits, JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { Cluster, type Member } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
 import { Prng } from "../prng.ts";
@@ -20,23 +24,31 @@ const LEASE = 77;
 const UPLOAD_BYTES = 96 * MIB;
 /** How long clients stay that read nothing, or that wait by design. */
 const IDLE_MS = 1_500;
-const WAITING = /watch|observe|lock\/lock|campaign/i;
+const WAITING = /watch|observe|lock\/lock|campaign|waiting/i;
+/** The clients whose JSON is filled to the largest body with spaces. Each needs a whole pool. */
+const PADDED = 4;
+/** So many clients connect at once, as more would overflow the node's listen queue. */
+const BATCH = 400;
 
 export interface Run {
   readonly targets: readonly Target[];
   readonly clients: number;
+  /** The clients of a target that waits. Left out: `clients`, and no raw input is sent. */
+  readonly clientsMax?: number;
   /** The number of small keys. */
   readonly keys: number;
   readonly seed: number;
   /** The longest time that the clients of a target wait for their responses. */
   readonly stayMs: number;
+  /** Selects crowds by their names. */
+  readonly only?: RegExp;
   readonly report?: (line: string) => void;
 }
 
-/** Reads cover all data, and deletes a range of their own. */
-function valuesFor({ method }: Target, random: Prng, peerUrl: string) {
+/** Reads cover all data, and deletes a range of their own. `isMany`: the most parts. */
+function valuesFor({ method }: Target, { random, peerUrl, isMany }) {
   const isTxn = method.name === "Txn";
-  const count = isTxn ? random.pick([1, 128]) : 128;
+  const count = isTxn && !isMany ? 1 : 128;
   const isDelete = ({ parent }) => parent.name === "DeleteRangeRequest";
   let keys = 0;
   return {
@@ -68,13 +80,14 @@ function valuesFor({ method }: Target, random: Prng, peerUrl: string) {
 }
 
 /** The parameters that ask for the most, if the route has them. */
-function pathFor({ route, verb, path }: Target): string {
+function pathFor({ route, verb, path, isWaiting }: Target, revision: number): string {
   const isRead = verb === "GET";
   const most = {
     limit: 1_000,
     keys: true,
     prev: true,
     ...(isRead && { prefix: "", initial: true }),
+    ...(isWaiting && { wait: "60s", since: revision }),
   };
   const given = Object.entries(most).filter(
     ([name]) => name in route.query.shape && !(name === "initial" && !route.isStream),
@@ -91,20 +104,65 @@ function pathFor({ route, verb, path }: Target): string {
   return `${url.pathname}${url.search}`;
 }
 
-/** The example with the largest values and lists, filled to the largest body with spaces. */
-function bodyFor({ route, verb }: Target, random: Prng, peerUrl: string): Buffer | undefined {
+/** Adds the long polls, and the requests that wait for a lock. */
+function withWaiting(target: Target): Target[] {
+  const { query, body } = target.route ?? {};
+  const canWait = "wait" in { ...query?.shape, ...body?.shape };
+  return [
+    target,
+    ...(canWait ? [{ ...target, name: `${target.name}, waiting`, isWaiting: true }] : []),
+  ];
+}
+
+/** The example with the largest values and lists. */
+function bodyFor({ route, verb, isWaiting }: Target, { peerUrl, isMany }): Buffer | undefined {
   if (verb === "GET" || route.body === undefined) return undefined;
   const body = { ...route.example.body };
-  if ("value" in body) body.value = random.pick(["v", "\u0001"]).repeat(MIB);
+  const keyAt = (at: number, length = KEY_BYTES) => `d/${at}/`.padEnd(length, "k");
+  const base64 = (text: string) => Buffer.from(text).toString("base64");
+  const many = (length: number, one) => Array.from({ length }, (_, at) => one(at));
+  if (isWaiting) Object.assign(body, { owner: undefined, wait: 60 });
+  if ("value" in body) body.value = isMany ? "\u0001".repeat(MIB) : "v".repeat(VALUE_BYTES);
   if ("keys" in body)
     body.keys = Array.from({ length: 1_000 }, (_, at) => (at < 2 ? `l/${at}` : `k/${at}`));
   if ("failure" in body) body.failure = body.success = [{ get: { prefix: "l/" } }];
+  if ("failure" in body && isMany) {
+    body.compare = many(128, (at) => ({ key: keyAt(at), op: "!=", value: "v" }));
+    body.success = many(128, (at) => ({ put: { key: keyAt(at), value: "v", prev: true } }));
+    body.failure = body.success;
+  }
+  if ("revisions" in body) {
+    const put = { value: base64("v".repeat(1_000)), version: 1, create_revision: 2 };
+    const changes = many(1_000, (at) => ({ key: base64(keyAt(at, 100)), ...put }));
+    body.revisions = [{ revision: 2, changes }];
+  }
+  if (body.role?.name !== undefined) {
+    const all = many(1_000, (at) => ({ right: "read", key: base64(keyAt(at, 1_000)) }));
+    body.role = { ...body.role, permissions: all };
+  }
   if ("permissions" in body) body.permissions = permissions();
   // The node is a member already, so it stays alone, and calls no other address.
   const own = { name: "n1", peer_url: peerUrl };
   if ("peer_url" in body) Object.assign(body, own);
   if ("add" in body) body.add = [own];
-  return Buffer.from(JSON.stringify(body).padEnd(random.pick([0, JSON_BODY_BYTES_MAX])));
+  return Buffer.from(JSON.stringify(body));
+}
+
+/** A body for each client. They take turns with the largest parts and the most parts. */
+function bodiesFor(target: Target, { clients, ...given }): (Buffer | undefined)[] {
+  const both = [false, true].map((isMany) =>
+    target.kind === "http"
+      ? bodyFor(target, { ...given, isMany })
+      : bodyOfCall(target, valuesFor(target, { ...given, isMany })),
+  );
+  const [first, second] = both;
+  if (first === undefined) return Array.from({ length: clients });
+  const count = Math.min(clients, Math.ceil((2 * UPLOAD_BYTES) / (first.length + second.length)));
+  const bodies = Array.from({ length: count }, (_, at) => both[at % 2]);
+  if (target.kind === "grpc") return bodies;
+  const padded = Buffer.alloc(JSON_BODY_BYTES_MAX, " ");
+  first.copy(padded);
+  return bodies.fill(padded, 0, PADDED);
 }
 
 function permissions() {
@@ -146,9 +204,24 @@ async function startNode(): Promise<Cluster> {
   }
 }
 
+/** Uses a new connection, which the node accepts after all earlier ones. NaN: it was refused. */
 async function metric(url: string, name: string): Promise<number> {
-  const text = await (await fetch(`${url}/metrics`)).text();
+  const text = await new Promise<string>((resolve, reject) => {
+    get(`${url}/metrics`, { agent: false }, (body) => resolve(readAll(body))).on("error", reject);
+  }).catch(() => "");
   return Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)?.[1]);
+}
+
+/** Starts a client for each item. Resolves to them, and to the most open requests that it saw. */
+async function inBatches(url: string, items: readonly unknown[], start) {
+  const all = [];
+  let open = 0;
+  for (const [at, item] of items.entries()) {
+    all.push(start(item, at));
+    if (all.length % BATCH > 0 && all.length < items.length) continue;
+    open = Math.max(open, (await metric(url, "quorate_open_requests")) || 0);
+  }
+  return { all, open };
 }
 
 /**
@@ -162,23 +235,19 @@ function isInvalid(status: string, text: string): boolean {
 }
 
 /** One client in four reads nothing. Resolves to how the requests ended. */
-async function crowd({ url, peerUrl }: Member, target: Target, { clients, random, stayMs }) {
-  const isHttp = target.kind === "http";
-  const body = isHttp
-    ? bodyFor(target, random, peerUrl)
-    : bodyOfCall(target, valuesFor(target, random, peerUrl));
-  const count = Math.min(clients, Math.ceil(UPLOAD_BYTES / (body?.length ?? 1)));
+async function crowd({ url, peerUrl }: Member, target: Target, options) {
+  const { clients, random, stayMs, revision } = options;
+  const bodies = bodiesFor(target, { clients, random, peerUrl });
   const sessions = [0, 1].map(() =>
     connect(url, { maxSessionMemory: 1_000 }).on("error", () => {}),
   );
   const common = {
     port: Number(new URL(url).port),
-    path: isHttp ? pathFor(target) : target.path,
-    body,
+    path: target.kind === "http" ? pathFor(target, revision) : target.path,
   };
-  const all = Array.from({ length: count }, (_, at) => {
+  const { all, open } = await inBatches(url, bodies, (body, at) => {
     const isDeaf = at % 4 === 3;
-    return send(target, { ...common, session: sessions[Number(isDeaf)], isDeaf });
+    return send(target, { ...common, body, session: sessions[Number(isDeaf)], isDeaf });
   });
   const statuses = {};
   let invalid: string | undefined;
@@ -191,59 +260,103 @@ async function crowd({ url, peerUrl }: Member, target: Target, { clients, random
   await Promise.race([read, sleep(IDLE_MS)]);
   for (const sent of all.filter((_, at) => at % 4 === 3)) sent.cancel();
   if (!WAITING.test(target.name)) await Promise.race([read, sleep(stayMs, null, { ref: false })]);
-  const line = `${count} x ${body?.length ?? 0} bytes: ${JSON.stringify(statuses)}`;
+  const sizes = [...new Set(bodies.map((body) => body?.length ?? 0))].join(" or ");
+  const line = `${all.length} x ${sizes} bytes, ${open} open: ${JSON.stringify(statuses)}`;
   for (const session of sessions) session.destroy();
   for (const sent of all) sent.cancel();
-  if (invalid !== undefined) throw new Error(`${target.name} is refused as invalid: ${invalid}`);
-  return line;
+  return { line, invalid };
+}
+
+/** Input that HTTP clients do not produce, by its name. */
+function rawInputs({ clients, clientsMax }: Run, revision: number) {
+  const poll = `GET /v1/kv/l/0?wait=60s&since=${revision} HTTP/1.1\r\nhost: 127.0.0.1\r\n`;
+  const lines = Array.from({ length: 990 }, (_, at) => `X-Line-${at}: v${at}\r\n`).join("");
+  const line = `cookie: ${"c".repeat(16_000)}\r\n`;
+  const put = "PUT /v1/kv/d/0 HTTP/1.1\r\nhost: 127.0.0.1\r\ntransfer-encoding: chunked\r\n\r\n";
+  const chunks = `8000\r\n${"v".repeat(0x8000)}\r\n${"1\r\nv\r\n".repeat(9_000)}`;
+  return {
+    "the longest header": [clientsMax, `${poll}${line}\r\n`],
+    "the most headers": [clientsMax, `${poll}${lines}\r\n`],
+    "incomplete headers": [clientsMax, `${poll}${lines}`],
+    "tiny chunks": [2 * clients, `${put}${chunks}`],
+  };
+}
+
+async function rawCrowd({ url }: Member, [count, text]) {
+  const input = Buffer.from(text);
+  const { all, open } = await inBatches(url, Array.from({ length: count }), () => {
+    const socket = connectTcp(Number(new URL(url).port), "127.0.0.1").on("error", () => {});
+    socket.resume().write(input);
+    return socket;
+  });
+  await sleep(IDLE_MS);
+  const left = all.filter(({ destroyed }) => !destroyed).length;
+  for (const socket of all) socket.destroy();
+  return { line: `${count} x ${input.length} bytes, ${open} open: ${left} stay connected` };
+}
+
+/** Resolves to the revision of the store. The connections of a crowd take a while to close. */
+function untilServed(member: Member, name: string): Promise<number> {
+  return until(`a read after ${name}`, async () => {
+    if (!member.isRunning) throw new Error(`the node exited in ${name}: ${member.process.stderr}`);
+    const served = await fetch(`${member.url}/keys/k/0/?timeout=60s`).catch(() => null);
+    await served?.text();
+    return served?.status === 200 && Number(served.headers.get("quorate-store-revision"));
+  });
 }
 
 /** Rejects unless each request is valid, and the node serves after it and releases its memory. */
-export async function runLargest({
-  targets,
-  clients,
-  keys,
-  seed,
-  stayMs,
-  report,
-}: Run): Promise<void> {
+export async function runLargest(run: Run): Promise<void> {
+  const { targets, clients, clientsMax = clients, keys, seed, stayMs, only = /./, report } = run;
   const random = new Prng(String(seed));
   const cluster = await startNode();
   try {
     const leader = await cluster.leader();
     const { url, process: node } = leader;
     await fill(url, keys);
-    for (const target of targets) {
-      const line = await crowd(leader, target, { clients, random, stayMs });
-      const served = await fetch(`${url}/keys/k/0/?timeout=60s`).catch(() => null);
-      await served?.text();
-      if (served?.status !== 200)
-        throw new Error(`not served after ${target.name}: ${served?.status} ${node.stderr}`);
-      report?.(`${target.name}: ${line}`);
+    let revision = await untilServed(leader, "the start");
+    const refusals: string[] = [];
+    const step = async (name: string, sendCrowd) => {
+      if (!only.test(name)) return;
+      const { line, invalid } = await sendCrowd();
+      if (invalid !== undefined) refusals.push(`${name} is refused as invalid: ${invalid}`);
+      revision = await untilServed(leader, name);
+      report?.(`${name}: ${line} ${invalid ?? ""}`);
+    };
+    for (const target of targets.flatMap(withWaiting)) {
+      const count = WAITING.test(target.name) ? clientsMax : clients;
+      await step(target.name, () =>
+        crowd(leader, target, { clients: count, random, stayMs, revision }),
+      );
     }
+    for (const name of run.clientsMax === undefined ? [] : Object.keys(rawInputs(run, 0)))
+      await step(name, () => rawCrowd(leader, rawInputs(run, revision)[name]));
     await until(
       "no memory is held",
       async () => (await metric(url, "quorate_request_memory_bytes")) === 0,
     );
     if ((await metric(url, "quorate_internal_errors_total")) !== 0)
       throw new Error("internal errors");
-    if (report === undefined || process.platform !== "linux") return;
-    report(/VmHWM.*/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[0] ?? "");
-    for (const line of node.longTurns()) report(line);
+    if (process.platform === "linux")
+      report?.(/VmHWM.*/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[0] ?? "");
+    for (const line of node.longTurns()) report?.(line);
+    if (refusals.length > 0) throw new Error(refusals.join("\n"));
   } finally {
     await cluster[Symbol.asyncDispose]();
   }
 }
 
 if (import.meta.main) {
-  const [clients = 1_000, seed = 1, stayMs = 20_000] = process.argv.slice(2).map(Number);
+  const [clients = 250, seed = 1, stayMs = 2_000] = process.argv.slice(2, 5).map(Number);
   await runLargest({
     targets: allTargets(),
     clients,
+    clientsMax: clientServerLimits.connectionsMax,
     keys: 130_000,
     seed,
     stayMs,
-    report: console.info,
+    only: new RegExp(process.argv[5] ?? "."),
+    report: (line) => console.info(`${Math.round(performance.now() / 1_000)} s: ${line}`),
   });
   console.info("the node has served all of it");
 }
