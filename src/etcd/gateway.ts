@@ -133,7 +133,7 @@ function handle(
   { raw: request }: FastifyRequest,
   reply: FastifyReply,
   target: CallTarget & GatewayOptions,
-): void {
+): RequestScope {
   const { raw: response } = reply.hijack();
   const { call, requests } = new JsonTransport(response, callerOf(request), target);
   const { scope } = call;
@@ -153,6 +153,7 @@ function handle(
     call.message(body);
     call.endOfRequests();
   });
+  return scope;
 }
 
 /** As in grpc-gateway, the metadata of gRPC are the headers with the prefix `Grpc-Metadata-`. */

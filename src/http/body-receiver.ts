@@ -52,7 +52,7 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
         request.pause();
         const resume = () => scope.buffer(0) && request.resume();
         scope.run(() => reserved.then(resume, () => finish(tooMuch())));
-        if (!scope.buffer(Math.min(length, PAUSED_BYTES))) finish(tooMuch());
+        if (!scope.buffer(Math.min(declared || limit, PAUSED_BYTES))) finish(tooMuch());
       };
       const onData = (chunk: Buffer) => {
         if (isFinished) return;
@@ -91,17 +91,18 @@ function joined(chunks: readonly Buffer[]): Buffer {
 }
 
 /**
- * Adds a chunk, and joins it with the small ones before it that are not longer. So there are few
- * chunks even if a client sends single bytes: each chunk takes some hundred bytes of memory.
+ * Adds a chunk, and joins it with the small ones before it that are at most twice as long. So there
+ * are few chunks even if a client sends single bytes: each takes some hundred bytes of memory.
  */
 function append(chunks: Buffer[], chunk: Buffer): void {
   let joined = chunk;
   for (let last = chunks.at(-1); last !== undefined; last = chunks.at(-1)) {
-    if (last.length > joined.length || last.length >= SMALL_BYTES) break;
+    if (last.length > 2 * joined.length || last.length >= SMALL_BYTES) break;
     chunks.pop();
     joined = Buffer.concat([last, joined]);
   }
-  chunks.push(joined);
+  // A result of `concat` would keep the whole pool of Node.js in memory that it is a part of.
+  chunks.push(joined === chunk ? chunk : Buffer.alloc(joined.length, joined));
 }
 
 function tooMuch(): ServiceError {

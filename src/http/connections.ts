@@ -1,5 +1,5 @@
 /** Responds to input that is not a valid HTTP request. */
-import type { IncomingMessage, Server, ServerResponse } from "node:http";
+import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { STATUS_CODES as REASONS } from "../lib/node-http.ts";
 import { nextResponseOf } from "../net/node-internals.ts";
@@ -7,7 +7,6 @@ import {
   asParserFailure,
   type Failure,
   type Headers,
-  HttpError,
   type ParserError,
   STATUS_CODES,
 } from "./errors.ts";
@@ -17,17 +16,6 @@ export type AnswerTo = (error: Failure) => {
   readonly headers: Headers;
   readonly body: string;
 };
-
-/** Answers `Expect: anything-but-100-continue`, which Node would do without a body. */
-export function refuseExpectations(server: Server, answerTo: AnswerTo): void {
-  server.on("checkExpectation", (_request: IncomingMessage, response: ServerResponse) => {
-    const error = new HttpError(
-      "EXPECTATION_FAILED",
-      "the Expect header supports only 100-continue",
-    );
-    refuseRequest(response, error, answerTo);
-  });
-}
 
 /** Answers a request that is refused before a route handles it. */
 export function refuseRequest(response: ServerResponse, error: Failure, answerTo: AnswerTo): void {

@@ -13,7 +13,7 @@ import type { Responder } from "./responses.ts";
 
 /**
  * What a route needs before its handler runs. `service`: a node that serves, and a user. `user`:
- * only a user. `rpc`: the handler begins a call, which enters the request layer by itself.
+ * only a user. `rpc`: the handler begins a call in the request layer, and returns its scope.
  */
 export type RouteNeed = "service" | "user" | "nothing" | "rpc";
 
@@ -71,7 +71,12 @@ export class HttpExchange implements RequestHandler {
     const request = this.#request;
     const { method, raw, headers } = request;
     const hasBody = "content-length" in headers || "transfer-encoding" in headers;
-    if (!hasBody || method === "GET" || method === "HEAD") return this.#whenServing();
+    if (!hasBody) return this.#whenServing();
+    if (method === "GET" || method === "HEAD") {
+      // The body is ignored, and a watch would keep it for long.
+      raw.resume();
+      return this.#whenServing();
+    }
     // An invalid timeout is refused later, with the other parameters.
     const timeoutMs = Number(headers["quorate-timeout-ms"]);
     if (timeoutMs >= 1 && timeoutMs <= TIMEOUT_MAX_MS) scope.timeoutMs = timeoutMs;

@@ -8,14 +8,9 @@ import { ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import { Access, type AccessRules, memberOrigins } from "./access.ts";
 import { bodyReceiver, type ReceiveBody } from "./body-receiver.ts";
-import {
-  answerParserError,
-  type AnswerTo,
-  rawAnswer,
-  refuseExpectations,
-  refuseRequest,
-} from "./connections.ts";
+import { answerParserError, type AnswerTo, rawAnswer, refuseRequest } from "./connections.ts";
 import { asFailure, type Failure, HttpError, noRoute } from "./errors.ts";
+import { countHeaders, noteScope } from "./header-memory.ts";
 import {
   CHECK_MS,
   type ClientServerLimits,
@@ -50,10 +45,16 @@ import { userRoutes } from "./routes/users.ts";
 import { watchRoutes } from "./routes/watch.ts";
 import { clientLimit } from "../net/connection-limits.ts";
 import type { Http2Options } from "../net/http2-server.ts";
+import { JoiningRequest } from "../net/joining-request.ts";
 import { Listener } from "../net/listener.ts";
 import { limitPipelines, limitReading } from "../net/pipelining.ts";
 import { onResponseClosed } from "../net/client.ts";
-import { internalError, type RequestLayer, runRequest } from "../request/scope.ts";
+import {
+  internalError,
+  type RequestLayer,
+  type RequestScope,
+  runRequest,
+} from "../request/scope.ts";
 import { EXCHANGE, HttpExchange, type RouteTarget } from "./exchange.ts";
 
 export interface ClientServerOptions {
@@ -109,8 +110,10 @@ export function createClientServer(options: ClientServerOptions): ClientServer {
       if (!isRefused(request, reply)) answerError(error, request, reply);
     },
   });
-  limitPipelines(app.server, PIPELINES, requests.scheduler);
-  refuseExpectations(app.server, answerTo);
+  const admit = countHeaders(app.server, requests, answerTo);
+  limitPipelines(app.server, { ...PIPELINES, admit }, requests.scheduler);
+  // Node.js would refuse these itself, outside all limits and without a body.
+  app.server.on("checkExpectation", (...exchange) => app.server.emit("request", ...exchange));
   const receiveBody = bodyReceiver(
     JSON_BODY_BYTES_MAX,
     limitReading(app.server, requests.scheduler),
@@ -198,6 +201,7 @@ function bounds(limits: ClientServerLimits) {
     http: {
       headersTimeout: limits.headersTimeoutMs,
       connectionsCheckingInterval: Math.min(CHECK_MS, limits.headersTimeoutMs),
+      IncomingMessage: JoiningRequest,
       maxHeaderSize: HEADER_BYTES_MAX,
       // Nobody listens for the end of a body that does not come.
       optimizeEmptyRequests: true,
@@ -240,8 +244,9 @@ function runHandlers(
       const { raw } = reply;
       stats.started += 1;
       raw.on("close", () => stats.end(raw.statusCode, startedAt, performance.now()));
-      if (needs === "rpc") return void handler(request, reply);
+      if (needs === "rpc") return noteScope(request.raw, handler(request, reply) as RequestScope);
       const scope = runRequest(requests, new HttpExchange(target, request, reply));
+      noteScope(request.raw, scope);
       onResponseClosed(raw, () => scope.close());
     };
   });
@@ -260,9 +265,8 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
       const text = `a URL has at most ${URL_CHARS_MAX} characters`;
       return done(new HttpError("URL_TOO_LONG", text));
     }
-    if (request.headers.host === undefined && request.raw.httpVersion === "1.1") {
-      return done(new ServiceError("INVALID_REQUEST", "the Host header is missing"));
-    }
+    const problem = request.raw.httpVersion === "1.1" ? problemOfHeaders(request.raw) : null;
+    if (problem !== null) return done(problem);
     if (!request.is404) return done();
     const allowed = methodsFor(methods, pathOf(url));
     if (request.method !== "OPTIONS" && allowed === null) return done(noRoute());
@@ -277,6 +281,13 @@ function checkRequests(app: FastifyInstance, responder: Responder, isRefused: Is
       ),
     );
   });
+}
+
+/** The rules that HTTP/1.1 adds. Null: the request follows them. */
+function problemOfHeaders({ headers: { host, expect } }: IncomingMessage): Failure | null {
+  if (host === undefined) return new ServiceError("INVALID_REQUEST", "the Host header is missing");
+  if (expect === undefined || /\b100-continue\b/i.test(expect)) return null;
+  return new HttpError("EXPECTATION_FAILED", "the Expect header supports only 100-continue");
 }
 
 /** The value of `Allow` for a path; null: there is no such route. */

@@ -2,4 +2,5 @@
  * The values of `node:http`. An `import` of it evaluates all its exports, and `WebSocket` loads a
  * second copy of undici, which takes a twentieth of a node's start.
  */
-export const { ServerResponse, STATUS_CODES } = process.getBuiltinModule("node:http");
+export const { IncomingMessage, ServerResponse, STATUS_CODES } =
+  process.getBuiltinModule("node:http");

@@ -1,4 +1,7 @@
-/** All uses of undocumented behaviour of Node.js. `test/net/listener.test.ts` checks each. */
+/**
+ * All uses of undocumented behaviour of Node.js. `test/net/listener.test.ts` and
+ * `test/http/held-input.test.ts` check them.
+ */
 import type { Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
@@ -17,6 +20,37 @@ export function nextResponseOf(socket: Socket): ServerResponse | null {
 export function stopParser(socket: Socket): void {
   const { parser } = socket as Socket & { parser?: { onIncoming: () => number } | null };
   if (parser) parser.onIncoming = () => 2;
+}
+
+interface Parser {
+  readonly constructor: { readonly kOnHeaders: number };
+  readonly socket: Socket | null;
+  readonly _headers: readonly string[];
+  readonly _url: string;
+  [callback: number]: (lines: string[], url: string) => void;
+}
+
+const LINES = Symbol("header lines");
+let collectLines: Parser[number] | undefined;
+
+/** It refers to no connection, as parsers are reused. */
+function emitLines(this: Parser, lines: string[], url: string): void {
+  collectLines?.call(this, lines, url);
+  this.socket?.emit(LINES, this._headers, this._url);
+}
+
+/**
+ * Calls `run` with the names and values that the parser of an HTTP/1 connection has collected of
+ * incomplete headers or trailers. It collects them in the heap, about 32 lines at a time.
+ */
+export function onHeaderLines(
+  socket: Socket,
+  run: (lines: readonly string[], url: string) => void,
+): void {
+  const { parser } = socket as Socket & { parser: Parser };
+  collectLines ??= parser[parser.constructor.kOnHeaders];
+  parser[parser.constructor.kOnHeaders] = emitLines;
+  socket.on(LINES, run);
 }
 
 /** The connection that carries TLS. Addresses cannot identify it: Unix sockets have none. */

@@ -50,6 +50,8 @@ export interface PipelineLimits {
    */
   readonly aheadMax: number;
   readonly waitingMax: number;
+  /** Called when a request arrives. Returns false if it has refused the request. */
+  readonly admit?: (response: ServerResponse) => boolean;
 }
 
 type Handler = (request: IncomingMessage, response: ServerResponse) => void;
@@ -62,6 +64,7 @@ export function limitPipelines(server: Server, limits: PipelineLimits, scheduler
   const begin = (response: ServerResponse) => handle?.call(server, response.req, response);
   const room = { ...limits, scheduler, waiting: new Shares(limits.waitingMax), begin };
   server.on("request", (request, response) => {
+    if (limits.admit?.(response) === false) return;
     const { socket } = request;
     let pipeline = pipelines.get(socket);
     if (pipeline === undefined) {
@@ -139,6 +142,8 @@ class Pipeline {
     // It comes once, and `once` would take longer.
     response.on("close", this.#leave);
     guardConnection(this.#room.scheduler.guard, this.#socket, () => this.#room.begin(response));
+    // Node would keep the body of a refused request until the earlier responses are sent.
+    if (response.socket === null && response.writableEnded) response.req.resume();
   }
 
   #queueUp(): void {
@@ -157,7 +162,7 @@ class Pipeline {
 }
 
 /** Closes a connection at once, without parsing the rest of its input. */
-function cut(socket: Socket): void {
+export function cut(socket: Socket): void {
   stopParser(socket);
   socket.destroy();
 }

@@ -47,6 +47,14 @@ export class RequestLayer {
     this.errorCount += 1;
     this.#onError(error, what);
   }
+
+  /** As `RequestScope.keep`, for what a connection holds even without a scope. */
+  keep(client: string, bytes: number): (() => void) | null {
+    if (!this.memory.hasRoom("kept", client)) return null;
+    const reservation = new Reservation(client, () => {});
+    this.memory.add(reservation, "kept", bytes);
+    return () => this.memory.add(reservation, "kept", -reservation.held.kept);
+  }
 }
 
 /** The protocol's side of a request. `write` is needed only if the response is streamed. */
@@ -88,11 +96,12 @@ export class RequestScope {
   /** How long each wait for memory may take while there is no deadline. */
   timeoutMs = TIMEOUT_DEFAULT_MS;
   readonly #handler: RequestHandler;
-  // Small requests need none of the next four.
+  // Small requests need none of the next five.
   #reservation: Reservation | null = null;
   #response: ResponseStream | null = null;
   #closers: Set<() => void> | null = null;
   #stopRetaining: (() => void) | null = null;
+  #onRelease: (() => void) | null = null;
   /** Work in progress still uses the request's memory, even if the client is gone. */
   #running = 0;
   #isClosed = false;
@@ -146,6 +155,12 @@ export class RequestScope {
     const closers = this.#closers.add(run);
     if (this.#isClosed) queueMicrotask(() => this.#runClosers());
     return () => void closers.delete(run);
+  }
+
+  /** Calls `run` when the scope is closed and its work is done. It replaces an earlier callback. */
+  whenReleased(run: () => void): void {
+    if (this.#isReleased) run();
+    else this.#onRelease = run;
   }
 
   close(): void {
@@ -302,6 +317,7 @@ export class RequestScope {
     const { open, memory } = this.layer;
     open.give(this.#handler.client);
     this.settle();
+    this.#onRelease?.();
     const held = this.#reservation;
     if (held === null) return;
     memory.add(held, "buffers", -held.held.buffers);

@@ -57,6 +57,18 @@ test("a body in small chunks takes no more memory than another", async () => {
   expect(whole.equals((await received) as Buffer)).toBe(true);
 });
 
+test("a slow upload keeps few chunks, which share no memory with other data", async () => {
+  const { request, received } = upload();
+  for (let length = 60; length > 0; length--) request.emit("data", Buffer.alloc(length));
+  const concat = vi.spyOn(Buffer, "concat");
+  onTestFinished(() => concat.mockRestore());
+  request.emit("end");
+  expect(await received).toHaveLength(1_830);
+  const [[chunks]] = concat.mock.calls;
+  expect(chunks.length).toBeLessThan(12);
+  expect(chunks.reduce((sum, { buffer }) => sum + buffer.byteLength, 0)).toBe(1_830);
+});
+
 test("a body in thousands of tiny chunks is refused, and one in larger ones is not", async () => {
   const [tiny, small] = [upload(), upload()];
   for (let i = 0; i < 20_000; i++) {

@@ -1,0 +1,119 @@
+/** What a node holds of the headers and the unread bodies of HTTP/1 requests. */
+import { once } from "node:events";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { cancelled } from "../../src/request/scope.ts";
+import { eventually } from "../eventually.ts";
+import { memoryInUse } from "../memory-in-use.ts";
+import { parseRaw, type RawConnection, Site } from "./site.ts";
+
+const MIB = 1024 * 1024;
+const LONG_LINE = `cookie: ${"c".repeat(15_000)}\r\n`;
+const MANY_LINES = Array.from({ length: 900 }, (_, at) => `X-Line-${at}: v${at}\r\n`).join("");
+const POLL = "GET /v1/kv/k?wait=60s&since=2 HTTP/1.1\r\nhost: x\r\n";
+const PUT = "PUT /v1/kv/other HTTP/1.1\r\nhost: x\r\n";
+const CHUNKED = "transfer-encoding: chunked\r\n\r\n";
+
+let site: Site;
+let service;
+const opened: RawConnection[] = [];
+
+beforeEach(async () => {
+  const alone = await Site.alone({ limits: { memoryBytesMax: MIB } });
+  ({ site } = alone);
+  ({ service } = alone.node);
+  const { headers } = await site.ask("/v1/kv/k", { method: "PUT", body: "v" });
+  expect(headers["quorate-revision"]).toBe("2");
+  return async () => {
+    await site.close();
+    await alone.lab.close();
+  };
+});
+
+afterEach(async () => {
+  for (const connection of opened.splice(0)) connection.destroy();
+  await eventually(() => expect(site.requests.memory.bytes).toBe(0));
+});
+
+async function send(text: string): Promise<RawConnection> {
+  const connection = await site.connect();
+  opened.push(connection);
+  connection.send(text);
+  return connection;
+}
+
+function untilCounted(bytes: number): Promise<void> {
+  return eventually(() => expect(site.requests.memory.bytes).toBeGreaterThan(bytes));
+}
+
+test.for([
+  ["a long line", `${POLL}${LONG_LINE}\r\n`, 10_000],
+  ["many lines", `${POLL}${MANY_LINES}\r\n`, 100_000],
+  ["incomplete headers", `${POLL}${MANY_LINES}`, 100_000],
+  ["incomplete trailers", `${PUT}${CHUNKED}0\r\n${MANY_LINES}`, 100_000],
+  ["a pipelined request", `${POLL}\r\nGET /none HTTP/1.1\r\n${MANY_LINES}\r\n`, 100_000],
+  ["an unknown expectation", `${POLL}\r\n${PUT}expect: x\r\n${MANY_LINES}\r\n`, 100_000],
+])("large headers count in the budget: %s", async ([, text, bytes]) => {
+  await send(text);
+  await untilCounted(bytes);
+});
+
+test("headers count until the body has ended, and not on an idle connection", async () => {
+  const connection = await send(`POST /none HTTP/1.1\r\nhost: x\r\n${MANY_LINES}${CHUNKED}`);
+  await connection.until(/^HTTP\/1.1 404/);
+  expect(site.requests.memory.bytes).toBeGreaterThan(100_000);
+  connection.send(`0\r\n\r\nGET /livez HTTP/1.1\r\nhost: x\r\n${MANY_LINES}\r\n`);
+  await connection.until(/HTTP\/1.1 200/);
+  await eventually(() => expect(site.requests.memory.bytes).toBe(0));
+});
+
+test("headers count while the request runs on without its client", async () => {
+  const { promise, reject } = Promise.withResolvers();
+  const write = vi.spyOn(service, "write").mockReturnValue(promise);
+  const connection = await send(`${PUT}${MANY_LINES}content-length: 1\r\n\r\nv`);
+  await eventually(() => expect(write).toHaveBeenCalled());
+  connection.destroy();
+  await eventually(() => expect(site.listener.connectionCount).toBe(0));
+  expect(site.requests.memory.bytes).toBeGreaterThan(100_000);
+  reject(cancelled());
+});
+
+test("without room, large headers are refused, and ordinary ones are served", async () => {
+  for (const bytes of [100_000, 200_000]) {
+    await send(`${POLL}${MANY_LINES}`);
+    await untilCounted(bytes);
+  }
+  const put = (lines: string) => send(`${PUT}${lines}content-length: 1\r\n\r\nv`);
+  const { status, body } = parseRaw(await (await put(LONG_LINE)).untilClosed());
+  expect(status).toBe(503);
+  expect(JSON.parse(body)).toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
+  expect(await (await put(MANY_LINES)).untilClosed()).toBe("");
+  await (await put(`cookie: ${"c".repeat(3_000)}\r\n`)).until(/^HTTP\/1.1 201/);
+});
+
+test("the tiny chunks of a paused upload are joined, and all of them are stored", async () => {
+  await send(`${PUT}content-length: 1000000\r\n\r\n${"x".repeat(20_000)}`);
+  await untilCounted(MIB);
+  const arrived = once(site.app.server, "request");
+  const start = "s".repeat(20_000);
+  const connection = await send(`${PUT}${CHUNKED}${start.length.toString(16)}\r\n${start}\r\n`);
+  const [request] = await arrived;
+  await eventually(() => expect(request.isPaused()).toBe(true));
+  const rest = "0123456789".repeat(900);
+  const chunks = Buffer.from(rest.replaceAll(/./g, "1\r\n$&\r\n"));
+  const before = memoryInUse();
+  connection.send(Buffer.concat([chunks, Buffer.from("0\r\n\r\n")]));
+  await eventually(() => expect(request.readableLength).toBeGreaterThan(0));
+  expect(memoryInUse() - before).toBeLessThan(MIB / 2);
+  opened[0].destroy();
+  await connection.until(/^HTTP\/1.1 201/);
+  expect((await site.ask("/v1/kv/other?raw=true")).text).toBe(start + rest);
+});
+
+test("a body that no route reads is dropped, and so are trailers", async () => {
+  const requests = [];
+  site.app.server.on("request", (request) => requests.push(request));
+  const body = `${CHUNKED}5\r\nhello\r\n0\r\nx: y\r\n\r\n`;
+  await send(`${POLL}${body}POST /none HTTP/1.1\r\nhost: x\r\n${body}`);
+  await eventually(() => expect(requests.map((each) => each.readableEnded)).toEqual([true, true]));
+  expect(requests.flatMap((each) => each.rawTrailers)).toEqual([]);
+});
