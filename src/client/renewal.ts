@@ -85,8 +85,9 @@ async function renewOnce(lifetime: Lifetime, { renew, signal }: RenewalOptions):
       return startedAt;
     } catch (error) {
       if (signal.aborted || !(error instanceof QuorateError) || ENDED.has(error.code)) throw error;
-      if (performance.now() >= until) throw error;
+      const leftMs = until - performance.now();
+      if (leftMs <= 0) throw error;
+      await pause(Math.min(ttlMs * PAUSE_SHARE, ATTEMPT_MAX_MS, leftMs), signal);
     }
-    await pause(Math.min(ttlMs * PAUSE_SHARE, ATTEMPT_MAX_MS), signal);
   }
 }

@@ -176,6 +176,22 @@ describe("renewal", () => {
     expect(Number((attempts[0] ?? 0n) - begun) / 1e6).toBeGreaterThan(95);
   });
 
+  test("no pause between attempts lasts beyond the time when it may have expired", async () => {
+    const lifetime = { startedAt: 0, ttlMs: 200_000 };
+    const times = [renewAt(lifetime), safeUntil(lifetime) - 1, safeUntil(lifetime)];
+    let attempts = 0;
+    const clock = vi.spyOn(performance, "now").mockImplementation(() => times[attempts]);
+    onTestFinished(() => clock.mockRestore());
+    const renew = () => {
+      attempts += 1;
+      return Promise.reject(failure("COMMIT_TIMEOUT"));
+    };
+    // This timer is due before the end of a full pause, which takes ten seconds.
+    const signal = AbortSignal.timeout(9_000);
+    const keeping = keepRenewed(lifetime, { renew, onRenewed: () => {}, signal });
+    await expect(keeping).rejects.toThrow("COMMIT_TIMEOUT");
+  });
+
   test("however long it lives, no attempt takes longer than a call may", async () => {
     const stop = new AbortController();
     const hourMs = 3_600_000;
