@@ -42,6 +42,8 @@ export interface Call extends HttpRequest {
 
 /** An attempt gets half of the time that is left, but not less than this. */
 const ATTEMPT_MIN_MS = 1_000;
+/** A retry with less time would time out, and turn a clear refusal into an unknown outcome. */
+const RETRY_MIN_MS = 100;
 /** The longest timeout that a node accepts. */
 const SERVER_TIMEOUT_MAX_MS = 60_000;
 const TIMEOUT_MAX_MS = 300_000;
@@ -58,6 +60,8 @@ interface PendingCall {
   readonly call: Call;
   /** No attempt takes longer. */
   endsAt: number;
+  /** No retry starts with less time left. */
+  readonly retryMinMs: number;
   readonly signal: AbortSignal | undefined;
   readonly failures: QuorateError[];
 }
@@ -107,6 +111,7 @@ export class Caller {
     const pending: PendingCall = {
       call: { ...call, headers: { ...call.headers, ...key } },
       endsAt: performance.now() + checkedTimeout(timeoutMs) + (call.waitMs ?? 0),
+      retryMinMs: Math.min(RETRY_MIN_MS, timeoutMs / 10),
       signal,
       failures: [],
     };
@@ -238,7 +243,8 @@ export class Caller {
   }
 
   /** Waits until it is time for the next attempt. Throws if there should be none. */
-  async #beforeNext({ failures, call, endsAt, signal }: PendingCall, error: QuorateError) {
+  async #beforeNext(pending: PendingCall, error: QuorateError) {
+    const { failures, call, endsAt, retryMinMs, signal } = pending;
     const isUnsent = error.code === "UNREACHABLE";
     const mayRepeat = call.kind === "once" ? isUnsent : isTransient(error);
     const lastRound = failures.slice(-this.#endpoints.length);
@@ -248,7 +254,7 @@ export class Caller {
     if (!mayRepeat || isNobodyThere) throw summary(failures, call);
     if (isUnsent) return; // That cost the cluster nothing.
     const ms = backoffMs(failures.length);
-    const isLate = performance.now() + ms >= endsAt;
+    const isLate = performance.now() + ms + retryMinMs >= endsAt;
     if (isLate || !this.#budget.spend()) throw summary(failures, call);
     await pause(ms, signal);
   }
