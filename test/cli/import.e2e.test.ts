@@ -1,7 +1,8 @@
 /** `quorate import etcd`, from a node that has the same API as etcd. */
 import { once } from "node:events";
 import { createServer, request as httpRequest } from "node:http";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { deadUrls } from "../client/faces.ts";
 import { bytes, type Clients, clientsOf, keysAt } from "../etcd-data/members.ts";
 import { call } from "../integration/client.ts";
 import { Cluster } from "../integration/cluster.ts";
@@ -13,12 +14,14 @@ let old: Cluster;
 let own: Cluster;
 let from: string;
 let to: string;
+let nobody: string;
 let source: Clients;
 let target: Clients;
 beforeAll(async () => {
   [old, own] = await Promise.all([Cluster.start({ size: 1 }), Cluster.start({ size: 1 })]);
   from = old.members[0]?.url ?? "";
   to = own.members[0]?.url ?? "";
+  [nobody = ""] = await deadUrls(1);
   [source, target] = [clientsOf(from), clientsOf(to)];
 });
 afterAll(async () => {
@@ -31,6 +34,13 @@ const read = async (key: string) => (await call(`${to}/v1/kv/${key}`)).body;
 const importing = (...flags: string[]) => ["import", "etcd", "--from", from, "-e", to, ...flags];
 const revisionOf = async ({ kv }: Clients) =>
   (await kv.range({ key: bytes("a") })).header?.revision ?? 0n;
+
+/** An import that outlived a failed test would change the target in the next one. */
+function start(args: readonly string[]): Running {
+  const running = new Running(args);
+  onTestFinished(() => running.kill());
+  return running;
+}
 
 test("copies a prefix with its revisions and leases, and ends above the source", async () => {
   await source.lease.leaseGrant({ TTL: 60n, ID: 77n });
@@ -60,7 +70,7 @@ test("deletes keys that are not from the source only if it is told to", async ()
 
 test("follows changes, past an endpoint that is down, and holds leases until it ends", async () => {
   for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
-  const running = new Running(importing("--follow", "--from", `http://127.0.0.1:1,${from}`));
+  const running = start(importing("--follow", "--from", `${nobody},${from}`));
   await running.printed('"copied"');
   await source.lease.leaseGrant({ TTL: 30n, ID: 78n });
   await source.put("live/a", "1", 78n);
@@ -77,7 +87,7 @@ test("follows changes, past an endpoint that is down, and holds leases until it 
 });
 
 test("copies a new snapshot if the source compacts what it has not followed yet", async () => {
-  const running = new Running(importing("--follow"));
+  const running = start(importing("--follow"));
   await running.printed('"copied"');
   await source.kv.deleteRange({ key: bytes("app/b") });
   running.signal("SIGSTOP");
@@ -97,11 +107,9 @@ test("copies a new snapshot if the source compacts what it has not followed yet"
 });
 
 test("says in one line that nobody is there", async () => {
-  const { code, stderr } = await quorate(
-    importing("--from", "http://127.0.0.1:1", "--timeout", "100ms"),
-  );
+  const { code, stderr } = await quorate(importing("--from", nobody, "--timeout", "100ms"));
   expect(code).toBe(3);
-  expect(stderr).toMatch(/^quorate: http:\/\/127\.0\.0\.1:1: .+\n$/);
+  expect(stderr).toMatch(new RegExp(`^quorate: ${nobody}: .+\n$`));
 });
 
 test("copies and follows keys without revisions through a proxy that has no HTTP/2", async () => {
@@ -114,12 +122,12 @@ test("copies and follows keys without revisions through a proxy that has no HTTP
     response.on("close", () => passed.destroy());
   }).listen((await freePorts(1))[0], "127.0.0.1");
   await once(proxy, "listening");
-  const urls = `http://127.0.0.1:1,http://127.0.0.1:${proxy.address().port}`;
+  const urls = `${nobody},http://127.0.0.1:${proxy.address().port}`;
   const flags = importing("--from", urls, "--prefix", "plain/", "--timeout", "1s");
   await source.lease.leaseGrant({ TTL: 60n, ID: 88n });
   await source.put("plain/a", "1", 88n);
   expect((await quorate([...flags, "--delete-extra"])).code).toBe(3);
-  const running = new Running([...flags, "--follow"]);
+  const running = start([...flags, "--follow"]);
   await until("it follows", () => running.stderr.includes("following"));
   await source.put("plain/b", "2");
   await until("the change is copied", async () => (await read("plain/b")).value === "2");

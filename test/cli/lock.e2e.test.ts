@@ -137,11 +137,12 @@ describe("lock", () => {
     await once(server, "listening");
     const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
     await once(socket, "connect");
-    const words = ["sh", "-c", `echo > ${file}; sleep 0.2`];
+    const words = ["sh", "-c", `echo > ${file}; while [ -e ${file} ]; do sleep 0.05; done`];
     const running = lockAndRun(session, { name: "l10", words }, { ttl: 3_000, wait: 0 });
     const ended = running.catch((error: unknown) => error);
     await until("the program runs", () => existsSync(file));
     socket.write("go");
+    rmSync(file);
     standStill(500);
     expect(await ended).toMatchObject({
       exitCode: 5,
@@ -153,7 +154,7 @@ describe("lock", () => {
 
   test("a program that ignores that is killed", async () => {
     const script = "trap '' TERM; echo on; while :; do sleep 0.05; done";
-    const flags = ["--ttl", "1s"];
+    const flags = ["--ttl", "2s"];
     const running = site.start(["lock", "l8", ...flags, "--", "sh", "-c", script]);
     await running.printed("on\n");
     await site.call(["del", "--prefix", "locks/l8/"]);
@@ -179,8 +180,11 @@ describe("lease", () => {
     const shown = printed(await site.run(["lease", "get", id]));
     expect(shown).toMatchObject({ id: granted["id"], ttl_ms: 60_000, keys: ["leased"] });
     expect(shown["left_ms"]).toBeLessThan(60_000);
-    const renewed = printed(await site.call(["lease", "renew", id]));
-    expect(renewed["left_ms"]).toBeGreaterThan(Number(shown["left_ms"]));
+    // The time that a renewal takes to commit is already missing from its response.
+    await until("a renewal extends it", async () => {
+      const renewed = printed(await site.call(["lease", "renew", id]));
+      return Number(renewed["left_ms"]) > Number(shown["left_ms"]);
+    });
     const revoked = printed(await site.call(["lease", "revoke", id]));
     expect(revoked).toMatchObject({ id: granted["id"], deleted: 1 });
     expect((await site.call(["get", "leased"])).code).toBe(1);

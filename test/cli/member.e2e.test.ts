@@ -1,11 +1,12 @@
 /** `quorate member …` and `quorate leader` against real nodes. */
 import { expect, onTestFinished, test } from "vitest";
+import { deadUrls } from "../client/faces.ts";
 import { until } from "../integration/until.ts";
 import { documents, printed, type Result } from "./run.ts";
 import { Site } from "./site.ts";
 
-async function start(size: number): Promise<Site> {
-  const site = await Site.start({ size });
+async function start(size: 1 | 3): Promise<Site> {
+  const site = await (size === 1 ? Site.start() : Site.steady());
   onTestFinished(() => site.end());
   return site;
 }
@@ -18,17 +19,20 @@ function rowsIn({ stdout }: Result): ReadonlyMap<string, string> {
 
 test("list shows who is a member, and how far; add, promote, demote, move and remove", async () => {
   const site = await start(1);
-  const url = "http://10.0.0.4:5001";
+  const [url = "", otherUrl = "", newUrl = ""] = await deadUrls(3);
   const added = await site.call(["member", "add", "n4", url, "--learner"], { terminal: true });
   expect(added).toMatchObject({ code: 0, stdout: "n4 is added: start it with --join\n" });
-  const again = await site.call(["member", "add", "n4", "http://10.0.0.5:5001"]);
+  const again = await site.call(["member", "add", "n4", otherUrl]);
   expect(again.code).toBe(1);
   expect(again.stderr).toMatch(/^quorate: MEMBER_EXISTS: n4 is already a member/);
 
-  const [n1, n4] = documents(await site.call(["member", "list"]));
+  // The leader may still be writing its last entry.
+  const [n1, n4] = await until("n1 has no lag", async () => {
+    const members = documents(await site.call(["member", "list"]));
+    return members[0]?.["lag"] === 0 && members;
+  });
   expect(n1).toMatchObject({ name: "n1", role: "voter", leads: true, lag: 0, keeps_up: true });
   expect(n4).toMatchObject({ name: "n4", role: "learner", leads: false, peer_url: url });
-  // The leader may still be writing its last entry.
   const table = await until("n1 has no lag", async () => {
     const result = await site.call(["member", "list"], { terminal: true });
     return /^n1 +voter +yes +0 /m.test(result.stdout) && result;
@@ -45,9 +49,9 @@ test("list shows who is a member, and how far; add, promote, demote, move and re
   );
   const alone = await site.call(["member", "demote", "n1"]);
   expect(alone.stderr).toContain("no voter would be left");
-  const moved = await site.call(["member", "move", "n4", "http://10.0.0.6:5001"]);
+  const moved = await site.call(["member", "move", "n4", newUrl]);
   expect(printed(moved)).toEqual({ voters: ["n1"], learners: ["n4"] });
-  expect((await site.call(["member", "list"])).stdout).toContain("http://10.0.0.6:5001");
+  expect((await site.call(["member", "list"])).stdout).toContain(newUrl);
   const removed = await site.call(["member", "remove", "n4"]);
   expect(printed(removed)).toEqual({ voters: ["n1"], learners: [] });
   const gone = await site.call(["member", "remove", "n4"]);

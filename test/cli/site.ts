@@ -1,5 +1,6 @@
 /** What the tests of the commands have in common: a real cluster, and commands that are told it. */
 import { onTestFinished } from "vitest";
+import { STEADY, steadyCluster } from "../client/steady-cluster.ts";
 import { Cluster, type ClusterOptions } from "../integration/cluster.ts";
 import { inProcess } from "./in-process.ts";
 import { type Given, quorate, type Result, Running } from "./run.ts";
@@ -14,8 +15,13 @@ export class Site {
   }
 
   /** A cluster of one, unless it says otherwise. */
-  static async start(options: ClusterOptions = { size: 1 }): Promise<Site> {
+  static async start(options: ClusterOptions = { size: 1, settings: STEADY }): Promise<Site> {
     return new Site(await Cluster.start(options));
+  }
+
+  /** Three nodes, led by n1 until the test changes that. */
+  static async steady(): Promise<Site> {
+    return new Site(await steadyCluster());
   }
 
   get endpoints(): string {

@@ -1,8 +1,9 @@
 /** `quorate top`: the cluster at a terminal, and as JSON. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Output } from "../../src/cli/output.ts";
 import { type Overview, printOverview } from "../../src/cli/top-screen.ts";
 import { Cluster } from "../integration/cluster.ts";
+import { until } from "../integration/until.ts";
 import { printed, quorate, Running } from "./run.ts";
 
 let cluster: Cluster;
@@ -85,21 +86,28 @@ from n1; press q to quit
 
 test("prints one document in a pipe", async () => {
   const endpoints = cluster.members.map(({ url }) => url).join();
-  const document = printed(await quorate(["top", "--endpoints", endpoints]));
+  // A node that stalls for half a second counts as unreachable.
+  const document = await until("the cluster is healthy", async () => {
+    const found = printed(await quorate(["top", "--endpoints", endpoints]));
+    return (found as Overview).health.state === "healthy" && found;
+  });
   expect(document).toMatchObject({ health: { state: "healthy", may_fail: 1 } });
 });
 
 test("ends with q, and leaves the terminal as it was", async () => {
   const args = ["top", "--endpoints", cluster.members[0]?.url ?? ""];
-  const { code, stdout } = await quorate(args, { terminal: true, input: "q" });
-  expect(code).toBe(0);
-  expect(stdout).toContain("HEALTHY");
-  expect(stdout.endsWith("\u001b[?25h\u001b[?1049l")).toBe(true);
+  await until("it shows HEALTHY", async () => {
+    const { code, stdout } = await quorate(args, { terminal: true, input: "q" });
+    expect(code).toBe(0);
+    expect(stdout.endsWith("\u001b[?25h\u001b[?1049l")).toBe(true);
+    return stdout.includes("HEALTHY");
+  });
 });
 
 test("goes on at another node when the one that it asks is killed", async () => {
   const [asked] = cluster.members;
   const running = new Running(["top", "--endpoints", asked?.url ?? ""], { terminal: true });
+  onTestFinished(() => running.kill());
   await running.printed("from n1");
   await asked?.kill();
   await running.printed("n1 is unreachable");

@@ -1,5 +1,6 @@
 /** `quorate watch` against three nodes. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { deadUrls } from "../client/faces.ts";
 import { printed } from "./run.ts";
 import { Site } from "./site.ts";
 
@@ -11,7 +12,9 @@ afterAll(() => site.end());
 
 /** Sets a key, and says at which revision. */
 async function put(key: string, value: string, ...flags: string[]): Promise<number> {
-  return Number(printed(await site.call(["put", key, value, ...flags]))["revision"]);
+  // The default timeout leaves little time for an election on a busy machine.
+  const result = await site.call(["put", key, value, "--timeout", "30s", ...flags]);
+  return Number(printed(result)["revision"]);
 }
 
 function lines(text: string): Record<string, unknown>[] {
@@ -132,7 +135,7 @@ test("a reader that has enough ends it quietly with the next change", async () =
 });
 
 test("no node is there: exit code 3", async () => {
-  const flags = ["watch", "w8", "--timeout", "1s", "--endpoints", "http://127.0.0.1:1"];
+  const flags = ["watch", "w8", "--timeout", "1s", "--endpoints", ...(await deadUrls(1))];
   const { code, stderr } = await site.run(flags);
   expect(stderr).toContain("ECONNREFUSED");
   expect(code).toBe(3);

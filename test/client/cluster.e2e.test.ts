@@ -1,15 +1,24 @@
 /** Members and leadership by the client, on real nodes. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { QuorateClient } from "../../src/client/index.ts";
+import type { Cluster } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
-import { clientOf, clusterAndClient, failureOf, urlsOf } from "./faces.ts";
+import { clientOf, deadUrls, failureOf, PATIENT, urlsOf } from "./faces.ts";
+import { steadyCluster } from "./steady-cluster.ts";
 
-let site: Awaited<ReturnType<typeof clusterAndClient>>;
+let site: { cluster: Cluster; client: QuorateClient };
 
 beforeAll(async () => {
-  site = await clusterAndClient();
+  const cluster = await steadyCluster();
+  // n1 leads, so requests go through a follower.
+  const endpoints = urlsOf(cluster).toReversed();
+  site = { cluster, client: new QuorateClient({ ...PATIENT, endpoints }) };
 });
 
-afterAll(() => site.end());
+afterAll(async () => {
+  await site.client.close();
+  await site.cluster[Symbol.asyncDispose]();
+});
 
 test("status tells what the leader knows, whoever is asked", async () => {
   const { cluster } = site;
@@ -30,7 +39,8 @@ test("members are added, demoted, promoted and removed, one by one and in one st
   const { client, cluster } = site;
   const [follower] = await cluster.followers();
   const name = follower?.name ?? "";
-  const n4 = { name: "n4", peerUrl: "http://10.0.0.4:5001", role: "learner" } as const;
+  const [firstUrl = "", otherUrl = "", peerUrl = ""] = await deadUrls(3);
+  const n4 = { name: "n4", peerUrl: firstUrl, role: "learner" } as const;
   const roleOf = async (wanted: string) =>
     (await client.cluster.members()).find((member) => member.name === wanted)?.role;
   const added = await client.cluster.add(n4);
@@ -38,7 +48,7 @@ test("members are added, demoted, promoted and removed, one by one and in one st
   expect(await client.cluster.add(n4)).toMatchObject({
     configurationIndex: added.configurationIndex,
   });
-  const elsewhere = { ...n4, peerUrl: "http://10.0.0.9:5001" };
+  const elsewhere = { ...n4, peerUrl: otherUrl };
   expect((await failureOf(client.cluster.add(elsewhere))).code).toBe("MEMBER_EXISTS");
   expect(await failureOf(client.cluster.promote("n4"))).toMatchObject({
     code: "UNSAFE_CHANGE",
@@ -50,7 +60,6 @@ test("members are added, demoted, promoted and removed, one by one and in one st
   await client.cluster.change({ promote: [name], remove: ["n4"] });
   expect(await roleOf(name)).toBe("voter");
   expect((await failureOf(client.cluster.remove("n4"))).code).toBe("MEMBER_NOT_FOUND");
-  const peerUrl = "http://10.0.0.14:5001";
   await client.cluster.add(n4);
   const moved = await client.cluster.change({ move: [{ name: "n4", peerUrl }] });
   expect(moved.members.find((member) => member.name === "n4")?.peerUrl).toBe(peerUrl);
@@ -78,12 +87,17 @@ test("MEMBER_REMOVED makes the client go on to another node", async () => {
   const gone = cluster.member("n1");
   const others = urlsOf(cluster).filter((url) => url !== gone.url);
   const client = clientOf({ endpoints: [gone.url, ...others] });
+  // A follower would learn of its removal only after an election timeout.
+  await client.cluster.transfer("n1");
   await client.cluster.remove("n1");
   await until("n1 knows", () => gone.process.messages("error").length > 0);
   const fresh = clientOf({ endpoints: [gone.url, ...others] });
   expect(await fresh.put("k", "v")).toMatchObject({ version: 1 });
   const alone = clientOf({ endpoints: [gone.url], timeoutMs: 1_000 });
-  expect(await failureOf(alone.get("k"))).toMatchObject({ code: "MEMBER_REMOVED", status: 410 });
+  // The error is that of the last attempt, which times out if the node stalls.
+  await expect
+    .poll(() => failureOf(alone.get("k")))
+    .toMatchObject({ code: "MEMBER_REMOVED", status: 410 });
   for await (const event of fresh.watch({ key: "k", initial: true })) {
     if (event.type === "put") break;
   }

@@ -2,7 +2,16 @@
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import type { Leader } from "../../src/client/index.ts";
 import { until } from "../integration/until.ts";
-import { behindProxy, clientOf, clusterAndClient, deadUrls, failureOf } from "./faces.ts";
+import {
+  abortOf,
+  behindProxy,
+  clientOf,
+  clusterAndClient,
+  deadUrls,
+  failureOf,
+  nowAfterDueTimers,
+  PATIENT,
+} from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 let count = 0;
@@ -58,13 +67,11 @@ test("a leader that is cut off is told before another one leads", async () => {
   const alice = await clientOf({ endpoints: [endpoint] })
     .election(name)
     .campaign("alice", { ttlMs: 2_000 });
-  const aborted = new Promise<number>((resolve) => {
-    alice.signal.addEventListener("abort", () => resolve(performance.now()));
-  });
+  const aborted = abortOf(alice);
   const waiting = site.client.election(name).campaign("bob");
   proxy.loseRequests("");
   await waiting;
-  const ledAt = performance.now();
+  const ledAt = await nowAfterDueTimers();
   expect(await aborted).toBeLessThan(ledAt);
   expect(() => alice.throwIfLost()).toThrow(/LOCK_LOST|may be lost/);
 });
@@ -77,7 +84,7 @@ test("the first campaign says that no node answers, and later ones outlive that"
 
   const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
   const election = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 }).election(name);
-  await (await election.campaign("alice")).resign();
+  await (await election.campaign("alice")).resign(PATIENT);
   const port = Number(new URL(endpoint).port);
   proxy.close();
   let hasEnded = false;
@@ -86,7 +93,7 @@ test("the first campaign says that no node answers, and later ones outlive that"
   await until("a call would have failed", () => performance.now() > gaveUpAt);
   expect(hasEnded).toBe(false);
   await proxy.listen(port);
-  await (await campaign).resign();
+  await (await campaign).resign(PATIENT);
 });
 
 test("a campaign ends by its signal", async () => {

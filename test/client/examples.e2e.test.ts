@@ -11,6 +11,7 @@ import { until } from "../integration/until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const HOOK = pathToFileURL(join(import.meta.dirname, "package-from-source.ts")).href;
+const STOP = pathToFileURL(join(import.meta.dirname, "stop-after-first-line.ts")).href;
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 beforeAll(async () => {
@@ -24,11 +25,12 @@ class Example {
   readonly #child: ChildProcessByStdio<null, Readable, null>;
 
   /** It is killed when the test ends. */
-  constructor(name: string, ...args: readonly string[]) {
+  constructor(name: string, args: readonly string[] = [], imports: readonly string[] = []) {
     const file = join(ROOT, "examples", `${name}.ts`);
     const env = { ...process.env, QUORATE_ENDPOINTS: urlsOf(site.cluster).join(",") };
     const stdio = ["ignore", "pipe", "inherit"] as const;
-    this.#child = spawn(process.execPath, ["--import", HOOK, file, ...args], {
+    const flags = [HOOK, ...imports].flatMap((url) => ["--import", url]);
+    this.#child = spawn(process.execPath, [...flags, file, ...args], {
       env,
       stdio: [...stdio],
     });
@@ -65,9 +67,9 @@ class Example {
 }
 
 test("leader-election: another process leads after the leader was killed", async () => {
-  const alice = new Example("leader-election", "alice");
+  const alice = new Example("leader-election", ["alice"]);
   await alice.printed("alice leads");
-  const bob = new Example("leader-election", "bob");
+  const bob = new Example("leader-election", ["bob"]);
   await until("bob waits", async () => {
     for await (const { waiting } of site.client.locks()) if (waiting > 0) return true;
     return false;
@@ -79,7 +81,7 @@ test("leader-election: another process leads after the leader was killed", async
 
 test("service-discovery: instances see each other come, leave and fail", async () => {
   const [a, b, c] = ["http://a", "http://b", "http://c"].map(
-    (address) => new Example("service-discovery", address),
+    (address) => new Example("service-discovery", [address]),
   );
   await a?.shows("instances: http://a http://b http://c");
   expect(await b?.end("SIGTERM")).toBe(0);
@@ -89,10 +91,9 @@ test("service-discovery: instances see each other come, leave and fail", async (
 });
 
 test("fenced-lock: the write of a process that was paused for too long is refused", async () => {
-  const late = new Example("fenced-lock", "500");
+  const late = new Example("fenced-lock", ["0"], [STOP]);
   await until("it has the lock", () => late.lines.length === 1);
-  late.signal("SIGSTOP");
-  const next = new Example("fenced-lock", "0");
+  const next = new Example("fenced-lock", ["0"]);
   await next.printed("written");
   expect(await next.end()).toBe(0);
   late.signal("SIGCONT");

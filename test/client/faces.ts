@@ -1,4 +1,5 @@
 /** What the tests of the client have in common: a cluster for a file, and events as they come. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished } from "vitest";
 import {
   type ClientOptions,
@@ -6,14 +7,17 @@ import {
   QuorateError,
   type WatchEvent,
 } from "../../src/client/index.ts";
-import { Cluster, type ClusterOptions } from "../integration/cluster.ts";
+import { Cluster, type ClusterOptions, type Member } from "../integration/cluster.ts";
 import { PeerProxy } from "../integration/peer-proxy.ts";
 import { freePorts } from "../integration/ports.ts";
+
+/** A timeout that outlasts stalls and elections, so that no slow write is sent twice. */
+export const PATIENT = { timeoutMs: 30_000 } as const;
 
 /** A cluster, and a client of all its nodes; both end together. */
 export async function clusterAndClient(options?: ClusterOptions) {
   const cluster = await Cluster.start(options);
-  const client = new QuorateClient({ endpoints: urlsOf(cluster) });
+  const client = new QuorateClient({ ...PATIENT, endpoints: urlsOf(cluster) });
   const end = async () => {
     await client.close();
     await cluster[Symbol.asyncDispose]();
@@ -23,7 +27,7 @@ export async function clusterAndClient(options?: ClusterOptions) {
 
 /** A client that is closed when the test ends. */
 export function clientOf(options: ClientOptions): QuorateClient {
-  const client = new QuorateClient(options);
+  const client = new QuorateClient({ ...PATIENT, ...options });
   onTestFinished(() => client.close());
   return client;
 }
@@ -32,7 +36,35 @@ export function clientOf(options: ClientOptions): QuorateClient {
 export async function behindProxy(member: Cluster["members"][number] | undefined) {
   const proxy = new PeerProxy(Number(new URL(member?.url ?? "").port));
   onTestFinished(() => proxy.close());
-  return { proxy, endpoint: `http://127.0.0.1:${await proxy.listen()}` };
+  // The system could give an ephemeral port to another process while the proxy is closed.
+  const [port] = await freePorts(1);
+  return { proxy, endpoint: `http://127.0.0.1:${await proxy.listen(port)}` };
+}
+
+/** Kills a node of a shared cluster. It runs again after the test, even if that fails. */
+export async function killForTest(cluster: Cluster, member: Member): Promise<void> {
+  onTestFinished(async () => {
+    if (!member.isRunning) member.start();
+    await cluster.ready();
+  });
+  await member.kill();
+}
+
+/** When the signal is aborted, by `performance.now()`. */
+export function abortOf({ signal }: { readonly signal: AbortSignal }): Promise<number> {
+  return new Promise((resolve) => {
+    if (signal.aborted) resolve(performance.now());
+    else signal.addEventListener("abort", () => resolve(performance.now()));
+  });
+}
+
+/**
+ * The time after overdue timers have run, and the short ones that they set. A process that stalls
+ * while it waits for input reads that input first.
+ */
+export async function nowAfterDueTimers(): Promise<number> {
+  for (let round = 0; round < 3; round++) await sleep(1);
+  return performance.now();
 }
 
 export function urlsOf(cluster: Cluster): string[] {

@@ -7,7 +7,15 @@ import { REPEAT_MAX_MS } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/index.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
 import { until } from "../integration/until.ts";
-import { behindProxy, clientOf, clusterAndClient, deadUrls, failureOf, urlsOf } from "./faces.ts";
+import {
+  behindProxy,
+  clientOf,
+  clusterAndClient,
+  deadUrls,
+  failureOf,
+  killForTest,
+  urlsOf,
+} from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 
@@ -51,7 +59,7 @@ test("X1: kill -9 of the leader amid 500 increments: exactly 500 in the end", as
   };
   const workers = Promise.all(Array.from({ length: 8 }, work));
   await until("150 increments", () => values.length >= 150);
-  await leader.kill();
+  await killForTest(cluster, leader);
   await workers;
   expect(values.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 500 }, (_, at) => at + 1));
   expect(await client.get("count")).toMatchObject({ value: "500", version: 500 });
@@ -62,17 +70,18 @@ test("X1: kill -9 of the leader amid 500 increments: exactly 500 in the end", as
     undefined,
     undefined,
   ]);
-  leader.start();
-  await cluster.ready();
 });
 
 test("X4: an answer that is lost is asked for again, and the write is applied once", async () => {
-  const [first, second] = site.cluster.members;
+  const [first, other] = site.cluster.members;
   const { proxy, endpoint } = await behindProxy(first);
-  const client = clientOf({ endpoints: [endpoint, second?.url ?? ""] });
+  const client = clientOf({ endpoints: [endpoint, other?.url ?? ""] });
   expect(await client.increment("lossy")).toMatchObject({ value: 1 });
   proxy.loseAnswers("");
-  expect(await client.increment("lossy")).toMatchObject({ value: 2, version: 2 });
+  const second = client.increment("lossy");
+  await until("it is applied", async () => (await site.client.get("lossy"))?.value === "2");
+  proxy.close();
+  expect(await second).toMatchObject({ value: 2, version: 2 });
   expect(await site.client.get("lossy")).toMatchObject({ value: "2" });
 });
 
@@ -93,16 +102,17 @@ test("X3: where a node took a write and is silent, the outcome is unknown", asyn
   const error = await failureOf(client.put("a", "b"));
   expect(error).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
   expect(await failureOf(client.get("a"))).toMatchObject({ outcome: "not_applied" });
-  const other = clientOf({ endpoints: [mute, ...urlsOf(site.cluster)] });
+  // The silent server takes half of the time, and the rest has to outlast an election.
+  const other = clientOf({ endpoints: [mute, ...urlsOf(site.cluster)], timeoutMs: 10_000 });
   expect(await other.put("a", "b")).toMatchObject({ created: true });
   server.close();
 });
 
 test("X3: a right that is taken before the second attempt says nothing of the first", async () => {
-  const server = createTcpServer((socket) => socket.on("error", () => {}).resume());
+  const server = createTcpServer((socket) => socket.once("data", () => socket.destroy()));
   const denied = { code: "PERMISSION_DENIED", error: "no", outcome: "not_applied" };
   const { url, server: refusing } = await answering(403, JSON.stringify(denied));
-  const client = clientOf({ endpoints: [await listen(server), url], timeoutMs: 2_000 });
+  const client = clientOf({ endpoints: [await listen(server), url] });
   const facts = { code: "PERMISSION_DENIED", status: 403 };
   expect(await failureOf(client.put("a", "b"))).toMatchObject({ ...facts, outcome: "unknown" });
   expect(await failureOf(client.put("a", "b"))).toMatchObject({ ...facts, outcome: "not_applied" });
@@ -151,6 +161,19 @@ test("retries are a tenth of the requests in the long run, however many fail", a
   expect(count()).toBeGreaterThanOrEqual(300 + 100);
   expect(count()).toBeLessThanOrEqual(300 + 100 + 30);
   server.close();
+});
+
+test("a refused write is not retried so late that its outcome would be unknown", async () => {
+  const code = { code: "OVERLOADED", error: "too much", outcome: "not_applied", retryable: true };
+  const { url, count, server } = await answering(503, JSON.stringify(code));
+  onTestFinished(() => void server.close());
+  // After the first attempt there is time for the longest pause, and for little else.
+  const times = [0, 30_000 - 120, 30_000];
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => times[count()] ?? 0);
+  onTestFinished(() => clock.mockRestore());
+  const error = await failureOf(clientOf({ endpoints: [url], timeoutMs: 30_000 }).put("a", "b"));
+  expect(error).toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
+  expect(count()).toBe(1);
 });
 
 test("nobody waits for a lock of a cluster that is not there", async () => {

@@ -48,9 +48,11 @@ test("it is stale while no node can be reached, and then misses nothing", async 
   expect(values()).toBe("1");
   proxy.close();
   await until("it is stale", () => followed.isStale);
-  await site.client.delete(key);
-  await site.client.put(`${prefix}b`, "2");
-  await site.client.put(`${prefix}c`, "3");
+  // Through the watched node, which has thus applied the writes when the watch resumes.
+  const direct = clientOf({ endpoints: site.client.endpoints.slice(0, 1) });
+  await direct.delete(key);
+  await direct.put(`${prefix}b`, "2");
+  await direct.put(`${prefix}c`, "3");
   expect(values()).toBe("1");
   await proxy.listen(Number(new URL(endpoint).port));
   await until("it is current again", () => !followed.isStale);

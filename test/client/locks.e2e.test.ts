@@ -1,16 +1,23 @@
 /** Leases and locks through the client (section 6 of the HTTP API; reliability: X7, X8). */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { type Lock, QuorateClient } from "../../src/client/index.ts";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
+import type { Lock, QuorateClient } from "../../src/client/index.ts";
 import { until } from "../integration/until.ts";
 import {
+  abortOf,
   behindProxy,
   begun,
   clientOf,
   clusterAndClient,
   failureOf,
+  killForTest,
+  nowAfterDueTimers,
+  PATIENT,
   take,
   urlsOf,
 } from "./faces.ts";
+
+/** For what must not expire: renewals then outlast a stall of three seconds. */
+const TTL_MS = 5_000;
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 let client: QuorateClient;
@@ -33,34 +40,33 @@ async function hasPassed(ms: number): Promise<void> {
   await until("time passes", () => performance.now() > end, 2 * ms + 1_000);
 }
 
-/** When it is aborted, by `performance.now()`. */
-function abortOf({ signal }: Lock): Promise<number> {
-  return new Promise((resolve) => {
-    signal.addEventListener("abort", () => resolve(performance.now()));
-  });
-}
-
 describe("leases", () => {
   test("hold keys while they are kept alive, and take them along when they end", async () => {
-    const lease = await client.leases.grant(2_000);
-    await client.put(name, "v", { lease: lease.id });
-    expect(await client.get(name)).toMatchObject({ lease: lease.id });
-    const stop = new AbortController();
-    const kept = lease.keepAlive(stop.signal);
-    await hasPassed(3_500);
-    expect(await lease.get()).toMatchObject({ id: lease.id, ttlMs: 2_000, keys: [name] });
-    stop.abort();
-    await kept;
-    await until("its key is gone", async () => (await client.get(name)) === null);
-    expect(await failureOf(lease.renew())).toMatchObject({ code: "LEASE_NOT_FOUND" });
+    const keep = async (key: string) => {
+      const lease = await client.leases.grant(TTL_MS);
+      const stop = new AbortController();
+      const kept = lease.keepAlive(stop.signal);
+      await client.put(key, "v", { lease: lease.id });
+      expect(await client.get(key)).toMatchObject({ lease: lease.id });
+      return { lease, stop: () => Promise.all([stop.abort(), kept]) };
+    };
+    const older = await keep(name);
+    const newer = await keep(`${name}/newer`);
+    await newer.stop();
+    await until("its key is gone", async () => (await client.get(`${name}/newer`)) === null);
+    expect(await failureOf(newer.lease.renew())).toMatchObject({ code: "LEASE_NOT_FOUND" });
+    // Without renewals the older lease would have expired first.
+    const { lease } = older;
+    expect(await lease.get()).toMatchObject({ id: lease.id, ttlMs: TTL_MS, keys: [name] });
+    await older.stop();
   });
 
   test("are found by their id, and revoked, which ends the keeping", async () => {
-    const { id } = await client.leases.grant(2_000);
+    const { id } = await client.leases.grant(TTL_MS);
     const lease = await client.leases.find(id);
-    expect(lease.ttlMs).toBe(2_000);
+    expect(lease.ttlMs).toBe(TTL_MS);
     const keeping = failureOf(lease.keepAlive(new AbortController().signal));
-    expect(await lease.renew()).toMatchObject({ id, ttlMs: 2_000 });
+    expect(await lease.renew()).toMatchObject({ id, ttlMs: TTL_MS });
     await client.put(name, "v", { lease: id });
     expect(await lease.revoke()).toMatchObject({ deleted: 1 });
     expect(await keeping).toMatchObject({ code: "LEASE_NOT_FOUND" });
@@ -68,7 +74,7 @@ describe("leases", () => {
   });
 
   test("are kept from any moment on by who found them, until that is given up", async () => {
-    const { id } = await client.leases.grant(2_000);
+    const { id } = await client.leases.grant(60_000);
     const lease = await client.leases.find(id);
     const stop = new AbortController();
     const kept = lease.keepAlive(stop.signal);
@@ -90,11 +96,11 @@ describe("leases", () => {
   test("X8: are called lost before the cluster ends them, when nobody can be reached", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint] });
-    const lease = await cutOff.leases.grant(2_000);
-    await client.put(name, "v", { lease: lease.id });
     const events = client.watch({ key: name, events: ["expire"] });
     await begun(events);
-    const expiredAt = take(events, 1).then(() => performance.now());
+    const lease = await cutOff.leases.grant(2_000);
+    await client.put(name, "v", { lease: lease.id });
+    const expiredAt = take(events, 1).then(nowAfterDueTimers);
     const lost = failureOf(lease.keepAlive(new AbortController().signal));
     proxy.loseRequests("");
     expect(await lost).toMatchObject({ code: "LEASE_LOST" });
@@ -143,16 +149,14 @@ describe("locks", () => {
 
   test("is renewed for longer than its time, also while a leader dies", async () => {
     const { cluster } = site;
-    const lock = await client.lock(name, { ttlMs: 3_000 });
     const leader = await cluster.leader();
-    await leader.kill();
-    await hasPassed(6_000);
+    const lock = await client.lock(name, { ttlMs: TTL_MS });
+    await killForTest(cluster, leader);
+    await hasPassed(TTL_MS + 1_000);
     expect(lock.signal.aborted).toBe(false);
     const refused = await failureOf(client.lock(name, { ttlMs: 3_000 }));
     expect(refused).toMatchObject({ code: "LOCK_HELD", details: { token: lock.token } });
     await lock.release();
-    leader.start();
-    await cluster.ready();
   });
 
   test("a wait goes on elsewhere when its node dies", async () => {
@@ -169,7 +173,7 @@ describe("locks", () => {
     };
     await until("another one waits", async () => (await wishes()).length === 2);
     const before = await wishes();
-    await follower.kill();
+    await killForTest(cluster, follower);
     await until("its wish is cleared away, and made anew", async () => {
       const now = await wishes();
       return now.length === 2 && now.join() !== before.join();
@@ -178,15 +182,13 @@ describe("locks", () => {
     const lock = await waiting;
     expect(lock.token).toBeGreaterThan(held.token);
     await lock.release();
-    follower.start();
-    await cluster.ready();
   });
 
   test("a wait that its signal ends leaves nothing behind", async () => {
     const held = await client.lock(name, { ttlMs: 5_000 });
     const stop = new AbortController();
     const reason = new Error("enough");
-    const waiting = client.lock(name, { ttlMs: 1_000, waitMs: 1_000, signal: stop.signal });
+    const waiting = client.lock(name, { ttlMs: 120_000, waitMs: 60_000, signal: stop.signal });
     const found = { prefix: `locks/${name}/` };
     await until("another one waits", async () => (await client.count(found)) === 2);
     stop.abort(reason);
@@ -200,7 +202,7 @@ test("X7: a lock whose answer was lost is given up, however long its name is", a
   const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
   const deaf = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
   const long = `${name}${"é".repeat(400)}`;
-  expect(await deaf.get(name)).toBeNull();
+  expect(await deaf.get(name, PATIENT)).toBeNull();
   proxy.loseAnswers("");
   const lost = await failureOf(deaf.lock(long, { ttlMs: 60_000 }));
   expect(lost).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
@@ -209,70 +211,72 @@ test("X7: a lock whose answer was lost is given up, however long its name is", a
 });
 
 describe("X7: a holder that cannot renew is told before another one gets the lock", () => {
-  async function lostInTime(holder: QuorateClient, breakOff: () => void): Promise<Lock> {
-    const lock = await holder.lock(name, { ttlMs: 3_000 });
+  async function lostInTime(holder: QuorateClient, other: QuorateClient, breakOff: () => void) {
+    const lock = await holder.lock(name, { ttlMs: TTL_MS });
     const aborted = abortOf(lock);
-    await hasPassed(4_000); // It was renewed.
+    const revision = async () => (await other.get(lock.guard.key))?.modRevision ?? 0;
+    const first = await revision();
+    await until("it is renewed", async () => (await revision()) > first);
     expect(lock.signal.aborted).toBe(false);
     breakOff();
-    const next = await client.lock(name, { ttlMs: 5_000, waitMs: 20_000 });
-    const gotAt = performance.now();
+    const next = await other.lock(name, { ttlMs: 5_000, waitMs: 20_000 });
+    const gotAt = await nowAfterDueTimers();
     expect(lock.signal.aborted).toBe(true);
     expect(await aborted).toBeLessThan(gotAt);
     expect(lock.signal.reason).toMatchObject({ code: "LOCK_LOST" });
     // What it sends nevertheless is refused, where it names the token.
     const { guard } = lock;
     const write = [{ put: { key: `${name}/guarded`, value: "late" } }];
-    expect(await client.txn({ compare: [guard], success: write })).toMatchObject({
+    expect(await other.txn({ compare: [guard], success: write })).toMatchObject({
       succeeded: false,
     });
     const guarded = { compare: [next.guard], success: write };
-    expect(await client.txn(guarded)).toMatchObject({ succeeded: true });
+    expect(await other.txn(guarded)).toMatchObject({ succeeded: true });
     await next.release();
-    return lock;
   }
 
   test("because its requests are lost", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const holder = clientOf({ endpoints: [endpoint] });
-    await lostInTime(holder, () => proxy.loseRequests(""));
+    await lostInTime(holder, client, () => proxy.loseRequests(""));
   });
 
   test("because the node that it talks to stands still, and that leads", async () => {
     const leader = await site.cluster.leader();
     const endpoints = urlsOf(site.cluster).filter((url) => url !== leader.url);
-    const before = client;
-    client = new QuorateClient({ endpoints, timeoutMs: 10_000 });
     const holder = clientOf({ endpoints: [leader.url] });
-    await lostInTime(holder, () => leader.process.signal("SIGSTOP"));
-    leader.process.signal("SIGCONT");
-    await client.close();
-    client = before;
-    await site.cluster.ready();
+    onTestFinished(async () => {
+      leader.process.signal("SIGCONT");
+      await site.cluster.ready();
+    });
+    await lostInTime(holder, clientOf({ endpoints }), () => leader.process.signal("SIGSTOP"));
   });
 
   /** Nothing else happens in this process meanwhile. */
   function standStill(ms: number): void {
-    for (const end = performance.now() + ms; performance.now() < end; );
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
   }
 
   test("because its process stood still, and no timer could tell", async () => {
-    const lock = await client.lock(name, { ttlMs: 1_000 });
+    // Three locks share one pause, so that their time to live can be long.
+    const options = { ttlMs: 4_000 };
+    const lock = await client.lock(name, options);
     lock.throwIfLost();
-    standStill(1_500);
-    expect(lock.signal.aborted).toBe(false); // That is the point.
-    expect(() => lock.throwIfLost()).toThrow(/may be lost/);
-    expect(lock.signal.reason).toMatchObject({ code: "LOCK_LOST" });
-    await lock.release();
-    const working = client.withLock(name, { ttlMs: 1_000, waitMs: 5_000 }, () => standStill(1_500));
-    expect(await failureOf(working)).toMatchObject({ code: "LOCK_LOST", outcome: "unknown" });
+    const work = () => {
+      standStill(options.ttlMs);
+      expect(lock.signal.aborted).toBe(false); // That is the point.
+      expect(() => lock.throwIfLost()).toThrow(/may be lost/);
+    };
     // One that was given back in time was not lost.
-    const early = await client.withLock(name, { ttlMs: 1_000, waitMs: 5_000 }, async (held) => {
+    const early = await client.withLock(`${name}-early`, options, async (held) => {
       await held.release();
-      standStill(1_500);
+      const working = client.withLock(`${name}-work`, options, work);
+      await expect(working).rejects.toMatchObject({ code: "LOCK_LOST", outcome: "unknown" });
       return "done";
     });
     expect(early).toBe("done");
+    expect(lock.signal.reason).toMatchObject({ code: "LOCK_LOST" });
+    await lock.release();
   });
 
   test("and work done under it meanwhile is rejected", async () => {

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { type Entry, QuorateClient } from "../../src/client/index.ts";
+import { eventually } from "../eventually.ts";
 import { clusterAndClient, deadUrls, failureOf, urlsOf } from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
@@ -225,17 +226,20 @@ test("transactions compare, do all of it, and tell what came of each operation",
 });
 
 test("status tells of every endpoint", async () => {
-  const statuses = await client.status();
-  expect(statuses.map(({ status }) => status?.name)).toEqual(["n1", "n2", "n3"]);
-  expect(statuses.filter(({ status }) => status?.role === "leader")).toHaveLength(1);
-  for (const { status } of statuses) {
-    expect(status?.digest.chain).toMatch(/^[0-9a-f]{16}$/);
-    expect(status?.digest.commands).toBeGreaterThan(0);
-  }
   const [first = ""] = urlsOf(site.cluster);
-  const one = await client.statusOf(first);
-  expect(one).toMatchObject({ clientUrl: first, inDoubt: false, ready: true });
-  expect(one.loopDelayMs.max).toBeGreaterThanOrEqual(0);
+  // Each node reports its own view, which differs during an election.
+  await eventually(async () => {
+    const statuses = await client.status();
+    expect(statuses.map(({ status }) => status?.name)).toEqual(["n1", "n2", "n3"]);
+    expect(statuses.filter(({ status }) => status?.role === "leader")).toHaveLength(1);
+    for (const { status } of statuses) {
+      expect(status?.digest.chain).toMatch(/^[0-9a-f]{16}$/);
+      expect(status?.digest.commands).toBeGreaterThan(0);
+    }
+    const one = await client.statusOf(first);
+    expect(one).toMatchObject({ clientUrl: first, inDoubt: false, ready: true });
+    expect(one.loopDelayMs.max).toBeGreaterThanOrEqual(0);
+  });
 });
 
 test("wrong use throws TypeError, whether or not anybody could be asked", async () => {

@@ -1,8 +1,16 @@
 /** Watches through the client, over the death of nodes (section 5 of the HTTP API; K3, K5). */
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
 import { until } from "../integration/until.ts";
-import { begun, clientOf, clusterAndClient, failureOf, take, urlsOf } from "./faces.ts";
+import {
+  begun,
+  clientOf,
+  clusterAndClient,
+  failureOf,
+  killForTest,
+  take,
+  urlsOf,
+} from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 let client: QuorateClient;
@@ -147,13 +155,14 @@ test("K3: kill -9 of the leader, then of whom it reads from: no gap, nothing twi
     for await (const event of events) if (event.type === "put") found.push(event);
   })();
   const writer = new PairWriter(client);
+  onTestFinished(async () => void (await writer.stop()));
   await writer.more(30);
   const leader = await cluster.leader();
-  await leader.kill();
+  await killForTest(cluster, leader);
   await writer.more(30);
   leader.start();
   await cluster.ready();
-  await reading.kill();
+  await killForTest(cluster, reading);
   await writer.more(30);
   const pairs = await writer.stop();
   await until("all events", () => found.length >= 2 * pairs);
@@ -165,8 +174,6 @@ test("K3: kill -9 of the leader, then of whom it reads from: no gap, nothing twi
   expect(new Set(revisions).size).toBe(pairs);
   await events.return?.();
   await collecting;
-  reading.start();
-  await cluster.ready();
 });
 
 test("K5: since a revision, it tells what came after, and refuses what never was", async () => {

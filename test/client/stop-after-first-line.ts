@@ -1,0 +1,7 @@
+/** Loaded into a process (`node --import`) that is to pause right after its first line of output. */
+const { log } = console;
+console.log = (...parts) => {
+  console.log = log;
+  log(...parts);
+  process.kill(process.pid, "SIGSTOP");
+};
