@@ -1,14 +1,17 @@
 /** Three processes as their clients see them: any node will do, and all say the same. */
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { call, get, keyUrl, put } from "./client.ts";
 import { Cluster, ELECTION_MAX_MS, serve } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
+import { PATIENT, stallsOf, startSteady } from "./steady.ts";
 import { until } from "./until.ts";
 import { Writers } from "./writers.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {
-  cluster = await Cluster.start();
+  cluster = await Cluster.start({ stopped: true });
+  await startSteady(cluster);
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -62,8 +65,37 @@ describe.each(["n1", "n2", "n3"])("through %s", (name) => {
   });
 });
 
+test("a follower that is stopped for a second does not even stand for election (E13)", async () => {
+  const leader = await cluster.leader();
+  const before = await leader.status();
+  const follower = cluster.member("n1");
+  const candidacies = () => {
+    return follower.process.messages("info").filter((line) => line.includes("candidate last="));
+  };
+  // If the leader stalls too, the follower is right to campaign, and the pause proves nothing.
+  const campaigns = await until("a pause during which the leader runs", async () => {
+    const stalls = await stallsOf([leader]);
+    const earlier = candidacies().length;
+    follower.process.signal("SIGSTOP");
+    await sleep(ELECTION_MAX_MS);
+    follower.process.signal("SIGCONT");
+    await put(follower, "after the pause", follower.name);
+    // The last election timeout that began before the pause is over then.
+    await sleep(ELECTION_MAX_MS);
+    const found = candidacies().slice(earlier);
+    return (found.length === 0 || (await stallsOf([leader])) === stalls) && found;
+  });
+  expect(campaigns).toEqual([]);
+  expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
+});
+
 test("a write through any node is seen by a read through any other, under load", async () => {
+  // With the usual timeouts, a follower fails its forwarded writes if the leader stalls.
+  await cluster.member("n1").kill();
+  cluster.member("n1").start(PATIENT);
+  await cluster.ready();
   const writers = new Writers(cluster.members, 8);
+  onTestFinished(() => writers.stop());
   const stale: string[] = [];
   for (let round = 1; round <= 20; round++) {
     for (const from of cluster.members) {
@@ -77,29 +109,6 @@ test("a write through any node is seen by a read through any other, under load",
   await writers.stop();
   expect(stale).toEqual([]);
   expect([...writers.failures]).toEqual([]);
-});
-
-test("a follower that is stopped for a second does not even stand for election (E13)", async () => {
-  const leader = await cluster.leader();
-  const before = await leader.status();
-  const followers = await cluster.followers();
-  const campaigns = () => {
-    const lines = followers.flatMap((follower) => follower.process.messages("info"));
-    return lines.filter((line) => line.includes("candidate last=")).length;
-  };
-  const campaignsBefore = campaigns();
-  for (const follower of followers) {
-    follower.process.signal("SIGSTOP");
-    const stoppedAt = performance.now();
-    await until("a second has passed", () => performance.now() - stoppedAt > 1_000);
-    follower.process.signal("SIGCONT");
-    await put(follower, "after the pause", follower.name);
-  }
-  // The last election timeout that began before the pause is over then.
-  const resumedAt = performance.now();
-  await until("they would have", () => performance.now() - resumedAt > ELECTION_MAX_MS);
-  expect(campaigns()).toBe(campaignsBefore);
-  expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
 });
 
 test("a second node of the same name is refused, and the first goes on", async () => {

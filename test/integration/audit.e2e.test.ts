@@ -20,6 +20,11 @@ async function nodeWith(settings: Settings) {
   return cluster.member("n1");
 }
 
+/** Without a line that is still being written. */
+function wholeLines(path: string): string[] {
+  return readFileSync(path, "utf8").split("\n").slice(0, -1);
+}
+
 test("the audit log has who did what, with result and revision, and no secret", async () => {
   const folder = temporaryDirectory();
   onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -53,8 +58,7 @@ test("the audit log has who did what, with result and revision, and no secret", 
   await call(`${node.url}/keys/secret/`);
 
   const lines = await until("the last line", () => {
-    const text = readFileSync(path, "utf8").trim().split("\n");
-    const all = text.map((line) => JSON.parse(line) as Record<string, string>);
+    const all = wholeLines(path).map((line) => JSON.parse(line) as Record<string, string>);
     return all.at(-1)?.["result"] === "AUTH_REQUIRED" ? all : null;
   });
   const told = lines.map(({ user, action, key, about, result }) => {
@@ -96,7 +100,7 @@ test("strangers cannot fill the disk with lines, and what is left out is counted
   await ask(basic("root", "root"));
   type Line = { readonly user: string | null; readonly omitted?: number };
   const lines = await until("the line of a user is there", () => {
-    const all = readFileSync(path, "utf8").trim().split("\n").slice(1);
+    const all = wholeLines(path).slice(1);
     const found = all.map((line) => JSON.parse(line) as Line);
     return found.at(-1)?.user === "root" ? found : null;
   });

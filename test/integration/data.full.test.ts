@@ -66,7 +66,7 @@ describe("three nodes", () => {
     await wiped.kill();
     const again = wiped.start();
     await until("it is ready again", () => wiped.isReady());
-    expect(again.messages("warn")).toEqual([]);
+    expect(again.warnings()).toEqual([]);
   });
 
   test("an older copy of a node's data is noticed, not forgotten, and heals (M13)", async () => {
@@ -161,7 +161,7 @@ describe("three nodes", () => {
     await process.said(/^snapshot-\S+ was replaced: nothing was lost/);
     await until("the damaged one is gone", () => !snapshots().includes(older as string));
     await until("it is ready", () => node.isReady());
-    expect(process.messages("warn")).toEqual([]);
+    expect(process.warnings()).toEqual([]);
     expect(await get(node, "key/0")).toBe("300");
     expect(await node.status()).toMatchObject({ in_doubt: false, scrub: { damages: 1 } });
   });

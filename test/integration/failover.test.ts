@@ -1,5 +1,5 @@
 /** The leader is killed while clients write: another node takes over, and nothing is lost. */
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { Cluster } from "./cluster.ts";
 import { until } from "./until.ts";
 import { Writers } from "./writers.ts";
@@ -14,6 +14,7 @@ test("kill -9 of the leader under load: writes go on, and none is lost", async (
   const leader = await cluster.leader();
   const { term } = await until("it responds", () => leader.status());
   const writers = new Writers(cluster.members, 64);
+  onTestFinished(() => writers.stop());
   await writers.more(500);
 
   const killedAt = performance.now();

@@ -8,9 +8,6 @@ import { Cluster, type Member } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
 import { until } from "./until.ts";
 
-/** When a node that waits says so, and some time for that. */
-const TOLD_MS = 20_000;
-
 async function alone(): Promise<{ cluster: Cluster; n1: Member }> {
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
@@ -54,14 +51,14 @@ test("who is let in nowhere says so again and again, and to its clients", async 
   expect(reply.body).toMatchObject({ code: "NOT_READY", error: waiting });
   const ready = await fetch(`${n2.url}/readyz?verbose`);
   expect(await ready.text()).toContain(`[-] started: ${waiting}\n`);
-  const warning = await process.said(/^no member has accepted this node: /, TOLD_MS);
+  const warning = await process.said(/^no member has accepted this node: /);
   expect(warning).toContain(`${nobody}: it does not respond`);
   expect(warning).toContain(
     `${n1.peerUrl}: it responds with 404; ` +
       `that is not the client URL of a Quorate node (is it a peer URL?)`,
   );
   expect(warning).toContain(`${n2.url}: that is this node itself`);
-  expect(process.messages("warn")).toEqual([warning]);
+  expect(process.warnings()).toEqual([warning]);
 });
 
 test("a member that the others cannot reach: the leader says so, and so does it", async () => {
@@ -70,14 +67,14 @@ test("a member that the others cannot reach: the leader says so, and so does it"
   const peerUrl = `http://127.0.0.1:${free}`;
   const n2 = await cluster.newcomer("n2", { "peer-url": peerUrl });
   n2.start();
-  await n2.process.said(/^no leader has reached this node: can the others reach /, TOLD_MS);
-  await n1.process.said(/^n2 has been silent for 10 s/, TOLD_MS);
+  await n2.process.said(/^no leader has reached this node: can the others reach /);
+  await n1.process.said(/^n2 has been silent for 10 s/);
   const toldAt = performance.now();
   await until("two more seconds go by", () => performance.now() > toldAt + 2_000);
-  expect(n2.process.messages("warn")).toEqual([
+  expect(n2.process.warnings()).toEqual([
     `no leader has reached this node: can the others reach ${peerUrl}?`,
   ]);
-  expect(n1.process.messages("warn")).toEqual([
+  expect(n1.process.warnings()).toEqual([
     `n2 has been silent for 10 s: is it running, and can it be reached from here at ${peerUrl}?`,
   ]);
 });

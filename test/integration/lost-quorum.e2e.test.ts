@@ -1,5 +1,5 @@
 /** A majority is killed while clients write, and nothing is lost when it restarts. */
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { Cluster, ELECTION_MAX_MS } from "./cluster.ts";
 import { until } from "./until.ts";
 import { Writers } from "./writers.ts";
@@ -12,14 +12,17 @@ afterEach(() => cluster[Symbol.asyncDispose]());
 
 test("kill -9 of two: the third acknowledges nothing; back again, nothing is lost", async () => {
   const leader = await cluster.leader();
-  const [follower, survivor] = await cluster.followers();
+  const [follower, survivor] = cluster.members.filter((member) => member !== leader);
   if (follower === undefined || survivor === undefined) throw new Error("no followers");
   const writers = new Writers(cluster.members, 16);
+  onTestFinished(() => writers.stop());
   await writers.more(300);
 
   await Promise.all([leader.kill(), follower.kill()]);
   const killedAt = performance.now();
   await until("time passes", () => performance.now() - killedAt > 2 * ELECTION_MAX_MS);
+  // A stall of the survivor does not count towards its election timeout.
+  await until("it has no leader", async () => (await survivor.status())?.leader === null);
   expect(writers.acknowledged.filter(({ sentAt }) => sentAt > killedAt)).toEqual([]);
   expect(await survivor.isReady()).toBe(false);
 
@@ -33,6 +36,7 @@ test("kill -9 of two: the third acknowledges nothing; back again, nothing is los
 
 test("kill -9 of all at once: nothing is lost", async () => {
   const writers = new Writers(cluster.members, 16);
+  onTestFinished(() => writers.stop());
   for (let round = 0; round < 2; round++) {
     await writers.more(300);
     await Promise.all(cluster.members.map((member) => member.kill()));

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
+import { eventually } from "../eventually.ts";
 import { call, put } from "./client.ts";
 import { Cluster } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
@@ -16,7 +17,7 @@ const ALERTS = join(DEPLOY, "prometheus/quorate-alerts.yml");
 
 interface Overview {
   readonly health: { readonly state: string; readonly text: string };
-  readonly cluster: { readonly leader: string };
+  readonly cluster: { readonly leader: string | null };
   readonly members: readonly { readonly name: string; readonly reachable: boolean }[];
   readonly rates: { readonly writes_per_s: number };
   readonly events: readonly { readonly id: string; readonly text: string }[];
@@ -87,29 +88,34 @@ test("calls of gRPC and requests of HTTP are counted, with how they ended", asyn
 });
 
 test("the overview shows writes, and who leads after the leader was killed", async () => {
+  // Rates cover only the last seconds, so a stall could hide a single write.
+  await until("writes are seen", async () => {
+    await put(cluster.member("n1"), "k", "v");
+    return (await look(cluster.member("n2"))).rates.writes_per_s > 0;
+  });
   const leader = await cluster.leader();
-  const others = cluster.members.filter((member) => member !== leader);
-  const [witness = leader] = others;
-  await put(witness, "k", "v");
-  await until("the write is seen", async () => (await look(leader)).rates.writes_per_s > 0);
+  const [witness = leader] = cluster.members.filter((member) => member !== leader);
+  onTestFinished(async () => {
+    if (!leader.isRunning) leader.start();
+    await cluster.ready();
+  });
   await leader.kill();
-  const after = await until("another leads", async () => {
-    const overview = await look(witness);
-    return overview.cluster.leader !== leader.name && overview;
+  // An overview may be from the middle of an election, or lack the report of a busy node.
+  await eventually(async () => {
+    const after = await look(witness);
+    expect([null, leader.name]).not.toContain(after.cluster.leader);
+    expect(after.health).toEqual({
+      state: "degraded",
+      text: `2 of 3 voters are available, no more can fail; ${leader.name} is unreachable`,
+      may_fail: 0,
+    });
+    const unreachable = after.members.filter(({ reachable }) => !reachable);
+    expect(unreachable.map(({ name }) => name)).toEqual([leader.name]);
+    const texts = after.events.map(({ text }) => text);
+    const elected = RegExp(`^${after.cluster.leader} became the leader after \\d+\\.\\d\\d s$`);
+    expect(texts).toContainEqual(expect.stringMatching(elected));
+    expect(texts).toContain(`${leader.name} is unreachable`);
   });
-  expect(after.health).toEqual({
-    state: "degraded",
-    text: `2 of 3 voters are available, no more can fail; ${leader.name} is unreachable`,
-    may_fail: 0,
-  });
-  const isSilent = ({ text }: { readonly text: string }) =>
-    text === `${leader.name} is unreachable`;
-  await until("the silence is told", async () => (await look(witness)).events.some(isSilent));
-  expect(after.members.filter(({ reachable }) => !reachable).map(({ name }) => name)).toEqual([
-    leader.name,
-  ]);
-  const texts = after.events.map(({ text }) => text);
-  expect(texts).toContainEqual(expect.stringMatching(/^n\d became the leader after \d\.\d\d s$/));
   leader.start();
   await cluster.ready();
   await until("all is well", async () => (await look(witness)).health.state === "healthy");
@@ -147,9 +153,10 @@ describe.skipIf(toolMissing)(toolMissing ? `${toolMissing} is missing` : "Promet
     const prometheus = spawn("prometheus", [...args, `--web.listen-address=127.0.0.1:${port}`], {
       stdio: "ignore",
     });
+    const exited = once(prometheus, "exit");
     onTestFinished(async () => {
       prometheus.kill("SIGKILL");
-      await once(prometheus, "exit");
+      await exited;
     });
     const ask = async (query: string): Promise<readonly { metric: Record<string, string> }[]> => {
       const search = new URLSearchParams({ query });
@@ -158,16 +165,16 @@ describe.skipIf(toolMissing)(toolMissing ? `${toolMissing} is missing` : "Promet
       return ((await answer.json()) as { data: { result: [] } }).data.result;
     };
     await until("all are scraped", async () => (await ask("up == 1")).length === 3);
+    // These two judge the machine, and stay for minutes after it has stalled.
+    const alerts = 'ALERTS{alertname!~"QuorateSlowDisk|QuorateManyElections"}';
     // Before the first answers, there is no leader.
-    await until("no alert is left", async () => (await ask("ALERTS")).length === 0);
+    await until("no alert is left", async () => (await ask(alerts)).length === 0);
     const [, , victim] = cluster.members;
     await victim?.kill();
     const query = 'ALERTS{alertname="QuorateMemberDown",alertstate="firing"}';
-    const [alert] = await until("an alert", async () => {
-      const found = await ask(query);
-      return found.length > 0 && found;
-    });
-    expect(alert?.metric["instance"]).toBe(new URL(victim?.url ?? "").host);
+    // A node that stalls for a second misses a scrape, and is down until the next one.
+    const down = async () => (await ask(query)).map(({ metric }) => metric["instance"]);
+    await expect.poll(down).toEqual([new URL(victim?.url ?? "").host]);
   });
 });
 

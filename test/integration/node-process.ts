@@ -14,6 +14,9 @@ export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
 /** A performance warning. A busy machine can cause one at any time. */
 const LONG_TURN = /^the event loop was blocked for/;
 
+/** So can a busy disk. */
+const SLOW_DISK = /^the disk or the machine is slow/;
+
 /** Throws if a node has logged a contained exception. In a listener, that fails the whole run. */
 export function refuseInternalError(line: string): void {
   if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
@@ -93,6 +96,11 @@ export class NodeProcess {
   messages(level: string): string[] {
     const lines = this.lines.filter((line) => line.level === level && !LONG_TURN.test(line.msg));
     return lines.map(({ msg }) => msg);
+  }
+
+  /** The warnings that do not depend on the speed of the machine. */
+  warnings(): string[] {
+    return this.messages("warn").filter((msg) => !SLOW_DISK.test(msg));
   }
 
   /** The warnings about a blocked event loop. They are for reports: no test fails on them. */

@@ -2,23 +2,40 @@
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { call, get, keyUrl, put } from "./client.ts";
 import { Cluster } from "./cluster.ts";
+import { startSteady } from "./steady.ts";
 import { until } from "./until.ts";
 
 let cluster: Cluster;
 beforeEach(async () => {
-  cluster = await Cluster.start({ partitionable: true });
+  cluster = await Cluster.start({ partitionable: true, stopped: true });
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)", async () => {
+/**
+ * Cuts the leader off, sends it a write, and waits until it steps down. Null: after a stall, it had
+ * stepped down before the write arrived.
+ */
+async function cutOffWithWrite() {
   const old = await cluster.leader();
-  const [follower] = await cluster.followers();
-  if (follower === undefined) throw new Error("no follower");
-  await put(old, "k", "before");
   cluster.isolate(old);
-
+  const before = await until("it responds", () => old.status());
   const lost = call(`${keyUrl(old, "k")}?timeout=2s`, { method: "POST", body: { value: "lost" } });
-  await until("it steps down", async () => (await old.status())?.role !== "leader");
+  const after = await until("it steps down", async () => {
+    const status = await old.status();
+    return status?.role !== "leader" && status;
+  });
+  if (before.role === "leader" && after.log.last > before.log.last) return { old, lost };
+  await lost;
+  cluster.heal();
+  return null;
+}
+
+test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)", async () => {
+  for (const member of cluster.members) member.start();
+  await cluster.ready();
+  await put(await cluster.leader(), "k", "before");
+  const { old, lost } = await until("a leader is cut off with a write", cutOffWithWrite);
+  const [follower = old] = cluster.members.filter((member) => member !== old);
   const next = await until("the others elect another", async () => {
     const found = (await follower.status())?.leader ?? null;
     return found !== old.name && found;
@@ -36,9 +53,8 @@ test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)
 });
 
 test("a follower that was cut off comes back without an election (E5)", async () => {
-  const leader = await cluster.leader();
-  const [follower] = await cluster.followers();
-  if (follower === undefined) throw new Error("no follower");
+  const leader = await startSteady(cluster);
+  const follower = cluster.member("n1");
   const term = (await leader.status())?.term;
   cluster.isolate(follower);
   await until("it misses its leader", async () => (await follower.status())?.leader === null);

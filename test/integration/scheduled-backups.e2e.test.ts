@@ -42,11 +42,14 @@ test("the nodes make backups by themselves, also when some die", async () => {
   await until("there are two backups", () => made(cluster).length >= 2);
   const maker = cluster.members.find((member) => linesOf(member).length > 0);
   await maker?.kill();
+  // A backup that it had begun stays for ten minutes.
+  const abandoned = readdirSync(place).filter((name) => name.endsWith(".tmp"));
+  const files = () => readdirSync(place).filter((name) => !abandoned.includes(name));
   const leader = await cluster.leader();
   await put(leader, "late", "is there");
   const before = made(cluster).length;
   await until("others make more", () => made(cluster).length >= before + 2);
-  await until("old ones are removed", () => readdirSync(place).length === 2);
+  await until("old ones are removed", () => files().length === 2);
   const { body } = await call(`${leader.url}/v1/overview`);
   expect(body["store"]).toMatchObject({ last_backup: expect.stringMatching(/Z$/) });
   const metrics = await fetch(`${leader.url}/metrics`).then((reply) => reply.text());

@@ -10,6 +10,7 @@ import { RpcClient } from "../etcd/rpc-client.ts";
 import { call, keyUrl, put } from "./client.ts";
 import { Cluster, type ClusterOptions, type Member, serve } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
+import { startSteady } from "./steady.ts";
 import { until } from "./until.ts";
 
 let cluster: Cluster;
@@ -25,6 +26,13 @@ async function clusterOfThree(options: ClusterOptions = {}): Promise<Cluster> {
   const three = await Cluster.start(options);
   onTestFinished(() => three[Symbol.asyncDispose]());
   return three;
+}
+
+/** Its leader neither steps down soon without followers, nor is replaced after a stall. */
+async function steadyThree() {
+  const three = await clusterOfThree({ stopped: true });
+  const leader = await startSteady(three);
+  return { three, leader, followers: three.members.filter((member) => member !== leader) };
 }
 
 test("a single node works alone, and keeps its data", async () => {
@@ -79,12 +87,8 @@ test("a new cluster takes a large lease id as soon as it is ready", async () => 
 });
 
 test("SIGTERM of a leader that nobody can follow: it says so, and that is no error", async () => {
-  const three = await clusterOfThree({ stopped: true });
-  // Else the leader of a busy machine would step down before it is asked to end.
-  for (const member of three.members) member.start({ "election-ms": 5_000 });
-  await three.ready();
-  const leader = await three.leader();
-  for (const follower of await three.followers()) follower.process.signal("SIGKILL");
+  const { leader, followers } = await steadyThree();
+  await Promise.all(followers.map((follower) => follower.kill()));
   expect(await leader.stop()).toEqual({ code: 0, signal: null });
   const said = leader.process.messages("info").join("\n");
   expect(said).toMatch(/no node took over leadership in time \([A-Z_]+\)/);
@@ -125,8 +129,7 @@ test("HTTP answers before there is a leader: not ready", async () => {
 });
 
 test("a node of another cluster is refused, and disturbs nobody (E15)", async () => {
-  const three = await clusterOfThree();
-  const leader = await three.leader();
+  const { three, leader } = await steadyThree();
   const before = await leader.status();
   const [stranger] = three.members;
   const urls = three.initialCluster.replace(/^n1=[^,]*/, "n1=http://127.0.0.1:1");
@@ -146,20 +149,19 @@ test("a node of another cluster is refused, and disturbs nobody (E15)", async ()
 });
 
 /** A leader whose followers stand still, with a write that waits for them. */
-async function leaderWithWrite(three: Cluster) {
-  const leader = await three.leader();
-  const followers = await three.followers();
+async function leaderWithWrite() {
+  const { leader, followers } = await steadyThree();
   for (const follower of followers) follower.process.signal("SIGSTOP");
   const before = (await leader.status())?.log.last ?? 0;
-  const write = call(keyUrl(leader, "k"), { method: "POST", body: { value: "v" } });
+  const request = { method: "POST", body: { value: "v" }, timeoutMs: 60_000 } as const;
+  const write = call(`${keyUrl(leader, "k")}?timeout=60s`, request);
   const taken = async () => ((await leader.status())?.log.last ?? 0) > before;
   await until("the write is in the log", taken);
   return { leader, followers, write };
 }
 
 test("SIGTERM: what is under way is answered, and the exit code is 0", async () => {
-  const three = await clusterOfThree();
-  const { leader, followers, write } = await leaderWithWrite(three);
+  const { leader, followers, write } = await leaderWithWrite();
   const stopping = leader.stop();
   await leader.process.said(/^SIGTERM/);
   for (const follower of followers) follower.process.signal("SIGCONT");
@@ -218,8 +220,7 @@ test("SIGTERM: no client of etcd is told that a write was refused, and it was do
 });
 
 test("a second signal ends it at once", async () => {
-  const three = await clusterOfThree();
-  const { leader, write } = await leaderWithWrite(three);
+  const { leader, write } = await leaderWithWrite();
   const failed = write.catch(() => "cut off");
   leader.process.signal("SIGTERM");
   await leader.process.said(/^SIGTERM/);

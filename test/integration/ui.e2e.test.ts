@@ -70,7 +70,7 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "th
 
   test("has a URL for each view, which back, forward and reload keep", async () => {
     await page.getByRole("link", { name: "Hex" }).click();
-    expect(ui.hash).toBe("#/keys?key=app/eu/host-7&view=hex");
+    await expect.poll(() => ui.hash).toBe("#/keys?key=app/eu/host-7&view=hex");
     await page.goBack();
     await page.locator("pre.hex").waitFor({ state: "detached" });
     await page.goForward();

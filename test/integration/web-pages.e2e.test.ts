@@ -5,6 +5,7 @@ import { must } from "../../src/lib/assert.ts";
 import { browserPath, FOREIGN_HOST, launchBrowser, PAGE, servePage } from "./browser.ts";
 import { call, put } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";
+import { startSteady } from "./steady.ts";
 
 describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a page", () => {
   let browser: Browser;
@@ -19,12 +20,11 @@ describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a 
     site = await servePage();
     cluster = await Cluster.start({ size: 2, stopped: true });
     strict = cluster.member("n1");
-    friendly = cluster.member("n2");
-    strict.start();
-    friendly.start({ "allow-origin": `http://127.0.0.1:${site.port}` });
-    browser = await launchBrowser(must(browserPath, "skipped without"));
+    [friendly, browser] = await Promise.all([
+      startSteady(cluster, { "allow-origin": `http://127.0.0.1:${site.port}` }),
+      launchBrowser(must(browserPath, "skipped without")),
+    ]);
     page = await browser.newPage();
-    await cluster.ready();
     await put(strict, "secret", "s3cret");
   });
 

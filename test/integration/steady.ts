@@ -1,0 +1,51 @@
+/**
+ * For tests that assert that no election takes place. On a busy machine any process can stall for
+ * longer than the usual election timeout, and an election is then correct.
+ */
+import { call } from "./client.ts";
+import type { Cluster, Member, Settings } from "./cluster.ts";
+import { until } from "./until.ts";
+
+/** With these flags, a node starts no election and drops no connection during a stall. */
+export const PATIENT = { "election-ms": 10_000, "heartbeat-ms": 400 } as const;
+
+/**
+ * Starts a stopped cluster, and returns n2, which stays the leader. Only n1 has the usual timeouts:
+ * it wins the first election quickly and hands over, and cannot win another while n2 runs.
+ */
+export async function startSteady(cluster: Cluster, ofLeader: Settings = {}): Promise<Member> {
+  const [first, leader] = [cluster.member("n1"), cluster.member("n2")];
+  first.start();
+  leader.start({ ...PATIENT, "heartbeat-ms": 100, ...ofLeader });
+  for (const member of cluster.members.slice(2)) member.start(PATIENT);
+  await cluster.ready();
+  const transfer = { method: "POST", body: { target: leader.name } } as const;
+  await until(`${leader.name} leads`, async () => {
+    return (await call(`${first.url}/v1/cluster/leader`, transfer)).status === 200;
+  });
+  await cluster.ready();
+  return leader;
+}
+
+/** Histograms, with the bounds in seconds up to which the usual timeouts cause no election. */
+const HARMLESS = {
+  quorate_event_loop_delay_seconds: 0.256,
+  etcd_disk_wal_fsync_duration_seconds: 0.512,
+};
+
+/** How often the event loops or disks of these nodes have stalled since their start. */
+export async function stallsOf(nodes: readonly { readonly url: string }[]): Promise<number> {
+  let stalls = 0;
+  for (const { url } of nodes) {
+    const lines = (await (await fetch(`${url}/metrics`)).text()).split("\n");
+    const valueOf = (series: string) => {
+      const line = lines.find((each) => each.startsWith(`${series} `));
+      if (line === undefined) throw new Error(`${url} has no ${series}`);
+      return Number(line.slice(series.length));
+    };
+    for (const [name, bound] of Object.entries(HARMLESS)) {
+      stalls += valueOf(`${name}_count`) - valueOf(`${name}_bucket{le="${bound}"}`);
+    }
+  }
+  return stalls;
+}
