@@ -1,7 +1,9 @@
 /** The image, as three containers: killed, cut off, replaced. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { eventually } from "../eventually.ts";
+import { stallsOf } from "../integration/steady.ts";
 import { until } from "../integration/until.ts";
-import { DockerCluster } from "./docker-cluster.ts";
+import { DockerCluster, type DockerNode } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
 
 describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () => {
@@ -10,6 +12,19 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     cluster = await DockerCluster.start();
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
+
+  /**
+   * A node that is back follows `next`. Only a stall of the others, beyond the `stalls` that they
+   * had before `next` was found, is a reason for another election.
+   */
+  async function expectToFollow(node: DockerNode, next: DockerNode, stalls: number) {
+    const status = await until("it knows a leader", async () => {
+      const found = await node.status();
+      return found.leader !== null && found;
+    });
+    if (status.leader !== next.name && (await stallsOf(cluster.others(node))) > stalls) return;
+    expect(status).toMatchObject({ role: "follower", leader: next.name });
+  }
 
   test("become healthy, and what one writes the others read", async () => {
     await cluster.healthy();
@@ -21,21 +36,25 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
   });
 
   test("one that does not lead sends clients to the leader, not to itself", async () => {
-    const leader = await cluster.leader();
-    for (const { url } of cluster.others(leader)) {
-      const response = await fetch(`${url}/keys/sent/`, {
-        method: "PUT",
-        headers: { "content-type": "application/json", "quorate-forward": "never" },
-        body: '{"value":"on"}',
-      });
-      expect(response).toMatchObject({ status: 200, url: `${leader.url}/keys/sent/` });
-    }
+    // Leadership may move while the nodes are asked.
+    await eventually(async () => {
+      const leader = await cluster.leader();
+      for (const { url } of cluster.others(leader)) {
+        const response = await fetch(`${url}/keys/sent/`, {
+          method: "PUT",
+          headers: { "content-type": "application/json", "quorate-forward": "never" },
+          body: '{"value":"on"}',
+        });
+        expect(response).toMatchObject({ status: 200, url: `${leader.url}/keys/sent/` });
+      }
+    });
   });
 
   test("the leader's container is killed: another one leads, and it comes back", async () => {
     const old = await cluster.leader();
     await old.put("k", "before");
     await old.kill();
+    const stalls = await stallsOf(cluster.others(old));
     const next = await cluster.leader(cluster.others(old));
     expect(await next.get("k")).toBe("before");
     await next.put("k", "after");
@@ -43,12 +62,13 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await old.start();
     const reads = async () => (await old.get("k")) === "after";
     await until("the killed one reads what it missed", reads);
-    expect(await old.status()).toMatchObject({ role: "follower", leader: next.name });
+    await expectToFollow(old, next, stalls);
   });
 
   test("the leader is cut off: the others go on, and it follows when it is back", async () => {
     const old = await cluster.leader();
     await cluster.unplug(old);
+    const stalls = await stallsOf(cluster.others(old));
     const next = await cluster.leader(cluster.others(old));
     await next.put("k", "while it was away");
     const hasSteppedDown = async () => (await old.status()).role !== "leader";
@@ -58,7 +78,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await cluster.plug(old);
     const reads = async () => (await old.get("k")) === "while it was away";
     await until("it reads what it missed", reads);
-    expect(await old.status()).toMatchObject({ role: "follower", leader: next.name });
+    await expectToFollow(old, next, stalls);
   });
 
   test("new containers with the old volumes have the old data", async () => {
