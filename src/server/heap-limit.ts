@@ -28,6 +28,13 @@ const ALLOCATOR = {
   MALLOC_ARENA_MAX: "2",
 };
 
+/**
+ * From this size of the machine, V8 would give new objects more memory than requests need: 48 MiB
+ * less costs no measurable processor time, even with a thousand requests in progress.
+ */
+const LARGE_MACHINE_BYTES = 4096 * MIB;
+const SMALL_YOUNG_GENERATION = "--max-semi-space-size=16";
+
 /** What decides whether a process is replaced. */
 export interface Launch {
   /** The names that the program was called by. */
@@ -63,7 +70,9 @@ export function environmentFor(launch: Launch): Launch["env"] | null {
   if (texts.some((text) => NOT_INHERITED.test(text ?? ""))) return null;
   // The single executable takes options of Node.js only from the environment.
   const limit = `--max-old-space-size=${Math.floor(launch.machineBytes / MIB)}`;
-  return { ...ALLOCATOR, ...env, NODE_OPTIONS: `${options} ${limit}`.trim() };
+  const young = launch.machineBytes >= LARGE_MACHINE_BYTES ? SMALL_YOUNG_GENERATION : "";
+  // Later options win.
+  return { ...ALLOCATOR, ...env, NODE_OPTIONS: [young, options, limit].filter(Boolean).join(" ") };
 }
 
 /**

@@ -14,7 +14,10 @@ const usual: Launch = {
 
 test("a node gets the memory of its machine, once", () => {
   const env = environmentFor(usual);
-  expect(env).toMatchObject({ HOME: "/root", NODE_OPTIONS: "--max-old-space-size=24576" });
+  expect(env).toMatchObject({
+    HOME: "/root",
+    NODE_OPTIONS: "--max-semi-space-size=16 --max-old-space-size=24576",
+  });
   expect(environmentFor({ ...usual, env })).toBeNull();
 });
 
@@ -26,7 +29,7 @@ test("so does a program named etcd, and a restore", () => {
 test("other options of Node.js and of the allocator stay", () => {
   const env = { NODE_OPTIONS: "--use-openssl-ca", MALLOC_TRIM_THRESHOLD_: "1" };
   expect(environmentFor({ ...usual, env })).toMatchObject({
-    NODE_OPTIONS: "--use-openssl-ca --max-old-space-size=24576",
+    NODE_OPTIONS: "--max-semi-space-size=16 --use-openssl-ca --max-old-space-size=24576",
     MALLOC_TRIM_THRESHOLD_: "1",
   });
 });
@@ -41,4 +44,9 @@ test.each<[string, Partial<Launch>]>([
   ["it reads an inherited file", { args: ["serve", "--config", "/dev/fd/3"] }],
 ])("a process stays if %s", (_why, launch) => {
   expect(environmentFor({ ...usual, ...launch })).toBeNull();
+});
+
+test("a small machine keeps the young generation that V8 chose for it", () => {
+  const small = { ...usual, heapLimitBytes: 2 ** 27, machineBytes: 2 ** 28 };
+  expect(environmentFor(small)?.["NODE_OPTIONS"]).toBe("--max-old-space-size=256");
 });
