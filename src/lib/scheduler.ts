@@ -10,7 +10,7 @@ import { type Guard, UNGUARDED } from "./guard.ts";
 export type Containment = Omit<Guard, "critical">;
 
 /** No slice begins after this time in an iteration. A slice should take about a millisecond. */
-const SLICES_MS = 4;
+const SLICES_MS = 2;
 /** The most slices in an iteration. It is the only limit where the clock is simulated. */
 const SLICES_MAX = 64;
 /** No inline work begins after this time in an iteration. */

@@ -21,15 +21,15 @@ function loop() {
 
 test("all kinds of work share one budget in each iteration, and take turns", () => {
   const { scheduler, work, iterate, isIdle } = loop();
-  for (const name of ["a1", "a2", "a3", "a4"]) scheduler.defer("a", work(name, 2));
-  scheduler.defer("b", work("b1", 2));
+  for (const name of ["a1", "a2", "a3", "a4"]) scheduler.defer("a", work(name, 1));
+  scheduler.defer("b", work("b1", 1));
   expect([iterate(), iterate(), iterate()]).toEqual(["a1,b1", "a2,a3", "a4"]);
   expect(isIdle()).toBe(true);
 });
 
 test("Raft runs before the slices, and does not use up their budget", () => {
   const { scheduler, work, iterate } = loop();
-  for (const name of ["a1", "a2"]) scheduler.defer("a", work(name, 1));
+  for (const name of ["a1", "a2"]) scheduler.defer("a", work(name, 0.5));
   scheduler.first(work("raft", 10));
   expect(iterate()).toBe("raft,a1,a2");
 });
