@@ -32,16 +32,15 @@ type Heap = Pick<HeapInfo, "used_heap_size" | "external_memory" | "heap_size_lim
 
 /** The flags for a version of V8, such as `14.6.202.34-node.34`. */
 export function gcFlags(version: string, heap: Heap): readonly string[] {
-  const isFrom = (major: number, minor: number) => isAtLeast(version, major, minor);
   // Older versions cannot count byte arrays as other memory, and limit them separately.
-  const external = isFrom(13, 6) ? heap.external_memory : 0;
+  const external = isAtLeast(version, 13, 6) ? heap.external_memory : 0;
   const bytes = Math.max(
     heap.used_heap_size * HEAP_GROWTH + external * EXTERNAL_GROWTH,
     Math.min(heap.heap_size_limit * GROWTH_SHARE, SMALL_GROWTH_BYTES_MAX),
   );
   const percent = Math.round((100 * bytes) / (heap.used_heap_size + external));
   const growth = `--heap-growing-percent=${percent}`;
-  const needsFlag = isFrom(13, 6) && !isFrom(14, 8);
+  const needsFlag = isAtLeast(version, 13, 6) && !isAtLeast(version, 14, 8);
   return needsFlag ? [growth, "--external-memory-accounted-in-global-limit"] : [growth];
 }
 

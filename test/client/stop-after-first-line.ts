@@ -1,4 +1,4 @@
-/** Loaded into a process (`node --import`) that is to pause right after its first line of output. */
+/** Loaded into a process (`node --import`) to pause it right after its first line of output. */
 const { log } = console;
 console.log = (...parts) => {
   console.log = log;
