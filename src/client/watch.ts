@@ -132,7 +132,8 @@ async function* eventsOf(
       signal.throwIfAborted();
       if (!(error instanceof QuorateError)) throw error;
       const isPatient = hasStarted ? mayRetry() : performance.now() < startBy;
-      if (POSITION_LOST.has(error.code) && (hasStarted || since === undefined)) needsKeys = true;
+      const mayReset = hasStarted ? isPatient : since === undefined;
+      if (POSITION_LOST.has(error.code) && mayReset) needsKeys = true;
       else if (!isTransient(error) || !isPatient) throw error;
     } finally {
       options.onCurrent?.(false);

@@ -105,9 +105,9 @@ test.each([
   await expect(seen(scripted(["a"], script), options)).rejects.toBe(TIMED_OUT);
 });
 
-test("follow rejects after an outage until it has its first value", async () => {
-  const caller = scripted(["a", "b"], { 4: fails(TIMED_OUT) });
-  await expect(followPrefix(caller, "")).rejects.toBe(TIMED_OUT);
+test.each([TIMED_OUT, COMPACTED])("follow rejects with $code before a value", async (error) => {
+  const caller = scripted(["a", "b"], { 4: fails(error) });
+  await expect(followPrefix(caller, "")).rejects.toBe(error);
 });
 
 test("follow survives an outage right after its first value", async () => {
