@@ -9,7 +9,7 @@ import type { RequestLayer, RequestScope } from "../request/scope.ts";
 import { type AnswerTo, refuseRequest } from "./connections.ts";
 import { withHeaders } from "./errors.ts";
 
-/** So much is covered by the limits on connections and requests. It is enough for a browser. */
+/** So much is covered by the limits on connections and requests. */
 const FREE_BYTES = 4 * 1024;
 /** What a name or a value takes beside its characters. */
 const STRING_BYTES = 64;

@@ -90,9 +90,9 @@ export class MemoryBudget {
     return this.#limits.bytesMax * POOLS[pool];
   }
 
-  hasRoom(pool: Pool, client: string): boolean {
+  hasRoom(pool: Pool, client: string, bytes = 1): boolean {
     const shares = this.#pools[pool];
-    if (shares.hasRoom(client)) return true;
+    if (shares.hasRoom(client, bytes)) return true;
     if (pool === "kept") return false;
     // One large amount of another client must not shut out a client that holds nothing.
     if (shares.of(client) === 0 && shares.taken < 2 * this.sizeOf(pool)) return true;

@@ -20,7 +20,7 @@ export interface RequestLayerOptions {
 
 /** A node takes one request for each so many bytes of its budget: about what an idle one needs. */
 const REQUEST_BYTES = 8 * 1024;
-/** This share of the open requests is left for short ones, however many watches there are. */
+/** Watches leave this share of the open requests, and of their pool, for short requests. */
 const SHORT_SHARE = 1 / 16;
 /** How often the memory that a request retains is measured. */
 const RETAINED_MS = 1_000;
@@ -238,7 +238,8 @@ export class RequestScope {
   keep(bytes: number): (() => void) | null {
     const { memory, open } = this.layer;
     const { client } = this.#handler;
-    if (this.#isClosed || !memory.hasRoom("kept", client)) return null;
+    const spareBytes = memory.sizeOf("kept") * SHORT_SHARE;
+    if (this.#isClosed || !memory.hasRoom("kept", client, spareBytes)) return null;
     if (this.#held.held.kept === 0 && !open.hasRoom(client, open.max * SHORT_SHARE)) return null;
     let left = bytes;
     memory.add(this.#held, "kept", bytes);

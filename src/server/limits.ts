@@ -59,7 +59,7 @@ const UNLIMITED = Number.MAX_SAFE_INTEGER;
 /** About twenty times what the smallest log entry takes in V8's heap. */
 const ENTRY_SHARE_BYTES = 5_000;
 
-/** The part of V8's heap that only new objects can use: three times 32 MiB. */
+/** The part of V8's heap that only new objects can use: at most three times 32 MiB. */
 const YOUNG_BYTES = 96 * MIB;
 
 /**

@@ -1,7 +1,7 @@
 /** What a node holds of the headers and the unread bodies of HTTP/1 requests. */
 import { once } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { cancelled } from "../../src/request/scope.ts";
+import { cancelled, runRequest } from "../../src/request/scope.ts";
 import { eventually } from "../eventually.ts";
 import { memoryInUse } from "../memory-in-use.ts";
 import { parseRaw, type RawConnection, Site } from "./site.ts";
@@ -88,6 +88,14 @@ test("without room, large headers are refused, and ordinary ones are served", as
   expect(JSON.parse(body)).toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
   expect(await (await put(MANY_LINES)).untilClosed()).toBe("");
   await (await put(`cookie: ${"c".repeat(3_000)}\r\n`)).until(/^HTTP\/1.1 201/);
+});
+
+test("watches leave room for the large headers of short requests", async () => {
+  const watches = runRequest(site.requests, { name: "watches", client: "127.0.0.1", serve() {} });
+  while (watches.keep(1_000) !== null);
+  const connection = await send(`${PUT}${LONG_LINE}content-length: 1\r\n\r\nv`);
+  await connection.until(/^HTTP\/1.1 \d+/).finally(() => watches.close());
+  expect((await site.ask("/v1/kv/other")).status).toBe(200);
 });
 
 test("the tiny chunks of a paused upload are joined, and all of them are stored", async () => {
