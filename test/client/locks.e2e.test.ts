@@ -48,7 +48,11 @@ describe("leases", () => {
       const kept = lease.keepAlive(stop.signal);
       await client.put(key, "v", { lease: lease.id });
       expect(await client.get(key)).toMatchObject({ lease: lease.id });
-      return { lease, stop: () => Promise.all([stop.abort(), kept]) };
+      const end = () => {
+        stop.abort();
+        return kept;
+      };
+      return { lease, stop: end };
     };
     const older = await keep(name);
     const newer = await keep(`${name}/newer`);

@@ -14,7 +14,7 @@ async function clusterWith(responses: readonly (readonly [number, object])[]) {
     const [status, body] = left.shift() ?? [500, {}];
     response.writeHead(status).end(JSON.stringify(body));
   }).listen(port, "127.0.0.1");
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   await once(server, "listening");
   const ports = { clientPort: port, peerPort: port };
   const quiet = { certs: null, print() {}, onLost() {} };
