@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
 import { reachOf } from "./test/reach.ts";
+import { sized } from "./test/sized.ts";
 
 const ROOT = import.meta.dirname;
 const ALL = "test/**/*.test.ts";
@@ -14,7 +15,9 @@ const report = process.env["TEST_REPORT"];
 
 const common = {
   // Many tests wait for elections and timeouts, so there are more workers than cores.
-  maxWorkers: 4,
+  maxWorkers: 3,
+  // Helper threads of the garbage collector waste CPU time when all cores are busy.
+  execArgv: ["--single-threaded-gc", "--min-semi-space-size=32"],
   env: {
     // Tests start hundreds of processes, and compiling is most of the cost of each.
     NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
@@ -23,10 +26,10 @@ const common = {
   },
   // Node.js imports the source itself: through Vite, simulations take 50 % longer.
   experimental: { viteModuleRunner: false, nodeLoader: false },
-  setupFiles: ["test/property-seed.ts"],
+  setupFiles: ["test/setup.ts"],
   // Timeouts only end a test that hangs. They are far above what a busy machine needs.
   expect: { poll: { timeout: 60_000 } },
-  testTimeout: 300_000,
+  testTimeout: sized(300_000, 1_200_000),
   hookTimeout: 600_000,
 };
 

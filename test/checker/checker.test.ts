@@ -1,14 +1,11 @@
 /** The checker, against histories whose truth is known and against the bare definition. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../prng.ts";
+import { sized } from "../sized.ts";
 import { isLinearizable } from "./brute-force.ts";
 import { generate } from "./generate.ts";
-import { LARGE, testGeneratedHistories } from "./generated-histories.ts";
-import type { AnyOperation, Operation } from "./history.ts";
+import type { Operation } from "./history.ts";
 import { checkHistory } from "./linearizable.ts";
-import { LIES } from "./mutate.ts";
-import { shrink } from "./shrink.ts";
-import { timeline } from "./timeline.ts";
 import { checkWitness } from "./witness.ts";
 
 /** One operation, short: `op([call, return], "put", { value }, out)`. */
@@ -92,8 +89,6 @@ describe("well-known histories", () => {
   });
 });
 
-testGeneratedHistories(0.1);
-
 describe("by revisions", () => {
   const told = (time: readonly [number, number], value: string, at: readonly [number, number]) =>
     op(time, "put", { in: { value }, out: { version: at[0], revision: at[1] } });
@@ -120,9 +115,9 @@ describe("by revisions", () => {
   });
 });
 
-test("twenty thousand operations of ten clients on a hundred keys", () => {
+test("thousands of operations of ten clients on a hundred keys", () => {
   const shape = {
-    operations: 20_000,
+    operations: sized(4_000, 20_000),
     clients: 10,
     groups: 50,
     keys: 2,
@@ -146,16 +141,3 @@ test("keys that need few steps leave the others theirs, however many they are", 
   expect(checkHistory(easy, { stepsMax: 5_000 }).verdict).toBe("ok");
 });
 
-test("a failing history becomes small, and a page", () => {
-  const random = new Prng("page");
-  const lie = LIES["a value from nowhere is read"];
-  const history = lie?.(generate(random, LARGE), random) ?? [];
-  const fails = (operations: readonly AnyOperation[]) => checkWitness(operations) !== null;
-  expect(shrink(history, fails).length).toBeLessThan(4);
-  const result = checkHistory(history);
-  if (result.verdict !== "illegal") throw new Error("not found");
-  const page = timeline({ ...result.failure, key: "<key>" });
-  expect(page).toContain("&lt;key>");
-  expect(page).not.toMatch(/https?:/);
-  expect(page.match(/class="left"/g)?.length).toBeGreaterThan(0);
-});

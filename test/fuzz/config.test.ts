@@ -4,6 +4,7 @@ import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
 import { settingsByFlag, variableOf } from "../../src/server/settings.ts";
 import { configWith } from "../server/configuration.ts";
+import { sized } from "../sized.ts";
 
 const flags = [...settingsByFlag.keys()];
 const sound = [
@@ -32,6 +33,8 @@ const file = fc.oneof(
     }),
 );
 
+const RUNS = sized(400, 1_600);
+
 test("any configuration is used or refused", () => {
   let used = 0;
   let refused = 0;
@@ -49,9 +52,9 @@ test("any configuration is used or refused", () => {
         expect(error.message.length).toBeGreaterThan(10);
       }
     }),
-    { numRuns: 1_600 },
+    { numRuns: RUNS },
   );
   expect(Object.keys(Object.prototype)).toEqual([]);
-  expect(used).toBeGreaterThan(40);
-  expect(refused).toBeGreaterThan(400);
+  expect(used).toBeGreaterThan(RUNS / 40);
+  expect(refused).toBeGreaterThan(RUNS / 4);
 });

@@ -12,12 +12,24 @@ import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
 import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
 import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
-import { fuzzDecoders } from "./decoders.ts";
+import { sized } from "../sized.ts";
+import { etcdTargets } from "./etcd-targets.ts";
+import { http2Targets } from "./http2-targets.ts";
 import { Mutator } from "./mutator.ts";
-import { assertPrototypesAreClean, Fuzz, reduce } from "./runner.ts";
+import { peerTargets } from "./peer-targets.ts";
+import { assertPrototypesAreClean, Fuzz, fuzzAll, reduce } from "./runner.ts";
+import { storageTargets } from "./storage-targets.ts";
 import type { Target } from "./target.ts";
 
-fuzzDecoders({ turns: 4 });
+test("batches of damaged inputs for each decoder", () => {
+  const targets = [...peerTargets, ...storageTargets, ...http2Targets, ...etcdTargets];
+  const seed = process.env["FUZZ_SEED"] ?? "ci";
+  for (const { name, accepted, inputs } of fuzzAll(targets, { seed, turns: sized(2, 50) })) {
+    // Some damage is harmless, and some is not: else the fuzzer tests nothing.
+    expect(accepted, name).toBeGreaterThan(0);
+    expect(accepted, name).toBeLessThan(inputs);
+  }
+});
 
 describe("what was found once", () => {
   const at = { index: 4 as Index, term: 7 as Term, time: 0 as ClusterTime };

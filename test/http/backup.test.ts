@@ -27,9 +27,16 @@ async function put(key: string, value: string): Promise<number> {
   return Number(reply.headers["quorate-revision"]);
 }
 
+/** Past HTTP, where a body might find no room beside a backup. */
+async function putLarge(at: number): Promise<void> {
+  const large = { key: keyFor(`large/${at}`), value: new Uint8Array(MIB - 1) };
+  const put = { type: "put", ...large, conditions: [], returnPrevious: false } as const;
+  await node.service.write(put, within(60_000));
+}
+
 /** More than sockets hold by themselves. */
 async function fill(mebibytes: number): Promise<void> {
-  for (let at = 0; at < mebibytes; at++) await put(`large/${at}`, "x".repeat(MIB - 1));
+  for (let at = 0; at < mebibytes; at++) await putLarge(at);
 }
 
 /** A client that has asked for a backup, and reads nothing of it until it is resumed. */
@@ -93,10 +100,7 @@ describe("a backup", () => {
     await fill(24);
     const socket = await deaf();
     await eventually(() => expect(views.open).toBe(1));
-    // Past HTTP, where a body might find no room beside the backup.
-    const large = { key: keyFor("large/0"), value: new Uint8Array(MIB - 1) };
-    const put = { type: "put", ...large, conditions: [], returnPrevious: false } as const;
-    for (let round = 0; round < 26; round++) await node.service.write(put, within(10_000));
+    for (let round = 0; round < 26; round++) await putLarge(0);
     await eventually(() => expect(views.open).toBe(0));
     socket.destroy();
   });

@@ -1,6 +1,7 @@
 /** Bad input in bodies: every route that takes one (http-api.md, sections 1, 2 and 7). */
 import { afterAll, beforeAll, describe, test } from "vitest";
 import type { Code } from "../../src/http/errors.ts";
+import { sampled } from "../sized.ts";
 import { type Refusal, Refusals } from "./refusals.ts";
 import type { Question } from "./site.ts";
 
@@ -58,14 +59,21 @@ describe.each(routes)("$method $path", ({ method, path, good }) => {
     ["NaN", "NaN"],
     ["what is not UTF-8", Buffer.from('{"value":"\xff"}', "latin1")],
     ["a surrogate in UTF-8", Buffer.from('{"value":"\xed\xa0\x80"}', "latin1")],
-    ["deep arrays", deep(4_000_000)],
-    ["deep arrays that never end", "[".repeat(8_000_000)],
-    ["deep objects", `${'{"a":'.repeat(400_000)}1${"}".repeat(400_000)}`],
     ["a property that is deep", `${good.slice(0, -1)},"x":${deep(16)}}`],
-    ["very many parts", `${good.slice(0, -1)},"x":[${"1,".repeat(3_000_000)}1]}`],
-    ["a string that never ends", `${good.slice(0, -1)},"x":"${'\\"'.repeat(3_000_000)}`],
   ])("INVALID_JSON: %s", async (_name, body) => {
     await refuse(body, { code: "INVALID_JSON" });
+  });
+
+  const large = [
+    ["deep arrays", () => deep(4_000_000)],
+    ["deep arrays that never end", () => "[".repeat(8_000_000)],
+    ["deep objects", () => `${'{"a":'.repeat(400_000)}1${"}".repeat(400_000)}`],
+    ["very many parts", () => `${good.slice(0, -1)},"x":[${"1,".repeat(3_000_000)}1]}`],
+    ["a string that never ends", () => `${good.slice(0, -1)},"x":"${'\\"'.repeat(3_000_000)}`],
+  ] as const;
+  const at = routes.findIndex((route) => route.method === method && route.path === path);
+  test.each(sampled(large, large.length, at))("INVALID_JSON: %s", async (_name, make) => {
+    await refuse(make(), { code: "INVALID_JSON" });
   });
 
   test.each([

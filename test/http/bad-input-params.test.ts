@@ -1,5 +1,6 @@
 /** Bad input in the query: every parameter of every route (http-api.md, sections 1, 2 and 7). */
 import { afterAll, beforeAll, describe, test } from "vitest";
+import { sampled } from "../sized.ts";
 import { Refusals, WRONG } from "./refusals.ts";
 import type { Question } from "./site.ts";
 
@@ -146,7 +147,9 @@ describe.each(routes)("$method $path $headers", (route) => {
   test.each(Object.entries(params))("%s: none of these values", async (name, values) => {
     // A bound of staleness needs a stale read.
     const before = name === "max_stale" ? "consistency=stale&" : "";
-    for (const wrong of values) await refuse(`${before}${name}=${wrong}`);
+    // Routes share the long lists.
+    const tried = values.length > 10 ? sampled(values, 3, routes.indexOf(route)) : values;
+    for (const wrong of tried) await refuse(`${before}${name}=${wrong}`);
   });
 
   test("a parameter in another case is another one", async () => {

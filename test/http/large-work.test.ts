@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
 import { JSON_OUTSIDE_BYTES_MAX } from "../../src/lib/json-outline.ts";
 import type { Lab } from "../service/lab.ts";
+import { sized } from "../sized.ts";
 import { failureIn, Site } from "./site.ts";
 import { PIECE_BYTES } from "../../src/request/limits.ts";
 
@@ -33,6 +34,7 @@ describe("JSON in pieces", () => {
       fc.property(value, (given) => {
         expect(piecesOf([given]).join("")).toBe(JSON.stringify([given]));
       }),
+      { numRuns: sized(25, 100) },
     );
   });
 

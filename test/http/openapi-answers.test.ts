@@ -163,17 +163,18 @@ test.each(["watch", "getValue", "getKey"])(
 );
 
 describe("before the node runs, and when it stops", () => {
+  const [starting, stopping] = [new Site("n1"), new Site("n1")];
+  stopping.gate.stop();
+  afterAll(() => Promise.all([starting.close(), stopping.close()]));
+
   test.each(ended)("$name: 503, or the answer", async (one) => {
-    const empty = new Site("n1");
     const { url, body } = one.operation.example;
     const question = { url, ...(body !== undefined && { body }) };
-    const early = await askAs(empty, one, question);
+    const early = await askAs(starting, one, question);
     for (const name of Object.keys(early.headers)) seen.add(name);
     const isOwn = one.operation.tag === "the node" && !/status|overview|readyz/.test(url);
     expect(early.status).toBe(isOwn ? 200 : 503);
-    empty.gate.stop();
-    await askAs(empty, one, question);
-    await empty.close();
+    await askAs(stopping, one, question);
   });
 });
 

@@ -4,6 +4,7 @@ import type { z } from "zod";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
 import { REQUEST_HEADERS, type RequestHeader } from "../../src/http/headers.ts";
 import type { Lab } from "../service/lab.ts";
+import { sampled } from "../sized.ts";
 import { described, operation } from "./openapi-check.ts";
 import { errorIn, type Question, Site } from "./site.ts";
 
@@ -80,7 +81,8 @@ describe.each(ended)("$name", ({ operation: { query, example, path }, method }) 
 
   test("knows no other parameter", async () => {
     const others = Object.keys(VALUES).filter((name) => !Object.hasOwn(query.shape, name));
-    for (const name of [...others, "Timeout", "__proto__", "constructor"]) {
+    const names = [...others, "Timeout", "__proto__", "constructor"];
+    for (const name of sampled(names, 4, path.length)) {
       const reply = await site.ask(`${url}?${name}=${VALUES[name] ?? "1"}`, question);
       expect(reply.status, `${path} ?${name}=`).toBe(400);
       if (method === "head") continue;
@@ -230,7 +232,9 @@ describe.each(withFields)("the body of %s", (id) => {
   test("has fields whose values are refused exactly where the schema refuses them", async () => {
     for (const name of Object.keys(schema.shape)) {
       const finer = (FINER[`${id}.${name}`] ?? []).map((one) => JSON.stringify(one));
-      for (const value of TRIED.filter((one) => !finer.includes(JSON.stringify(one)))) {
+      const values = TRIED.filter((one) => !finer.includes(JSON.stringify(one)));
+      // Each password that is accepted is hashed.
+      for (const value of name === "password" ? sampled(values, 7) : values) {
         // A patch either grants or revokes.
         const body = { ...(name !== "revoke" && example.body), [name]: value };
         const reply = await ask(body);

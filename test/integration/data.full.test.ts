@@ -52,7 +52,7 @@ describe("three nodes", () => {
 
   test("a node that lost its data gets it back from the others (M13)", async () => {
     const writers = new Writers(cluster.members, 8);
-    await until("there are writes", () => writers.count > 300);
+    await writers.more(300);
     const wiped = await aFollower();
     await wiped.kill();
     wiped.wipe();

@@ -1,6 +1,7 @@
-/** Many clients that write without pause, and know what they were promised. */
+/** Many clients that keep writing, and know what they were promised. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
+import { sized } from "../sized.ts";
 import { call, get, keyUrl } from "./client.ts";
 import { until } from "./until.ts";
 
@@ -16,7 +17,9 @@ interface Acknowledged {
 }
 
 /** After a failure, so that a dead node is not asked in a busy loop. */
-const PAUSE_MS = 5;
+const FAILURE_PAUSE_MS = sized(100, 5);
+/** The rate while no test waits for writes. More would take the CPU from nodes that start. */
+const IDLE_PER_SECOND = sized(100, Infinity);
 
 /**
  * Each writer counts upwards in a key of its own, through one node after another where one fails.
@@ -32,6 +35,8 @@ export class Writers {
   readonly #tried: number[];
   readonly #running: Promise<void>[];
   #isStopping = false;
+  /** The writers run at full speed until this many writes are acknowledged. */
+  #target = 0;
 
   constructor(nodes: readonly Node[], count: number) {
     this.#nodes = nodes;
@@ -48,6 +53,8 @@ export class Writers {
   /** Waits until this many more writes are acknowledged. */
   async more(count: number): Promise<void> {
     const target = this.count + count;
+    // Further than needed, so that the test's next step meets writes in progress.
+    this.#target = target + 2 * this.#running.length;
     await until(`${count} more writes`, () => this.count >= target);
   }
 
@@ -80,9 +87,11 @@ export class Writers {
       if (await this.#write(node, writer, value)) {
         this.#last[writer] = value;
         this.acknowledged.push({ at: performance.now(), sentAt, node });
+        const pauseMs = (1_000 * this.#last.length) / IDLE_PER_SECOND;
+        if (pauseMs > 0 && this.count >= this.#target) await sleep(pauseMs);
       } else {
         at += 1;
-        await sleep(PAUSE_MS);
+        await sleep(FAILURE_PAUSE_MS);
       }
     }
   }

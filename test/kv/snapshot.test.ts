@@ -6,6 +6,7 @@ import { Prng } from "../prng.ts";
 import { encodeCommand } from "../../src/kv/command.ts";
 import { VALUE_BYTES_MAX } from "../../src/kv/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
+import { sized } from "../sized.ts";
 import {
   allAt,
   apply,
@@ -273,7 +274,7 @@ describe("what is not a snapshot", () => {
         }
         feedAll(damaged);
       }),
-      { numRuns: 60 },
+      { numRuns: sized(30, 60) },
     );
   });
 
@@ -291,7 +292,7 @@ describe("what is not a snapshot", () => {
       fc.property(fc.array(any, { maxLength: 4 }), (made) => {
         feedAll([header, ...made, end]);
       }),
-      { numRuns: 3000 },
+      { numRuns: sized(1_000, 3_000) },
     );
   });
 

@@ -7,6 +7,7 @@ import type { Key } from "../../src/kv/key.ts";
 import type { Node } from "../../src/kv/tree-node.ts";
 import { type LiveVersion, sizeOf } from "../../src/kv/version.ts";
 import { VersionTree } from "../../src/kv/version-tree.ts";
+import { sized } from "../sized.ts";
 import { key } from "./fixtures.ts";
 
 function versionOf(name: number, revision: number): LiveVersion {
@@ -237,6 +238,6 @@ test("a tree is what a sorted map is, also after cuts and beside its copies", ()
       }
       pair.expectEqual(nameOf(0), null);
     }),
-    { numRuns: 40 },
+    { numRuns: sized(15, 40) },
   );
 });

@@ -11,6 +11,7 @@ import type { Key } from "../../src/kv/key.ts";
 import { RESPONSE_TTL_MS } from "../../src/kv/idempotency.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import type { LeaseId } from "../../src/kv/version.ts";
+import { sized } from "../sized.ts";
 import { commandOf, someLeases, someName, someQuery } from "./commands.ts";
 import {
   allAt,
@@ -151,7 +152,7 @@ test("every command is answered as the model does, restored at any time or never
         expect(sums(chunksOf(store))).toEqual(sums(chunksOf(plain)));
       },
     ),
-    { numRuns: 400 },
+    { numRuns: sized(200, 400) },
   );
 });
 

@@ -5,6 +5,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
+import { sized } from "../sized.ts";
 import { flippedBitsHeal, heals, whole } from "./healing.ts";
 
 test("there are some segments and two snapshots to be damaged", () => {
@@ -14,8 +15,12 @@ test("there are some segments and two snapshots to be damaged", () => {
   expect(count(/^identity/)).toBe(1);
 });
 
-test("a flipped bit in any of 200 bytes heals", () => {
-  expect(flippedBitsHeal(200)).toBe(200);
+/** `REPAIR_BYTES=Infinity` tries every byte. */
+const BYTES = Number(process.env["REPAIR_BYTES"] ?? sized(60, 2_200));
+
+test(`a flipped bit in any of ${BYTES} bytes heals`, { timeout: 3_600_000 }, () => {
+  const total = [...whole.values()].reduce((sum, { length }) => sum + length, 0);
+  expect(flippedBitsHeal(BYTES)).toBe(Math.min(BYTES, total));
 });
 
 describe("what is cut off, lost or exchanged heals", () => {

@@ -9,10 +9,11 @@ import { Prng } from "../prng.ts";
 import { DamageError } from "../../src/storage/storage-error.ts";
 import { openRig } from "../storage/fixtures.ts";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
+import { sized } from "../sized.ts";
 import { nothingIsDamaged } from "./verify.ts";
 import { filesOf, World } from "./world.ts";
 
-const BYTES = 24;
+const BYTES = sized(6, 24);
 const loseAll: Random = { below: (bound) => bound - 1 };
 const loseNothing: Random = { below: () => 0 };
 

@@ -2,6 +2,7 @@
 import { must } from "../../src/lib/assert.ts";
 import { expect, test } from "vitest";
 import type { SimNode } from "../sim/sim-node.ts";
+import { sized } from "../sized.ts";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
 const TWO_ELECTIONS_MS = 2 * ELECTION_TIMEOUT_MS;
@@ -131,7 +132,7 @@ test("Rejoin", () => {
   expect(cluster.applied.filter((text) => bad.includes(text))).toEqual([]);
 });
 
-test.each(["a", "b", "c", "d"])("Backup (%s)", (seed) => {
+test.each(sized(["a"], ["a", "b", "c", "d"]))("Backup (%s)", (seed) => {
   const cluster = new Cluster({ seed, nodes: 5 });
   const submitBad = (leader: SimNode) => {
     for (let i = 0; i < BAD_ENTRIES; i++) submitTo(cluster, leader);

@@ -2,9 +2,10 @@
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { SimNode } from "../sim/sim-node.ts";
+import { sized } from "../sized.ts";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
-const SEEDS = ["a", "b", "c"];
+const SEEDS = sized(["a"], ["a", "b", "c"]);
 const ROUNDS = 1_000;
 /** So often a leader must have been cut off for the rounds to mean anything. */
 const CUTS_MIN = 4;

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { must } from "../../src/lib/assert.ts";
 import type { ChunkAnswer } from "../../src/node/snapshots.ts";
+import { sized } from "../sized.ts";
 import { Cluster } from "./harness.ts";
 
 const SNAPSHOT_ENTRIES = 10;
@@ -39,7 +40,8 @@ function restartAll(cluster: Cluster): void {
   for (const node of cluster.nodes) cluster.restart(node);
 }
 
-const RUNS = KINDS.flatMap((kind) => ["a", "b", "c", "d"].map((seed) => ({ ...kind, seed })));
+const SEEDS = sized(["a"], ["a", "b", "c", "d"]);
+const RUNS = KINDS.flatMap((kind) => SEEDS.map((seed) => ({ ...kind, seed })));
 
 test.each(RUNS)("$name ($seed)", ({ name, unreliable, trouble, seed }) => {
   const cluster = newCluster(`${name} ${seed}`, unreliable);

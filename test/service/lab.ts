@@ -241,6 +241,9 @@ export class Lab {
         if (!isClosing) throw error;
       },
     });
+    // A node writes a reserve file at its start, in proportion to the size of its disk.
+    const space = disk.space.bind(disk);
+    disk.space = () => ({ ...space(), total: MIB });
     this.#closers.push(async () => {
       isClosing = true;
       await disk.close();

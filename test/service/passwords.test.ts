@@ -1,13 +1,20 @@
 /** How many passwords are checked, and in which order. */
+import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import type { Millis } from "../../src/lib/clock.ts";
+import type { Clock, Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { RateLimit } from "../../src/lib/rate-limit.ts";
-import { hashPassword } from "../../src/service/auth/node-secrets.ts";
 import { Passwords } from "../../src/service/auth/passwords.ts";
 import { Lab, within } from "./lab.ts";
 
 const ofAnn = (password: string) => ({ user: "ann", password });
+
+const hashOf = (password: string) => `the hash of ${password}`;
+
+/** Without real hashes, each of which takes a tenth of a second. */
+function passwordsBy(clock: Clock): Passwords {
+  return new Passwords(clock, (password, hash) => turn(hash === hashOf(password)));
+}
 
 /** Until the test ends, no limit refills, and no check waits after a wrong password. */
 function stopClock(): void {
@@ -16,8 +23,8 @@ function stopClock(): void {
 }
 
 test("who guesses does not hold up those who sign in from elsewhere", async () => {
-  const passwords = new Passwords({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
-  const hash = await hashPassword("right");
+  const passwords = passwordsBy({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
+  const hash = hashOf("right");
   const order: string[] = [];
   const check = async (password: string, client: string) => {
     const isRight = await passwords.check(ofAnn(password), hash, client);
@@ -32,7 +39,7 @@ test("who guesses does not hold up those who sign in from elsewhere", async () =
 
 test("an address has ten guesses, also if it makes them all at once", async () => {
   // The time stands still, as each second would allow one more guess.
-  const passwords = new Passwords({ ...nodeClock, now: () => 0 as Millis });
+  const passwords = passwordsBy({ ...nodeClock, now: () => 0 as Millis });
   const guesses = Array.from({ length: 30 }, (_, at) =>
     passwords.check(ofAnn(`${at}`), null, "guesser"),
   );
@@ -41,14 +48,14 @@ test("an address has ten guesses, also if it makes them all at once", async () =
 });
 
 test("many requests of one client at once need one check, and none is refused", async () => {
-  const passwords = new Passwords(nodeClock);
-  const hash = await hashPassword("right");
+  const passwords = passwordsBy(nodeClock);
+  const hash = hashOf("right");
   const requests = Array.from({ length: 1_000 }, () =>
     passwords.check(ofAnn("right"), hash, "ann"),
   );
   expect(new Set(await Promise.all(requests))).toEqual(new Set([true]));
   // The password has changed meanwhile.
-  const other = await hashPassword("other");
+  const other = hashOf("other");
   const [before, after] = [hash, other].map((each) => passwords.check(ofAnn("other"), each, "ann"));
   expect([await before, await after]).toEqual([false, true]);
 });
@@ -87,18 +94,18 @@ const STILL = { ...nodeClock, now: () => 0 as Millis };
 const LIMITED = { code: "TOO_MANY_REQUESTS" };
 
 test("a repeated outdated password is limited, and locks nobody else out", async () => {
-  const passwords = new Passwords(STILL);
-  const hash = await hashPassword("new");
+  const passwords = passwordsBy(STILL);
+  const hash = hashOf("new");
   for (let count = 0; count < 10; count++) {
     expect(await passwords.check(ofAnn("old"), hash, "proxy")).toBe(false);
   }
   await expect(passwords.check(ofAnn("old"), hash, "proxy")).rejects.toMatchObject(LIMITED);
   expect(await passwords.check(ofAnn("new"), hash, "proxy")).toBe(true);
-  expect(await passwords.check(ofAnn("old"), await hashPassword("old"), "proxy")).toBe(true);
+  expect(await passwords.check(ofAnn("old"), hashOf("old"), "proxy")).toBe(true);
 });
 
 test("guesses at one user lock out no other, and an address has twenty in all", async () => {
-  const passwords = new Passwords(STILL);
+  const passwords = passwordsBy(STILL);
   const guess = async (userOf: (at: number) => string) => {
     const guesses = Array.from({ length: 15 }, (_, at) =>
       passwords.check({ user: userOf(at), password: `${at}` }, null, "proxy"),
@@ -106,7 +113,7 @@ test("guesses at one user lock out no other, and an address has twenty in all", 
     return (await Promise.allSettled(guesses)).filter(({ status }) => status === "fulfilled");
   };
   expect(await guess(() => "bob")).toHaveLength(10);
-  expect(await passwords.check(ofAnn("right"), await hashPassword("right"), "proxy")).toBe(true);
+  expect(await passwords.check(ofAnn("right"), hashOf("right"), "proxy")).toBe(true);
   expect(await guess((at) => `user ${at}`)).toHaveLength(10);
 });
 
@@ -130,6 +137,6 @@ test("a password that was used before signs in during a flood, until it is chang
 test("a failed attempt does not keep the name of its user", async () => {
   const take = vi.spyOn(RateLimit.prototype, "take");
   onTestFinished(() => take.mockRestore());
-  await new Passwords(nodeClock).check({ user: "\0".repeat(256), password: "" }, null, "a");
+  await passwordsBy(nodeClock).check({ user: "\0".repeat(256), password: "" }, null, "a");
   expect(take.mock.calls.map(([key]) => key.length <= 64)).toEqual([true, true, true]);
 });

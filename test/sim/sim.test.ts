@@ -1,17 +1,40 @@
-/** The simulator with a few fixed seeds, and with the scenarios that failed once. */
+/** The simulator with fixed seeds, and with the scenarios that failed once. */
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, test } from "vitest";
+import { sized } from "../sized.ts";
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { EventQueue } from "./events.ts";
 import { minimize } from "./minimize.ts";
-import { expectRepeatable, testRegressions, testSeeds } from "./seeds.ts";
+import { runScenario, traceHash } from "./run.ts";
 
-testSeeds([2, 4]);
+const SEEDS = sized([2, 4], Array.from({ length: 19 }, (_, at) => 2 + at));
 
-test("one seed is one history", async () => {
-  await expectRepeatable("1");
+test.each(SEEDS)("seed %i: no acknowledged write is lost, no read is stale", async (seed) => {
+  const run = await runScenario(scenarioOf(String(seed)), { trace: false });
+  if (run.kind === "failure") throw new Error([run.error, ...run.lines].join("\n"));
+  expect(run.result.answered).toBeGreaterThan(0);
 });
 
-testRegressions("regressions");
+test("each seed has its own history, which is the same every time", async () => {
+  const hashes = new Set();
+  for (const seed of sized(["1"], ["1", "2", "17", "a seed can be any text"])) {
+    const hash = await traceHash(scenarioOf(seed));
+    expect(await traceHash(scenarioOf(seed))).toBe(hash);
+    expect(hashes).not.toContain(hash);
+    hashes.add(hash);
+  }
+});
+
+/** Minimized scenarios. Each failed once, and is named for its bug. */
+const FOLDER = join(import.meta.dirname, "regressions");
+const REGRESSIONS = globSync(sized("*.json", "**/*.json"), { cwd: FOLDER });
+
+test.each(REGRESSIONS)("%s does not fail any more", async (name) => {
+  const scenario = JSON.parse(readFileSync(join(FOLDER, name), "utf8")) as Scenario;
+  const run = await runScenario(scenario, { trace: false });
+  expect(run.kind === "failure" ? run.error : "").toBe("");
+});
 
 test("an overdue timer does not turn the time back", () => {
   const events = new EventQueue();

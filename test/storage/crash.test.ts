@@ -1,9 +1,14 @@
-/** The first half of the script of crashes.ts, which has every kind of step. */
+/** The script of crashes.ts. Its first half already has every kind of step. */
 import { expect, test } from "vitest";
+import { sized } from "../sized.ts";
 import { crashEverywhere } from "./crashes.ts";
 
 test("every crash, at every step, in every state of the disk", () => {
-  const { points, states } = crashEverywhere(5);
-  expect(points).toBeGreaterThan(40);
-  expect(states).toBeGreaterThan(800);
+  const isWhole = sized(false, true);
+  const { writes, points, states, unfinished } = crashEverywhere(isWhole ? Infinity : 5);
+  expect(points).toBeGreaterThan(isWhole ? 100 : 40);
+  expect(states).toBeGreaterThan(isWhole ? 4_000 : 800);
+  if (!isWhole) return;
+  expect(unfinished).toEqual([]);
+  expect(writes).toBeGreaterThanOrEqual(50);
 });

@@ -77,7 +77,7 @@ const script: readonly (readonly Step[])[] = [
 ];
 
 /** Runs the first `rows` of the script, and counts what was tried. */
-export function crashEverywhere(rows = script.length) {
+export function crashEverywhere(rows: number) {
   const steps = script.slice(0, rows).flat();
   const machine = new Machine();
   let states = 0;

@@ -11,6 +11,7 @@ import { recoverLog } from "../../src/storage/recovery.ts";
 import { SECTOR_BYTES } from "../../src/storage/sector.ts";
 import { segmentName } from "../../src/storage/segment.ts";
 import type { SimDisk } from "../sim/disk.ts";
+import { sized } from "../sized.ts";
 import {
   entries,
   entry,
@@ -80,9 +81,11 @@ test("undamaged, all is found", () => {
 });
 
 test("one flipped bit anywhere is found, and nothing passes for an unfinished append", () => {
+  // Steps of seven bits still reach every byte, and every position in a byte.
+  const step = sized(7, 1);
   let flips = 0;
   for (const [name, bytes] of files) {
-    for (let bit = 0; bit < bytes.length * 8; bit++) {
+    for (let bit = 0; bit < bytes.length * 8; bit += step) {
       const damaged = bytes.slice();
       damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       const line = found(with_(name, damaged));
@@ -90,7 +93,7 @@ test("one flipped bit anywhere is found, and nothing passes for an unfinished ap
       flips++;
     }
   }
-  expect(flips).toBeGreaterThan(50_000);
+  expect(flips).toBeGreaterThan(50_000 / step);
 });
 
 test("one lost byte anywhere is found", () => {

@@ -23,6 +23,7 @@ import type { Done } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
 import { openStorage } from "../../src/storage/open.ts";
+import { sized } from "../sized.ts";
 import { entries, hardState, text, write } from "./fixtures.ts";
 
 const writer = join(import.meta.dirname, "writer-process.ts");
@@ -310,7 +311,8 @@ describe("the lock", () => {
 test("kill -9 at any moment: what was durable is found again", async () => {
   let acknowledged = 0;
   let openings = 0;
-  for (let round = 1; round <= 12; round++) {
+  const rounds = sized(4, 12);
+  for (let round = 1; round <= rounds; round++) {
     const child = spawn(process.execPath, [writer, path], { stdio: ["ignore", "pipe", "inherit"] });
     let output = "";
     child.stdout.on("data", (part: Buffer) => {
@@ -319,7 +321,7 @@ test("kill -9 at any moment: what was durable is found again", async () => {
     await once(child.stdout, "data");
     await new Promise((resolve) => setTimeout(resolve, 10 * round));
     // However slow the disk is, the log gets past its first snapshot.
-    if (round === 12) await expect.poll(() => output).toMatch(/^(?!100$)\d{3,}\n/m);
+    if (round === rounds) await expect.poll(() => output).toMatch(/^(?!100$)\d{3,}\n/m);
     child.kill("SIGKILL");
     await once(child, "close");
     const lines = output.split("\n").slice(0, -1);
@@ -338,7 +340,7 @@ test("kill -9 at any moment: what was durable is found again", async () => {
     await durable((done) => wal.write(null, done));
     await disk.close();
   }
-  expect(openings).toBe(12);
+  expect(openings).toBe(rounds);
   expect(acknowledged).toBeGreaterThan(100);
 });
 

@@ -6,6 +6,7 @@ import { MsgpackReader } from "../../src/transport/msgpack.ts";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import * as wire from "../../src/transport/wire.ts";
 import { Prng } from "../prng.ts";
+import { sized } from "../sized.ts";
 import { n1, n2, resealed } from "./arbitrary.ts";
 import { CALL_EXAMPLES } from "./call-examples.ts";
 
@@ -130,10 +131,11 @@ describe("damage", () => {
     }
   }
 
-  test("a hundred thousand damaged and random bodies: refused, or harmless", () => {
+  test("many damaged and random bodies: refused, or harmless", () => {
+    const count = sized(25_000, 100_000);
     let taken = 0;
     let refused = 0;
-    for (let i = 0; i < 100_000; i++) {
+    for (let i = 0; i < count; i++) {
       const decode = random.pick(decoders);
       const payload = random.chance(20) ? randomBody() : mutate(random.pick(samples).subarray(6));
       // Mostly with a seal in order, as the seal alone would stop nearly all of them.
@@ -141,8 +143,8 @@ describe("damage", () => {
       if (accepted(decode, body)) taken += 1;
       else refused += 1;
     }
-    expect(taken).toBeGreaterThan(100); // Else the damage would be too coarse to prove anything.
-    expect(refused).toBeGreaterThan(50_000);
+    expect(taken).toBeGreaterThan(count / 1_000); // Else the damage is too coarse.
+    expect(refused).toBeGreaterThan(count / 2);
     expect(Object.keys(Object.prototype)).toEqual([]);
     expect(Object.keys(Array.prototype)).toEqual([]);
   });

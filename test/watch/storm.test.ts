@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { key } from "../kv/fixtures.ts";
 import { prefixRange } from "../../src/kv/query.ts";
 import type { EventKind } from "../../src/watch/selection.ts";
+import { sized } from "../sized.ts";
 import { type Asked, everything, prng, World } from "./world.ts";
 
 /** Whatever happens, in any order. */
@@ -112,7 +113,7 @@ class Storm {
   }
 }
 
-test.each(Array.from({ length: 30 }, (_, seed) => seed))(
+test.each(Array.from({ length: sized(8, 30) }, (_, seed) => seed))(
   "ordered, unique, atomic, gap-free, resumable and bookmarkable, whatever happens (seed %i)",
   (seed) => {
     const storm = new Storm(seed);

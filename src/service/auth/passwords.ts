@@ -32,6 +32,7 @@ interface Attempt {
 
 export class Passwords {
   readonly #clock: Clock;
+  readonly #isPassword: typeof isPassword;
   readonly #wrongOfAccount = new RateLimit(WRONG);
   readonly #wrongOfAddress = new RateLimit(WRONG_OF_ADDRESS);
   /**
@@ -50,8 +51,9 @@ export class Passwords {
   readonly #secret = newToken();
   #isAtWork = false;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, compare: typeof isPassword = isPassword) {
     this.#clock = clock;
+    this.#isPassword = compare;
   }
 
   /**
@@ -114,7 +116,7 @@ export class Passwords {
   async #isRight(password: string, hash: string | null): Promise<boolean> {
     const id = hashToken(JSON.stringify([this.#secret, hash, password]));
     if (this.#right.has(id)) return true;
-    if (!(await isPassword(password, hash))) return false;
+    if (!(await this.#isPassword(password, hash))) return false;
     if (this.#right.size >= KNOWN_MAX) this.#right.clear();
     this.#right.add(id);
     return true;

@@ -1,0 +1,98 @@
+/** Tests of the checker with generated histories, both true and falsified. */
+import { describe, expect, test } from "vitest";
+import { Prng } from "../prng.ts";
+import { sized } from "../sized.ts";
+import { isLinearizable } from "./brute-force.ts";
+import { generate } from "./generate.ts";
+import type { AnyOperation } from "./history.ts";
+import { checkHistory } from "./linearizable.ts";
+import { LIES } from "./mutate.ts";
+import { JOINED_LIES } from "./mutate-joined.ts";
+import { shrink } from "./shrink.ts";
+import { timeline } from "./timeline.ts";
+import { checkWitness } from "./witness.ts";
+
+const SMALL = {
+  operations: 7,
+  clients: 3,
+  groups: 1,
+  keys: 1,
+  joinedPercent: 0,
+  unknownPercent: 15,
+};
+const LARGE = {
+  operations: 400,
+  clients: 8,
+  groups: 2,
+  keys: 2,
+  joinedPercent: 30,
+  unknownPercent: 5,
+};
+const ALL_LIES = { ...LIES, ...JOINED_LIES };
+
+/** Of the full number of histories. */
+const SHARE = sized(0.04, 1);
+
+test("the search agrees with the definition on small histories, true ones and lies", () => {
+  const random = new Prng("small");
+  const lies = Object.values(ALL_LIES);
+  const count = { ok: 0, illegal: 0 };
+  for (let round = 0; round < 20_000 * SHARE; round++) {
+    const isJoined = round % 2 === 0;
+    const truth = generate(random, isJoined ? { ...SMALL, keys: 2, joinedPercent: 60 } : SMALL);
+    const history = random.chance(20) ? truth : (random.pick(lies)(truth, random) ?? truth);
+    const expected = isLinearizable(history) ? "ok" : "illegal";
+    const { verdict } = checkHistory(history);
+    if (verdict !== expected)
+      expect({ verdict, history }).toEqual({ verdict: expected, history });
+    count[expected]++;
+  }
+  expect(count.ok).toBeGreaterThan(3_000 * SHARE);
+  expect(count.illegal).toBeGreaterThan(2_500 * SHARE);
+});
+
+test("true histories pass, with and without revisions", () => {
+  const random = new Prng("true");
+  for (let round = 0; round < 60 * SHARE; round++) {
+    const history = generate(random, LARGE);
+    expect(checkHistory(history).verdict).toBe("ok");
+    expect(checkHistory(history, { ignoreRevisions: true }).verdict).toBe("ok");
+    expect(checkWitness(history)).toBeNull();
+  }
+});
+
+describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
+  test("is found", () => {
+    const random = new Prng(name);
+    const found = { lies: 0, bySearch: 0, byWitness: 0 };
+    for (let round = 0; round < 150 * SHARE; round++) {
+      const history = lie(generate(random, { ...LARGE, unknownPercent: 0 }), random);
+      if (history === null) continue;
+      found.lies++;
+      const isFound = checkHistory(history).verdict === "illegal";
+      const isWitnessed = checkWitness(history) !== null;
+      if (isFound) found.bySearch++;
+      if (isWitnessed) found.byWitness++;
+      // What the search finds by key, the witness finds as well: it knows more.
+      if (isFound && !isWitnessed) throw new Error(`unseen, in round ${round}`);
+    }
+    expect(found.lies).toBeGreaterThan(40 * SHARE);
+    // A lie may happen to be possible: an answer from before, of a key that nobody touched since.
+    expect(found.byWitness).toBeGreaterThan(found.lies * 0.9);
+    expect(found.bySearch).toBeGreaterThan(found.lies * 0.3);
+  });
+});
+
+test("a failing history becomes small, and a page", () => {
+  const random = new Prng("page");
+  const lie = LIES["a value from nowhere is read"];
+  const history = lie?.(generate(random, LARGE), random) ?? [];
+  const fails = (operations: readonly AnyOperation[]) => checkWitness(operations) !== null;
+  expect(shrink(history, fails).length).toBeLessThan(4);
+  const result = checkHistory(history);
+  if (result.verdict !== "illegal") throw new Error("not found");
+  const page = timeline({ ...result.failure, key: "<key>" });
+  expect(page).toContain("&lt;key>");
+  expect(page).not.toMatch(/https?:/);
+  expect(page.match(/class="left"/g)?.length).toBeGreaterThan(0);
+});

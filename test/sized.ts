@@ -1,0 +1,13 @@
+/** Tests with many generated inputs try a sample in `make test`, and all in `make test-full`. */
+
+const IS_THOROUGH = process.env["TEST_THOROUGH"] === "true";
+
+/** A count, or a list of seeds or inputs, for this run. */
+export function sized<Size>(usual: Size, thorough: Size): Size {
+  return IS_THOROUGH ? thorough : usual;
+}
+
+/** Every `step`-th item, from an offset that callers vary so that all items are used somewhere. */
+export function sampled<Item>(items: readonly Item[], step: number, offset = 0): readonly Item[] {
+  return IS_THOROUGH ? items : items.filter((_, at) => (at + offset) % step === 0);
+}
