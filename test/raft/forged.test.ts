@@ -8,7 +8,6 @@ import { whyImplausible } from "../../src/raft/plausible.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
-import { sized } from "../sized.ts";
 import { forgedMessage } from "./forged.ts";
 import { LIMITS, nothingSaved } from "./defaults.ts";
 
@@ -59,9 +58,7 @@ function lieTo(seed: string): ReadonlySet<string> {
 
 test("whatever members say, a node goes on", () => {
   const seen = new Set<string>();
-  for (let run = 0; run < sized(60, 150); run++) {
-    for (const state of lieTo(`lies ${run}`)) seen.add(state);
-  }
+  for (let run = 0; run < 150; run++) for (const state of lieTo(`lies ${run}`)) seen.add(state);
   expect([...seen].sort()).toEqual([
     "candidate",
     "follower",

@@ -55,3 +55,27 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
   expect(remove.mock.calls).toEqual([[locked], [old]]);
   expect(warn.mock.calls).toEqual([[`cannot remove the old backup there/${locked}: it is locked`]]);
 });
+
+test("a new cluster makes no backup before it knows the id that names its backups", async () => {
+  const write = vi.fn(async (_name: string) => {});
+  const target = { text: "there", list: async () => [], write } as unknown as BackupTarget;
+  const store = { commands: 0, clusterIds: null };
+  const parts = {
+    self: { id: "n1", cluster: "f0f0" },
+    store,
+    leaders: { leader: "n1" },
+    opened: {
+      node: { currentMembers: () => ({ configuration: { voters: ["n1"] } }) },
+      raft: { core: { log: { applied: 0, lastIndex: 0 } } },
+    },
+    service: { backups: { begin: async () => ({ release() {}, replacedBytes: () => 0 }) } },
+  } as unknown as Parts;
+  const log = { warn: vi.fn(), info() {} } as unknown as Log;
+  const config = { backupEvery: "10m", backupKeep: 1 } as Config;
+  onTestFinished(startBackups(parts, target, { config, log }));
+  await vi.advanceTimersByTimeAsync(61_000);
+  Object.assign(store, { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } });
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(log.warn).not.toHaveBeenCalled();
+  expect(write.mock.calls.map(([name]) => name)).toEqual([expect.stringMatching(/^quorate-abcd-/)]);
+});

@@ -101,6 +101,9 @@ class BackupSchedule {
   }
 
   async #makeIfDue(): Promise<void> {
+    // The first command sets the id of the cluster. A backup with another id would never be pruned,
+    // and `quorate restore` would find backups of two clusters.
+    if (this.#parts.store.commands === 0) return;
     const last = (await this.#stored()).at(-1);
     const rank = this.#rank();
     if (rank === null) return;
