@@ -16,8 +16,8 @@ import { guardConnection } from "./client.ts";
 
 const CRLF = "\r\n";
 const CONTINUE = encodeFields([[":status", "100"]]);
-/** `host` is written first. With `te`, Node.js would chunk the response. */
-const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect"]);
+/** `host` and `cookie` are written separately. With `te`, Node.js would chunk the response. */
+const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect", "cookie"]);
 /** The window of an upload grows with what the server has taken of it, up to this size. */
 const WINDOW_BYTES_MAX = 1024 * 1024;
 
@@ -129,6 +129,9 @@ class StreamSocket extends Duplex {
     for (const { name, value } of head.fields) {
       if (!name.startsWith(":") && !OMITTED.has(name)) lines.push(`${name}: ${value}`);
     }
+    // Browsers send each cookie in a field of its own (RFC 9113, section 8.2.3).
+    const cookies = head.fields.flatMap(({ name, value }) => (name === "cookie" ? value : []));
+    if (cookies.length > 0) lines.push(`cookie: ${cookies.join("; ")}`);
     if (this.#isChunked) lines.push("transfer-encoding: chunked");
     return lines.join(CRLF) + CRLF + CRLF;
   }

@@ -223,3 +223,13 @@ test("closing lets a running request finish", async () => {
   expect(head[":status"]).toBeLessThan(300);
   await isClosed;
 });
+
+test("cookies in separate fields reach the server as one header line", async () => {
+  const lines: string[] = [];
+  site.app.server.prependOnceListener("request", ({ rawHeaders }) => lines.push(...rawHeaders));
+  const session = (await start()).open();
+  const { status } = await ask(session, { ":path": "/livez", cookie: ["a=1", "b=2"] });
+  session.close();
+  expect(status).toBe(200);
+  expect(lines.slice(lines.indexOf("cookie"))).toEqual(["cookie", "a=1; b=2"]);
+});
