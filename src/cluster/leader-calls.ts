@@ -77,7 +77,7 @@ export class LeaderCalls<Request, Reply> {
     const { leader, self } = this.#deps.leaders;
     if (leader === null || leader === self) {
       const all = [...this.#waiting];
-      for (const waiting of all) this.#waiting.delete(waiting);
+      this.#waiting.clear();
       for (const { done } of all) done(this.#kind.notLeader);
       return;
     }

@@ -41,6 +41,11 @@ export class TransientMap<Key, Value> {
     return this.map.delete(key);
   }
 
+  clear(): void {
+    this.deletes += this.map.size;
+    this.map.clear();
+  }
+
   values(): Generator<Value, void> {
     return this.iterate((map) => map.values());
   }
@@ -76,6 +81,10 @@ export class TransientSet<Item> {
 
   delete(item: Item): boolean {
     return this.map.delete(item);
+  }
+
+  clear(): void {
+    this.map.clear();
   }
 
   [Symbol.iterator](): Generator<Item, void> {

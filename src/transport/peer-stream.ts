@@ -61,11 +61,11 @@ export class PeerStream {
     socket.on("error", () => socket.destroy());
     socket.on("end", () => socket.destroy());
     socket.on("close", () => {
-      for (const [id, { timer, reject }] of this.#waiting) {
-        this.#waiting.delete(id);
+      for (const { timer, reject } of this.#waiting.values()) {
         clearTimeout(timer);
         reject(new PostError(new Error("the connection was closed"), true));
       }
+      this.#waiting.clear();
       if (!this.#isClosing) options.onLost();
     });
   }

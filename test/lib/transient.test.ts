@@ -11,6 +11,7 @@ test("a transient map has the entries and the order of a Map", () => {
       const map = new TransientMap();
       const model = new Map();
       all.forEach(([isDelete, key], at) => {
+        if (at === 100) for (const each of [map, model]) each.clear();
         if (isDelete) return expect(map.delete(key)).toBe(model.delete(key));
         map.set(key, at);
         model.set(key, at);
