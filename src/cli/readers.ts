@@ -97,6 +97,7 @@ export function endpointsOption(): Option {
 
 export function timeoutOption(): Option {
   return new Option("--timeout <time>", "request timeout, including retries")
+    .env("QUORATE_TIMEOUT")
     .default(5_000, "5s")
     .argParser(duration({ minMs: 1, maxMs: 300_000 }));
 }

@@ -6,9 +6,16 @@ import { nearestName } from "../lib/parse.ts";
 type Environment = Record<string, string | undefined>;
 
 /** The variables that client commands read, and the one that names the settings file. */
-const NORMALIZED = ["ENDPOINTS", "USER", "TOKEN", "CACERT", "CERT", "CERT_KEY", "CONFIG"].map(
-  (name) => `QUORATE_${name}`,
-);
+const NORMALIZED = [
+  "ENDPOINTS",
+  "USER",
+  "TOKEN",
+  "CACERT",
+  "CERT",
+  "CERT_KEY",
+  "TIMEOUT",
+  "CONFIG",
+].map((name) => `QUORATE_${name}`);
 /** `quorate lock` and `quorate watch` set these for the programs that they run. */
 const OF_PROGRAMS = /^QUORATE_(LOCK_KEY|LOCK_TOKEN|EVENT|KEY|VALUE|REVISION)$/;
 /** Kubernetes sets these for a service named `quorate` or `quorate-…`. */

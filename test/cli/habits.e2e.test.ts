@@ -45,6 +45,18 @@ test("global options may precede the command, and those after it win", async () 
   expect(await shown("complete -- --output t")).toBe("table\t\n");
 });
 
+test("QUORATE_TIMEOUT is the default of --timeout", async () => {
+  await call("put timed 1");
+  const get = (text: string, ...flags: string[]) => {
+    return site.call(["get", "timed", ...flags], { env: { QUORATE_TIMEOUT: text } });
+  };
+  const refused = await get("1h");
+  expect(refused.code).toBe(2);
+  expect(refused.stderr).toMatch(/QUORATE_TIMEOUT.*from 1ms to 5m/);
+  expect(await get("1h", "--timeout", "1m")).toMatchObject({ code: 0, stderr: "" });
+  for (const text of ["1m\r\n", ""]) expect(await get(text)).toMatchObject({ code: 0, stderr: "" });
+});
+
 test("get and list show the remaining time to live", async () => {
   await call("put t/a 1 --ttl 1000h");
   await call("put t/b 2");
