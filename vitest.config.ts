@@ -21,6 +21,8 @@ const common = {
   env: {
     // Tests start hundreds of processes, and compiling is most of the cost of each.
     NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
+    // On a busy machine, hashing a password takes longer than the default allows for one attempt.
+    QUORATE_TIMEOUT: "30s",
     // Tests remove their own containers, so they do not need the image of this cleanup service.
     TESTCONTAINERS_RYUK_DISABLED: "true",
   },

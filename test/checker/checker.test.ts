@@ -140,4 +140,3 @@ test("keys that need few steps leave the others theirs, however many they are", 
   const easy = Array.from({ length: 100 }, (_, at) => ({ ...put([0, 1], "v", 1), key: `k${at}` }));
   expect(checkHistory(easy, { stepsMax: 5_000 }).verdict).toBe("ok");
 });
-

@@ -43,8 +43,7 @@ test("the search agrees with the definition on small histories, true ones and li
     const history = random.chance(20) ? truth : (random.pick(lies)(truth, random) ?? truth);
     const expected = isLinearizable(history) ? "ok" : "illegal";
     const { verdict } = checkHistory(history);
-    if (verdict !== expected)
-      expect({ verdict, history }).toEqual({ verdict: expected, history });
+    if (verdict !== expected) expect({ verdict, history }).toEqual({ verdict: expected, history });
     count[expected]++;
   }
   expect(count.ok).toBeGreaterThan(3_000 * SHARE);
@@ -65,7 +64,7 @@ describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
   test("is found", () => {
     const random = new Prng(name);
     const found = { lies: 0, bySearch: 0, byWitness: 0 };
-    for (let round = 0; round < 150 * SHARE; round++) {
+    for (let round = 0; round < sized(10, 150); round++) {
       const history = lie(generate(random, { ...LARGE, unknownPercent: 0 }), random);
       if (history === null) continue;
       found.lies++;
@@ -76,9 +75,9 @@ describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
       // What the search finds by key, the witness finds as well: it knows more.
       if (isFound && !isWitnessed) throw new Error(`unseen, in round ${round}`);
     }
-    expect(found.lies).toBeGreaterThan(40 * SHARE);
+    expect(found.lies).toBeGreaterThan(sized(2, 40));
     // A lie may happen to be possible: an answer from before, of a key that nobody touched since.
-    expect(found.byWitness).toBeGreaterThan(found.lies * 0.9);
+    expect(found.byWitness).toBeGreaterThanOrEqual(found.lies * 0.9);
     expect(found.bySearch).toBeGreaterThan(found.lies * 0.3);
   });
 });

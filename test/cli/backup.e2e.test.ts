@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { contentOf } from "../service/frozen.ts";
 import { keyFor } from "../service/lab.ts";
 import { temporaryFolder } from "../server/offline/data-dirs.ts";
+import { inProcess } from "./in-process.ts";
 import { PROGRAM, printed, quorate } from "./run.ts";
 import { NOBODY, Site } from "./site.ts";
 
@@ -85,14 +86,14 @@ describe("backup", () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     writeFileSync(file, "the old one");
-    const nobody = await quorate(["backup", file, "--endpoints", NOBODY]);
+    const nobody = await inProcess(["backup", file, "--endpoints", NOBODY]);
     expect(nobody.code).toBe(3);
     expect(nobody.stderr).toMatch(
       /^quorate: .*check that a node is running there, or set --endpoints/,
     );
     expect(readFileSync(file, "utf8")).toBe("the old one");
     expect(readdirSync(folder)).toEqual(["b"]);
-    expect((await site.run(["backup", file])).code).toBe(0);
+    expect((await site.call(["backup", file])).code).toBe(0);
     contentOf(readFileSync(file));
     expect(readdirSync(folder)).toEqual(["b"]);
   });
@@ -100,7 +101,7 @@ describe("backup", () => {
   test("asks the next endpoint where one does not answer", async () => {
     const file = join(temporaryFolder(), "b");
     const both = `${NOBODY},${site.endpoints}`;
-    expect(printed(await quorate(["backup", file, "--endpoints", both]))["node"]).toBe("n1");
+    expect(printed(await inProcess(["backup", file, "--endpoints", both]))["node"]).toBe("n1");
   });
 
   test.each([
@@ -122,7 +123,7 @@ describe("backup", () => {
       proxy.close();
     });
     const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-    const { code, stderr } = await quorate(["backup", join(folder, "b"), "--endpoints", url]);
+    const { code, stderr } = await inProcess(["backup", join(folder, "b"), "--endpoints", url]);
     expect(stderr).toMatch(
       /^quorate: the backup from n1 is incomplete or damaged \(.+\): try again\n$/,
     );
@@ -131,7 +132,7 @@ describe("backup", () => {
   });
 
   test("that cannot be written says why", async () => {
-    const { code, stderr } = await site.run(["backup", "/nowhere/b"]);
+    const { code, stderr } = await site.call(["backup", "/nowhere/b"]);
     expect(stderr).toMatch(/^quorate: cannot write \/nowhere\/b: ENOENT.*\n$/);
     expect(code).toBe(3);
   });
@@ -142,7 +143,7 @@ describe("restore and recover", () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
     const revision = await put("r", "1");
-    await site.run(["backup", file]);
+    await site.call(["backup", file]);
     const dataDir = join(folder, "n1");
     const flags = ["--name", "n1", "--data-dir", dataDir];
     const cluster = ["--initial-cluster", "n1=http://127.0.0.1:5001"];
@@ -164,7 +165,7 @@ describe("restore and recover", () => {
   test("take their settings from the environment, too, as serve does", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
-    await site.run(["backup", file]);
+    await site.call(["backup", file]);
     const env = {
       QUORATE_NAME: "n9",
       QUORATE_DATA_DIR: join(folder, "n9"),
@@ -179,7 +180,7 @@ describe("restore and recover", () => {
   test("need no certificates for nodes with TLS, as they open no port", async () => {
     const folder = temporaryFolder();
     const file = join(folder, "b");
-    await site.run(["backup", file]);
+    await site.call(["backup", file]);
     const flags = ["--name", "n1", "--data-dir", join(folder, "n1")];
     const cluster = ["--initial-cluster", "n1=https://127.0.0.1:5001"];
     expect(printed(await quorate(["restore", file, ...flags, ...cluster]))["name"]).toBe("n1");

@@ -34,12 +34,12 @@ function certificateOf(name: string): X509Certificate {
 }
 
 function certs(...args: readonly string[]) {
-  return quorate(["certs", ...args, "--dir", dir]);
+  return inProcess(["certs", ...args, "--dir", dir]);
 }
 
 test("one command makes all that a cluster of three needs", async () => {
   const nodes = ["n1=10.0.0.1", "n2=10.0.0.2", "n3=10.0.0.3,n3.example.com"];
-  expect(printed(await certs("create", ...nodes, "alice"))).toEqual({
+  expect(printed(await quorate(["certs", "create", ...nodes, "alice", "--dir", dir]))).toEqual({
     files: ["n1", "n2", "n3", "alice"].map((name) => join(dir, `${name}.crt`)),
   });
   const authority = certificateOf("ca");
@@ -138,7 +138,7 @@ test("an authority that would end too soon is renewed, and the old one stays goo
 
 test("one command at a time, as another would forget what it signs", async () => {
   const lock = await lockDirectory(dir);
-  const refused = await certs("create", "dan");
+  const refused = await quorate(["certs", "create", "dan", "--dir", dir]);
   await lock.unlock();
   expect([refused.code, refused.stderr]).toEqual([3, expect.stringMatching(/is in use by/)]);
   expect((await certs("create", "dan")).code).toBe(0);

@@ -4,6 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
+import { sampled } from "../sized.ts";
 import { PROGRAM, quorate } from "./run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-completion-"));
@@ -30,7 +31,13 @@ const shells = Object.entries(SHELLS).map(([shell, script]) => {
   return { shell, script, isMissing };
 });
 
-for (const { shell, script, isMissing } of shells) {
+const LINES = [
+  ["quorate lea", ["leader", "lease"]],
+  ["quorate put --ttl --if --if", ["--if-revision", "--if-version"]],
+  ["quorate get a --consistency l", ["lease", "linearizable"]],
+] as const;
+
+for (const [at, { shell, script, isMissing }] of shells.entries()) {
   test.skipIf(isMissing)(`${shell} completes commands, options and their values`, () => {
     const env = { ...process.env, PATH: [folder, process.env["PATH"]].join(delimiter) };
     const offered = (line: string) => {
@@ -38,12 +45,12 @@ for (const { shell, script, isMissing } of shells) {
       const lines = execFileSync(shell, ["-c", script], options).trim().split("\n");
       return lines.map((each) => each.replace(/[\t:].*/, "")).sort();
     };
-    expect(offered("quorate lea")).toEqual(["leader", "lease"]);
     expect(offered("quorate lease re")).toEqual(["renew", "revoke"]);
-    expect(offered("quorate put --ttl --if --if")).toEqual(["--if-revision", "--if-version"]);
-    expect(offered("quorate get a --consistency l")).toEqual(["lease", "linearizable"]);
     // Bash looks for files by itself where nothing is offered.
     expect(offered("quorate restore some")).toEqual([shell === "bash" ? "" : "some.backup"]);
+    for (const [line, words] of sampled(LINES, LINES.length, at)) {
+      expect(offered(line)).toEqual(words);
+    }
   });
 }
 

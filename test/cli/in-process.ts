@@ -1,6 +1,7 @@
 /** Runs the command line in the test's own process, which takes milliseconds. */
 import { PassThrough, Readable } from "node:stream";
 import { runCommandLine } from "../../src/server/program.ts";
+import { cleanEnv } from "../integration/node-process.ts";
 import type { Given, Result } from "./run.ts";
 
 let previous: Promise<unknown> = Promise.resolve();
@@ -25,10 +26,9 @@ async function run(args: readonly string[], given: Given): Promise<Result> {
     };
     return Object.assign(new PassThrough(), { write, isTTY });
   };
-  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("QUORATE_"));
   const replaced = {
     argv: [process.execPath, "quorate", ...args],
-    env: { ...Object.fromEntries(inherited), ...given.env },
+    env: { ...cleanEnv(), ...given.env },
     stdin: Readable.from([Buffer.from(given.input ?? "")]),
     stdout: sink("stdout", given.terminal),
     stderr: sink("stderr"),

@@ -1,7 +1,7 @@
 /** What the tests of the commands have in common: a real cluster, and commands that are told it. */
 import { onTestFinished } from "vitest";
-import { STEADY, steadyCluster } from "../client/steady-cluster.ts";
 import { Cluster, type ClusterOptions } from "../integration/cluster.ts";
+import { PATIENT, steadyCluster } from "../integration/steady.ts";
 import { inProcess } from "./in-process.ts";
 import { type Given, quorate, type Result, Running } from "./run.ts";
 
@@ -15,7 +15,7 @@ export class Site {
   }
 
   /** A cluster of one, unless it says otherwise. */
-  static async start(options: ClusterOptions = { size: 1, settings: STEADY }): Promise<Site> {
+  static async start(options: ClusterOptions = { size: 1, settings: PATIENT }): Promise<Site> {
     return new Site(await Cluster.start(options));
   }
 

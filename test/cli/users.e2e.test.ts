@@ -12,13 +12,14 @@ test("users, roles and tokens say who may do what", async () => {
 
   expect(await site.run(["auth", "enable"])).toMatchObject({ code: 2, stdout: "" });
   const enabled = await site.run(["auth", "enable"], { input: "first\n", terminal: true });
+  expect(enabled.stderr).toBe("");
   expect(enabled.stdout).toMatch(/^authentication is enabled, and root has full access: add/);
   const refused = await site.call(["get", "a"]);
   expect(refused).toMatchObject({ code: 3, stdout: "" });
   expect(refused.stderr).toMatch(
     /^quorate: AUTH_REQUIRED: .*; use --user, QUORATE_TOKEN or --cert/,
   );
-  expect(printed(await site.run(["auth", "status"], root))).toEqual({
+  expect(printed(await site.call(["auth", "status"], root))).toEqual({
     enabled: true,
     user: "root",
   });
@@ -41,17 +42,17 @@ test("users, roles and tokens say who may do what", async () => {
   const copied = await site.run(["import", "etcd", "--from", from, "--prefix", "app/"], ann);
   expect(copied).toMatchObject({ code: 0, stderr: expect.stringContaining("without revisions") });
   expect(copied.stdout).toContain('{"compared":2,"differing":0}');
-  const denied = await site.run(["put", "other", "1"], ann);
+  const denied = await site.call(["put", "other", "1"], ann);
   expect(denied.stderr).toMatch(/^quorate: PERMISSION_DENIED: ann does not have permission/);
-  expect((await site.run(["user", "list"], ann)).stderr).toContain("PERMISSION_DENIED");
-  expect(documents(await site.run(["user", "list"], root)).map(({ name }) => name)).toEqual([
+  expect((await site.call(["user", "list"], ann)).stderr).toContain("PERMISSION_DENIED");
+  expect(documents(await site.call(["user", "list"], root)).map(({ name }) => name)).toEqual([
     "ann",
     "root",
   ]);
 
   const made = printed(await site.call(["token", "create", "--purpose", "deploy"], ann));
   const program = { env: { QUORATE_TOKEN: String(made["token"]) } };
-  expect(printed(await site.run(["auth", "status"], program))).toMatchObject({ user: "ann" });
+  expect(printed(await site.call(["auth", "status"], program))).toMatchObject({ user: "ann" });
   expect(documents(await site.call(["token", "list"], ann))).toMatchObject([
     { id: made["id"], user: "ann", purpose: "deploy" },
   ]);
@@ -65,8 +66,8 @@ test("users, roles and tokens say who may do what", async () => {
   });
 
   expect((await site.call(["token", "create", "--raw"], ann)).stdout).toMatch(/^quorate_[\w-]+\n$/);
-  expect((await site.run(["user", "delete", "ann"], root)).code).toBe(0);
+  expect((await site.call(["user", "delete", "ann"], root)).code).toBe(0);
   expect((await site.call(["get", "app/a"], ann)).stderr).toContain("WRONG_PASSWORD");
-  expect((await site.run(["auth", "disable"], root)).code).toBe(0);
+  expect((await site.call(["auth", "disable"], root)).code).toBe(0);
   expect((await site.call(["get", "app/a"])).stdout).toContain("1");
 });

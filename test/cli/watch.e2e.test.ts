@@ -12,8 +12,7 @@ afterAll(() => site.end());
 
 /** Sets a key, and says at which revision. */
 async function put(key: string, value: string, ...flags: string[]): Promise<number> {
-  // The default timeout leaves little time for an election on a busy machine.
-  const result = await site.call(["put", key, value, "--timeout", "30s", ...flags]);
+  const result = await site.call(["put", key, value, ...flags]);
   return Number(printed(result)["revision"]);
 }
 

@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import type { Cluster } from "../integration/cluster.ts";
+import { steadyCluster } from "../integration/steady.ts";
 import { until } from "../integration/until.ts";
 import { clientOf, deadUrls, failureOf, PATIENT, urlsOf } from "./faces.ts";
-import { steadyCluster } from "./steady-cluster.ts";
 
 let site: { cluster: Cluster; client: QuorateClient };
 

@@ -18,7 +18,7 @@ let count = 0;
 let name: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient();
+  site = await clusterAndClient({ size: 1 });
 });
 beforeEach(() => {
   name = `e/${++count}`;

@@ -1,4 +1,4 @@
-/** Each program in examples/ does what its first lines say, against real nodes. */
+/** Each program in examples/ does what its first lines say, against a real node. */
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -15,7 +15,7 @@ const STOP = pathToFileURL(join(import.meta.dirname, "stop-after-first-line.ts")
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 beforeAll(async () => {
-  site = await clusterAndClient();
+  site = await clusterAndClient({ size: 1 });
 });
 afterAll(() => site.end());
 

@@ -8,7 +8,7 @@ let count = 0;
 let key: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient();
+  site = await clusterAndClient({ size: 1 });
 });
 beforeEach(() => {
   key = `f${++count}/a`;

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { clusterAndClient, urlsOf } from "./faces.ts";
+import { clusterAndClient, PATIENT, urlsOf } from "./faces.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const CLIENT = pathToFileURL(join(ROOT, "src", "client", "index.ts")).href;
@@ -27,6 +27,7 @@ const promised = blocks
 test("every block of docs/CLIENT.md runs, and prints what it says", async () => {
   expect(blocks.length).toBeGreaterThan(8);
   let code = blocks.join("").replaceAll('from "quorate-client"', `from ${JSON.stringify(CLIENT)}`);
+  code = code.replace("new QuorateClient({", `$& timeoutMs: ${PATIENT.timeoutMs},`);
   for (const [at, url] of urlsOf(site.cluster).entries()) {
     code = code.replaceAll(`http://127.0.0.1:${4001 + at}`, url);
   }

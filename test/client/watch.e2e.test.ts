@@ -1,4 +1,5 @@
 /** Watches through the client, over the death of nodes (section 5 of the HTTP API; K3, K5). */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
 import { until } from "../integration/until.ts";
@@ -109,10 +110,14 @@ test("it ends by return, by its signal and with its client, even while it waits"
   expect(await last).toMatchObject({ code: "CLOSED" });
 });
 
+/** While no test waits for writes, they leave the CPU to nodes that start. */
+const IDLE_PAUSE_MS = 50;
+
 /** Writes pairs of keys, each pair in one transaction, until it is told to stop. */
 class PairWriter {
   written = 0;
   #isStopped = false;
+  #target = 0;
   readonly #client: QuorateClient;
   readonly #done: Promise<void>;
 
@@ -123,6 +128,8 @@ class PairWriter {
 
   async more(pairs: number): Promise<void> {
     const target = this.written + pairs;
+    // Further than needed, so that the test's next step meets a write in progress.
+    this.#target = target + 5;
     await until(`${pairs} more pairs`, () => this.written >= target);
   }
 
@@ -138,6 +145,7 @@ class PairWriter {
       const puts = ["a", "b"].map((name) => ({ put: { key: prefix + name, value } }));
       await this.#client.txn({ success: puts }, { timeoutMs: 20_000 });
       this.written += 1;
+      if (this.written > this.#target) await sleep(IDLE_PAUSE_MS);
     }
   }
 }

@@ -73,7 +73,7 @@ describe.skipIf(engineMissing !== null)(engineMissing ?? "three containers", () 
     await next.put("k", "while it was away");
     const hasSteppedDown = async () => (await old.status()).role !== "leader";
     await until("it no longer thinks that it leads", hasSteppedDown);
-    expect(await old.get("k")).toBeNull();
+    expect(await old.get("k", "2s")).toBeNull();
 
     await cluster.plug(old);
     const reads = async () => (await old.get("k")) === "while it was away";

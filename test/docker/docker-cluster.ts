@@ -10,6 +10,7 @@ import {
   type StartedTestContainer,
   Wait,
 } from "testcontainers";
+import { call } from "../integration/client.ts";
 import { freePorts } from "../integration/ports.ts";
 import { until } from "../integration/until.ts";
 
@@ -61,13 +62,13 @@ export class DockerNode {
   }
 
   async put(key: string, value: string): Promise<void> {
-    const { code, stdout } = await this.quorate("put", key, value);
+    const { code, stdout } = await this.quorate("put", key, value, "--timeout", "30s");
     if (code !== 0) throw new Error(`put through ${this.name}: exit code ${code} ${stdout}`);
   }
 
   /** By a linearizable read. Null: it failed. */
-  async get(key: string): Promise<string | null> {
-    const { code, stdout } = await this.quorate("get", key);
+  async get(key: string, timeout = "30s"): Promise<string | null> {
+    const { code, stdout } = await this.quorate("get", key, "--timeout", timeout);
     return code === 0 ? (JSON.parse(stdout) as { value: string }).value : null;
   }
 
@@ -82,6 +83,12 @@ export class DockerNode {
   async status(): Promise<Status> {
     const { stdout } = await this.quorate("status");
     return JSON.parse(stdout.split("\n")[0] ?? "") as Status;
+  }
+
+  /** By HTTP, as polling with the client would start many processes. False: no response. */
+  async isLeader(): Promise<boolean> {
+    const reply = await call(`${this.url}/v1/status`).catch(() => null);
+    return reply?.body["role"] === "leader";
   }
 
   async health(): Promise<string | undefined> {
@@ -212,8 +219,8 @@ export class DockerCluster {
   /** The node among these that leads. */
   async leader(among: readonly DockerNode[] = this.nodes): Promise<DockerNode> {
     const find = async () => {
-      const statuses = await Promise.all(among.map((node) => node.status()));
-      return among[statuses.findIndex(({ role }) => role === "leader")] ?? null;
+      const leading = await Promise.all(among.map((node) => node.isLeader()));
+      return among[leading.indexOf(true)] ?? null;
     };
     return until("there is a leader", find);
   }

@@ -6,13 +6,16 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { Cluster } from "../integration/cluster.ts";
+import { startSteady } from "../integration/steady.ts";
 
 const isMissing = spawnSync("etcdctl", ["version"]).error !== undefined;
 
 describe.skipIf(isMissing)(`etcdctl${isMissing ? ": it is missing" : ""}`, () => {
   let cluster: Cluster;
   beforeAll(async () => {
-    cluster = await Cluster.start({ size: 3 });
+    cluster = await Cluster.start({ stopped: true });
+    // etcdctl does not repeat a write that fails in an election.
+    await startSteady(cluster);
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 

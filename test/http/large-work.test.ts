@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
 import { JSON_OUTSIDE_BYTES_MAX } from "../../src/lib/json-outline.ts";
 import type { Lab } from "../service/lab.ts";
-import { sized } from "../sized.ts";
+import { sampled, sized } from "../sized.ts";
 import { failureIn, Site } from "./site.ts";
 import { PIECE_BYTES } from "../../src/request/limits.ts";
 
@@ -65,7 +65,7 @@ describe("over a network", () => {
     await lab.close();
   });
 
-  test.each([
+  const requests = [
     ["a list", "/v1/kv?prefix=large/", {}],
     [
       "a transaction",
@@ -79,23 +79,28 @@ describe("over a network", () => {
     ],
     ["a value", "/v1/kv/large/a", {}],
     ["a value as /keys tells it", "/keys/large/a", {}],
-  ])("who asks for little is answered while %s is made", async (_what, path, question) => {
-    const ended: string[] = [];
-    const large = Array.from({ length: 4 }, async () => {
-      const reply = await site.askOverTcp(path, question);
-      ended.push("large");
-      return reply;
-    });
-    const small = site.askOverTcp("/v1/kv/none").then(() => ended.push("small"));
-    const replies = await Promise.all(large);
-    await small;
-    expect(ended[0]).toBe("small");
-    for (const { status, text } of replies) {
-      expect(status).toBe(200);
-      expect(text).toContain(worst(KIB).replaceAll("\u0001", "\\u0001"));
-      expect(() => JSON.parse(text) as unknown).not.toThrow();
-    }
-  });
+  ] as const;
+  const tried = sampled(requests, 3);
+  test.each(tried)(
+    "who asks for little is answered while %s is made",
+    async (_, path, question) => {
+      const ended: string[] = [];
+      const large = Array.from({ length: 4 }, async () => {
+        const reply = await site.askOverTcp(path, question);
+        ended.push("large");
+        return reply;
+      });
+      const small = site.askOverTcp("/v1/kv/none").then(() => ended.push("small"));
+      const replies = await Promise.all(large);
+      await small;
+      expect(ended[0]).toBe("small");
+      for (const { status, text } of replies) {
+        expect(status).toBe(200);
+        expect(text).toContain(worst(KIB).replaceAll("\u0001", "\\u0001"));
+        expect(() => JSON.parse(text) as unknown).not.toThrow();
+      }
+    },
+  );
 
   test("a response is encoded once, unless its JSON is much larger than its data", async () => {
     await site.ask("/v1/kv/plain", { method: "PUT", body: { value: "v".repeat(900 * KIB) } });

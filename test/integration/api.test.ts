@@ -1,6 +1,7 @@
 /** Three processes as their clients see them: any node will do, and all say the same. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { sized } from "../sized.ts";
 import { call, get, keyUrl, put } from "./client.ts";
 import { Cluster, ELECTION_MAX_MS, serve } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
@@ -97,7 +98,7 @@ test("a write through any node is seen by a read through any other, under load",
   const writers = new Writers(cluster.members, 8);
   onTestFinished(() => writers.stop());
   const stale: string[] = [];
-  for (let round = 1; round <= 20; round++) {
+  for (let round = 1; round <= sized(5, 20); round++) {
     for (const from of cluster.members) {
       const value = `${from.name} ${round}`;
       await put(from, "freshness", value);

@@ -13,16 +13,23 @@ export interface CallOptions {
   readonly body?: unknown;
   readonly dispatcher?: Dispatcher;
   readonly headers?: Record<string, string>;
-  /** Ten seconds, unless it says otherwise. */
+  /** By default ten seconds, or a minute for a request with a password. */
   readonly timeoutMs?: number;
 }
 
 /** The answer, whatever its status. Rejects where there is none in time. */
 export async function call(url: string, options: CallOptions = {}): Promise<Reply> {
-  const { method = "GET", body, dispatcher, headers = {}, timeoutMs = 10_000 } = options;
+  const { method = "GET", body, dispatcher, headers = {} } = options;
+  // On a busy machine, hashing a password can take longer than a node's default timeout.
+  const isHashed = body?.password !== undefined || headers["authorization"]?.startsWith("Basic ");
+  const { timeoutMs = isHashed ? 60_000 : 10_000 } = options;
   const response = await request(url, {
     method,
-    headers: { ...headers, ...(body !== undefined && { "content-type": "application/json" }) },
+    headers: {
+      ...(isHashed && { "quorate-timeout-ms": String(timeoutMs) }),
+      ...headers,
+      ...(body !== undefined && { "content-type": "application/json" }),
+    },
     body: body === undefined ? null : JSON.stringify(body),
     signal: AbortSignal.timeout(timeoutMs),
     ...(dispatcher !== undefined && { dispatcher }),

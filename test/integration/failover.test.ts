@@ -1,5 +1,6 @@
 /** The leader is killed while clients write: another node takes over, and nothing is lost. */
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
+import { sized } from "../sized.ts";
 import { Cluster } from "./cluster.ts";
 import { until } from "./until.ts";
 import { Writers } from "./writers.ts";
@@ -13,19 +14,20 @@ afterEach(() => cluster[Symbol.asyncDispose]());
 test("kill -9 of the leader under load: writes go on, and none is lost", async () => {
   const leader = await cluster.leader();
   const { term } = await until("it responds", () => leader.status());
-  const writers = new Writers(cluster.members, 64);
+  const writers = new Writers(cluster.members, sized(16, 64));
   onTestFinished(() => writers.stop());
-  await writers.more(500);
+  const count = sized(100, 500);
+  await writers.more(count);
 
   const killedAt = performance.now();
   await leader.kill();
   const isAfter = ({ at }: { at: number }) => at > killedAt + 1;
   await until("writes are acknowledged again", () => writers.acknowledged.some(isAfter));
-  await writers.more(500);
+  await writers.more(count);
 
   leader.start();
   await until("the killed node is ready", () => leader.isReady());
-  await writers.more(200);
+  await writers.more(count);
   await writers.stop();
   for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
   expect((await until("it responds", () => leader.status())).term).toBeGreaterThan(term);

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
-import { QuorateClient } from "../../src/client/index.ts";
+import { clientOf } from "../client/faces.ts";
 import { call, keyUrl } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";
 import { freePorts } from "./ports.ts";
@@ -83,8 +83,7 @@ test("a cluster with users lets a node join that has the token of an operator", 
   const cluster = await Cluster.start({ size: 1 });
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   const { url } = cluster.member("n1");
-  const client = new QuorateClient({ endpoints: [url], user: "root", password: "secret" });
-  onTestFinished(() => client.close());
+  const client = clientOf({ endpoints: [url], user: "root", password: "secret" });
   await client.users.enable("secret");
   await client.users.putRole({ name: "ops", permissions: [], operator: true });
   await client.users.put("joiner", { roles: ["ops"] });

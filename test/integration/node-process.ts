@@ -22,9 +22,9 @@ export function refuseInternalError(line: string): void {
   if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
 }
 
-/** The environment without settings, and without extra authorities, which slow down each start. */
+/** The environment without settings but the timeout, and without extra CAs, which slow starts. */
 export function cleanEnv(): NodeJS.ProcessEnv {
-  const isKept = (name: string) => !/^(QUORATE_|NODE_EXTRA_CA_CERTS$)/.test(name);
+  const isKept = (name: string) => !/^(QUORATE_(?!TIMEOUT$)|NODE_EXTRA_CA_CERTS$)/.test(name);
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => isKept(name)));
 }
 

@@ -1,4 +1,4 @@
-/** How a node starts where it should not, and how it stops. */
+/** How a single node starts where it should not, and how it stops. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -8,9 +8,7 @@ import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { closed } from "../eventually.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { call, keyUrl, put } from "./client.ts";
-import { Cluster, type ClusterOptions, type Member, serve } from "./cluster.ts";
-import { freePorts } from "./ports.ts";
-import { startSteady } from "./steady.ts";
+import { Cluster, type Member } from "./cluster.ts";
 import { until } from "./until.ts";
 
 let cluster: Cluster;
@@ -20,20 +18,6 @@ beforeEach(async () => {
   node = cluster.members[0] as Member;
 });
 afterEach(() => cluster[Symbol.asyncDispose]());
-
-/** Beside the single node; it ends with the test. */
-async function clusterOfThree(options: ClusterOptions = {}): Promise<Cluster> {
-  const three = await Cluster.start(options);
-  onTestFinished(() => three[Symbol.asyncDispose]());
-  return three;
-}
-
-/** Its leader neither steps down soon without followers, nor is replaced after a stall. */
-async function steadyThree() {
-  const three = await clusterOfThree({ stopped: true });
-  const leader = await startSteady(three);
-  return { three, leader, followers: three.members.filter((member) => member !== leader) };
-}
 
 test("a single node works alone, and keeps its data", async () => {
   node.start();
@@ -77,24 +61,6 @@ test("a client of etcd that comes while a node starts gets its answer", async ()
   expect(put).toHaveProperty("header");
 });
 
-test("a new cluster takes a large lease id as soon as it is ready", async () => {
-  const [first] = (await clusterOfThree()).members as [Member];
-  await until("it is ready", () => first.isReady());
-  await put(first, "k", "v");
-  const body = { TTL: 60, ID: String(2n ** 60n) };
-  const reply = await call(`${first.url}/v3/lease/grant`, { method: "POST", body });
-  expect(reply).toMatchObject({ status: 200, body: { ID: body.ID } });
-});
-
-test("SIGTERM of a leader that nobody can follow: it says so, and that is no error", async () => {
-  const { leader, followers } = await steadyThree();
-  await Promise.all(followers.map((follower) => follower.kill()));
-  expect(await leader.stop()).toEqual({ code: 0, signal: null });
-  const said = leader.process.messages("info").join("\n");
-  expect(said).toMatch(/no node took over leadership in time \([A-Z_]+\)/);
-  expect(leader.process.messages("warn")).toEqual([]);
-});
-
 test("a data directory that cannot be made", async () => {
   const file = join(cluster.folder, "file");
   writeFileSync(file, "");
@@ -113,7 +79,7 @@ test("the configuration in force is logged, as flags", async () => {
 });
 
 test("HTTP answers before there is a leader: not ready", async () => {
-  const three = await clusterOfThree({ stopped: true });
+  await using three = await Cluster.start({ stopped: true });
   const lonely = three.members[0] as Member;
   const process = lonely.start();
   await process.said(/waiting for the other members/);
@@ -126,48 +92,6 @@ test("HTTP answers before there is a leader: not ready", async () => {
   expect(await lonely.isReady()).toBe(false);
   // It can be stopped while it waits.
   expect(await lonely.stop()).toEqual({ code: 0, signal: null });
-});
-
-test("a node of another cluster is refused, and disturbs nobody (E15)", async () => {
-  const { three, leader } = await steadyThree();
-  const before = await leader.status();
-  const [stranger] = three.members;
-  const urls = three.initialCluster.replace(/^n1=[^,]*/, "n1=http://127.0.0.1:1");
-  const [peerPort] = await freePorts(1);
-  const process = serve({
-    name: "n1",
-    "data-dir": `${three.folder}/stranger`,
-    "client-listen": new URL(node.url).host,
-    "peer-url": "http://127.0.0.1:1",
-    "peer-listen": `127.0.0.1:${peerPort}`,
-    "initial-cluster": urls,
-  });
-  await process.said(/^refused: n2 .* belongs to another cluster.* recreated without the other/);
-  await process.kill();
-  expect(await leader.status()).toMatchObject({ role: "leader", term: before?.term });
-  expect(stranger?.isRunning).toBe(true);
-});
-
-/** A leader whose followers stand still, with a write that waits for them. */
-async function leaderWithWrite() {
-  const { leader, followers } = await steadyThree();
-  for (const follower of followers) follower.process.signal("SIGSTOP");
-  const before = (await leader.status())?.log.last ?? 0;
-  const request = { method: "POST", body: { value: "v" }, timeoutMs: 60_000 } as const;
-  const write = call(`${keyUrl(leader, "k")}?timeout=60s`, request);
-  const taken = async () => ((await leader.status())?.log.last ?? 0) > before;
-  await until("the write is in the log", taken);
-  return { leader, followers, write };
-}
-
-test("SIGTERM: what is under way is answered, and the exit code is 0", async () => {
-  const { leader, followers, write } = await leaderWithWrite();
-  const stopping = leader.stop();
-  await leader.process.said(/^SIGTERM/);
-  for (const follower of followers) follower.process.signal("SIGCONT");
-  expect(await write).toMatchObject({ status: 200, body: { value: "v" } });
-  expect(await stopping).toEqual({ code: 0, signal: null });
-  expect(leader.process.messages("fatal")).toEqual([]);
 });
 
 test("SIGTERM: an idle connection is closed while running requests may still finish", async () => {
@@ -217,14 +141,4 @@ test("SIGTERM: no client of etcd is told that a write was refused, and it was do
   await until("it is ready", () => node.isReady());
   const found = refused.map(async (key) => (await call(`${node.url}/v1/kv/${key}`)).status);
   expect((await Promise.all(found)).filter((status) => status !== 404)).toEqual([]);
-});
-
-test("a second signal ends it at once", async () => {
-  const { leader, write } = await leaderWithWrite();
-  const failed = write.catch(() => "cut off");
-  leader.process.signal("SIGTERM");
-  await leader.process.said(/^SIGTERM/);
-  leader.process.signal("SIGTERM");
-  expect(await leader.process.exited).toEqual({ code: 143, signal: null });
-  expect(await failed).toBe("cut off");
 });

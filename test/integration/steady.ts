@@ -3,7 +3,7 @@
  * longer than the usual election timeout, and an election is then correct.
  */
 import { call } from "./client.ts";
-import type { Cluster, Member, Settings } from "./cluster.ts";
+import { Cluster, type Member, type Settings } from "./cluster.ts";
 import { until } from "./until.ts";
 
 /** With these flags, a node starts no election and drops no connection during a stall. */
@@ -25,6 +25,28 @@ export async function startSteady(cluster: Cluster, ofLeader: Settings = {}): Pr
   });
   await cluster.ready();
   return leader;
+}
+
+/**
+ * Three patient voters, for tests that move the leadership. n1 leads first: it starts alone, and so
+ * needs no election timeout.
+ */
+export async function steadyCluster(): Promise<Cluster> {
+  const cluster = await Cluster.start({ size: 1, settings: PATIENT });
+  try {
+    const newcomers = [await cluster.newcomer("n2"), await cluster.newcomer("n3")];
+    for (const member of newcomers) member.start();
+    await cluster.ready();
+    await until("the newcomers vote", async () => {
+      const response = await fetch(`${cluster.member("n1").url}/v1/cluster`);
+      const { changing, members } = await response.json();
+      return !changing && members.filter(({ role }) => role === "voter").length === 3;
+    });
+    return cluster;
+  } catch (error) {
+    await cluster[Symbol.asyncDispose]();
+    throw error;
+  }
 }
 
 /** Histograms, with the bounds in seconds up to which the usual timeouts cause no election. */

@@ -4,6 +4,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { inProcess } from "../cli/in-process.ts";
 import { quorate } from "../cli/run.ts";
 import { healthBy } from "../etcd/health.ts";
 import { Certificates } from "./certificates.ts";
@@ -138,7 +139,7 @@ test("each mistake of a client is told in one line", async () => {
     [`https://localhost:${ports[6]}`, alice, /the server's certificate is not valid yet/],
   ];
   const told = mistakes.map(async ([url, flags, line]) => {
-    const { code, stderr } = await quorate(["get", "k", "--endpoints", url, ...flags]);
+    const { code, stderr } = await inProcess(["get", "k", "--endpoints", url, ...flags]);
     expect([stderr.trim(), code]).toEqual([expect.stringMatching(line), expect.any(Number)]);
     expect(stderr.trim().split("\n")).toHaveLength(1);
   });

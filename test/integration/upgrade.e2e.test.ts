@@ -1,14 +1,18 @@
 /** From version 0.1 to this one, a node at a time, while clients write (docs/OPERATIONS.md). */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/client.ts";
 import { unpackOldVersion } from "../golden/old-version.ts";
+import { sized } from "../sized.ts";
 import { call, keyUrl } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";
 import { PROGRAM } from "./node-process.ts";
 import { until } from "./until.ts";
 
 const WRITERS = 4;
+/** Between the writes of each, which leaves the CPU to nodes that start. */
+const PAUSE_MS = sized(50, 0);
 /** More than version 0.1 can read. */
 const LARGE = "x".repeat(1.2 * 1024 * 1024);
 
@@ -36,6 +40,7 @@ class Load {
       const next = (this.counts[at] ?? 0) + 1;
       await this.client.put(`count/${at}`, String(next));
       this.counts[at] = next;
+      await sleep(PAUSE_MS);
     }
   }
 }

@@ -8,7 +8,10 @@ import { EventQueue } from "./events.ts";
 import { minimize } from "./minimize.ts";
 import { runScenario, traceHash } from "./run.ts";
 
-const SEEDS = sized([2, 4], Array.from({ length: 19 }, (_, at) => 2 + at));
+const SEEDS = sized(
+  [2, 4],
+  Array.from({ length: 19 }, (_, at) => 2 + at),
+);
 
 test.each(SEEDS)("seed %i: no acknowledged write is lost, no read is stale", async (seed) => {
   const run = await runScenario(scenarioOf(String(seed)), { trace: false });

@@ -325,7 +325,7 @@ export const elections: readonly Mutation[] = [
         to: 'if (cluster === "") {',
       },
     ],
-    tests: ["test/transport", "test/integration/start-and-stop.e2e.test.ts"],
+    tests: ["test/transport", "test/integration/start-and-stop.full.test.ts"],
   },
   {
     id: "E15-meant-for-another",

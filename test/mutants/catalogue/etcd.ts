@@ -14,7 +14,7 @@ export const etcd: readonly Mutation[] = [
         to: "const isNew = node.status().lastIndex < foundedAt + 1;",
       },
     ],
-    tests: ["test/integration/start-and-stop.e2e.test.ts"],
+    tests: ["test/integration/start-and-stop.full.test.ts"],
   },
   {
     id: "I3-etcd-clients-come-too-early",
