@@ -57,7 +57,7 @@ function project(name: string, groupOrder: number, own: ProjectConfig): { test: 
 }
 
 /** Small files that take long. Started last, one of them would run alone at the end. */
-const LONG = /docker\/|(failover|guide|passwords|crash|damage|scale|sim|limits|model|quorum)\./;
+const LONG = /docker\/|(failover|guide|crash|damage|scale|sim|limits|model|quorum)\./;
 
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

@@ -1,13 +1,13 @@
 /** Tests with many generated inputs try a sample in `make test`, and all in `make test-full`. */
 
-const IS_THOROUGH = process.env["TEST_THOROUGH"] === "true";
+export const IS_THOROUGH = process.env["TEST_THOROUGH"] === "true";
 
 /** A count, or a list of seeds or inputs, for this run. */
 export function sized<Size>(usual: Size, thorough: Size): Size {
   return IS_THOROUGH ? thorough : usual;
 }
 
-/** Every `step`-th item, from an offset that callers vary so that all items are used somewhere. */
+/** Every `step`-th item. Tests that share a list cover more of it with different offsets. */
 export function sampled<Item>(items: readonly Item[], step: number, offset = 0): readonly Item[] {
   return IS_THOROUGH ? items : items.filter((_, at) => (at + offset) % step === 0);
 }

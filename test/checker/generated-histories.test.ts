@@ -30,7 +30,7 @@ const LARGE = {
 };
 const ALL_LIES = { ...LIES, ...JOINED_LIES };
 
-/** Of the full number of histories. */
+/** The share of all small and true histories that this run checks. */
 const SHARE = sized(0.04, 1);
 
 test("the search agrees with the definition on small histories, true ones and lies", () => {

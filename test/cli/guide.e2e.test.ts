@@ -62,32 +62,28 @@ function install(folder: string): void {
   chmodSync(file, 0o755);
 }
 
-test.skipIf(process.platform !== "linux")(
-  "the guide does what it says, in its order",
-  async () => {
-    const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
-    install(folder);
-    const site = await Site.start();
-    onTestFinished(() => site.end());
-    const path = `${folder}:${process.env["PATH"] ?? ""}`;
-    const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: site.endpoints };
-    const steps = stepsIn(guide);
-    expect(steps.length).toBeGreaterThan(12);
-    for (const step of steps) {
-      const { command, output } = step;
-      if (output.endsWith("^C")) {
-        await interrupt(step, env);
-        continue;
-      }
-      const script = `export TERMINAL=$(readlink /proc/$$/fd/1)\n${command}`;
-      const { stdout } = await run("bash", ["-c", script], { env });
-      // Nobody knows the id of a lease before.
-      expect(stdout.trim().replace(/^lease \d+ /gm, "lease <id> "), command).toBe(output);
+test.skipIf(process.platform !== "linux")("the guide does what it says, in its order", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "quorate-guide-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  install(folder);
+  const site = await Site.start();
+  onTestFinished(() => site.end());
+  const path = `${folder}:${process.env["PATH"] ?? ""}`;
+  const env = { ...process.env, PATH: path, QUORATE_ENDPOINTS: site.endpoints };
+  const steps = stepsIn(guide);
+  expect(steps.length).toBeGreaterThan(12);
+  for (const step of steps) {
+    const { command, output } = step;
+    if (output.endsWith("^C")) {
+      await interrupt(step, env);
+      continue;
     }
-  },
-  240_000,
-);
+    const script = `export TERMINAL=$(readlink /proc/$$/fd/1)\n${command}`;
+    const { stdout } = await run("bash", ["-c", script], { env });
+    // Nobody knows the id of a lease before.
+    expect(stdout.trim().replace(/^lease \d+ /gm, "lease <id> "), command).toBe(output);
+  }
+});
 
 test("the table of exit codes is complete", () => {
   const listed = [...guide.matchAll(/^\| (\d+) \|/gm)].map(([, code]) => Number(code));

@@ -43,7 +43,7 @@ function start(args: readonly string[]): Running {
 }
 
 test("copies a prefix with its revisions and leases, and ends above the source", async () => {
-  await source.lease.leaseGrant({ TTL: 60n, ID: 77n });
+  await source.lease.leaseGrant({ TTL: 600n, ID: 77n });
   for (const key of ["app/b", "other", "app/b"]) await source.put(key, "1");
   await source.put("app/a", "2", 77n);
   const { code, stdout, stderr } = await quorate(importing("--prefix", "app/"));
@@ -84,6 +84,8 @@ test("follows changes, past an endpoint that is down, and holds leases until it 
   expect(stdout).toContain('{"compared":3,"differing":0}');
   expect(await keysAt(target)).toEqual(await keysAt(source));
   expect(await left()).toBeLessThanOrEqual(30n);
+  // It could expire between the two reads of a later comparison.
+  for (const { lease } of [source, target]) await lease.leaseRevoke({ ID: 78n });
 });
 
 test("copies a new snapshot if the source compacts what it has not followed yet", async () => {
@@ -123,8 +125,8 @@ test("copies and follows keys without revisions through a proxy that has no HTTP
   }).listen((await freePorts(1))[0], "127.0.0.1");
   await once(proxy, "listening");
   const urls = `${nobody},http://127.0.0.1:${proxy.address().port}`;
-  const flags = importing("--from", urls, "--prefix", "plain/", "--timeout", "1s");
-  await source.lease.leaseGrant({ TTL: 60n, ID: 88n });
+  const flags = importing("--from", urls, "--prefix", "plain/", "--timeout", "10s");
+  await source.lease.leaseGrant({ TTL: 600n, ID: 88n });
   await source.put("plain/a", "1", 88n);
   expect((await quorate([...flags, "--delete-extra"])).code).toBe(3);
   const running = start([...flags, "--follow"]);

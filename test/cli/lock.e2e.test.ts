@@ -209,9 +209,13 @@ describe("lease", () => {
   });
 
   test("keep-alive renews until Ctrl-C, and says when it is over", async () => {
-    const { id } = printed(await site.call(["lease", "grant", "5s"]));
-    const running = site.start(["lease", "keep-alive", String(id)]);
-    await running.printed("ttl_ms");
+    // The lease must outlast the start of the process, which can take long on a busy machine.
+    const { id, running } = await until("a lease is kept alive", async () => {
+      const { id } = printed(await site.call(["lease", "grant", "5s"]));
+      const running = site.start(["lease", "keep-alive", String(id)]);
+      await until("it renews or fails", () => running.stdout !== "" || running.stderr !== "");
+      return running.stdout.includes("ttl_ms") && { id, running };
+    });
     const begun = performance.now();
     await until("it has outlived its time", () => performance.now() - begun > 5_500);
     expect((await site.call(["lease", "get", String(id)])).code).toBe(0);

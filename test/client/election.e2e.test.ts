@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import type { Leader } from "../../src/client/index.ts";
 import { until } from "../integration/until.ts";
+import { sized } from "../sized.ts";
 import {
   abortOf,
   behindProxy,
@@ -18,7 +19,7 @@ let count = 0;
 let name: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient({ size: 1 });
+  site = await clusterAndClient({ size: sized(1, 3) });
 });
 beforeEach(() => {
   name = `e/${++count}`;

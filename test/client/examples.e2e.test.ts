@@ -1,4 +1,4 @@
-/** Each program in examples/ does what its first lines say, against a real node. */
+/** Each program in examples/ does what its first lines say, against real nodes. */
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
@@ -6,6 +6,7 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { sized } from "../sized.ts";
 import { clusterAndClient, urlsOf } from "./faces.ts";
 import { until } from "../integration/until.ts";
 
@@ -15,7 +16,7 @@ const STOP = pathToFileURL(join(import.meta.dirname, "stop-after-first-line.ts")
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
 beforeAll(async () => {
-  site = await clusterAndClient({ size: 1 });
+  site = await clusterAndClient({ size: sized(1, 3) });
 });
 afterAll(() => site.end());
 

@@ -1,6 +1,7 @@
 /** Keys that the client keeps at hand while they change. */
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { until } from "../integration/until.ts";
+import { sized } from "../sized.ts";
 import { behindProxy, clientOf, clusterAndClient, failureOf } from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;
@@ -8,7 +9,7 @@ let count = 0;
 let key: string;
 
 beforeAll(async () => {
-  site = await clusterAndClient({ size: 1 });
+  site = await clusterAndClient({ size: sized(1, 3) });
 });
 beforeEach(() => {
   key = `f${++count}/a`;

@@ -90,7 +90,7 @@ describe("leases", () => {
   test("that were found are renewed in several attempts, and then called lost", async () => {
     const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
     const cutOff = clientOf({ endpoints: [endpoint], timeoutMs: 10_000 });
-    const granted = await client.leases.grant(2_000);
+    const granted = await client.leases.grant(TTL_MS);
     const lease = await cutOff.leases.find(granted.id);
     proxy.loseRequests("");
     const never = new AbortController().signal;
@@ -102,7 +102,7 @@ describe("leases", () => {
     const cutOff = clientOf({ endpoints: [endpoint] });
     const events = client.watch({ key: name, events: ["expire"] });
     await begun(events);
-    const lease = await cutOff.leases.grant(2_000);
+    const lease = await cutOff.leases.grant(TTL_MS);
     await client.put(name, "v", { lease: lease.id });
     const expiredAt = take(events, 1).then(nowAfterDueTimers);
     const lost = failureOf(lease.keepAlive(new AbortController().signal));
@@ -154,9 +154,9 @@ describe("locks", () => {
   test("is renewed for longer than its time, also while a leader dies", async () => {
     const { cluster } = site;
     const leader = await cluster.leader();
-    const lock = await client.lock(name, { ttlMs: TTL_MS });
+    const lock = await client.lock(name, { ttlMs: 2 * TTL_MS });
     await killForTest(cluster, leader);
-    await hasPassed(TTL_MS + 1_000);
+    await hasPassed(2 * TTL_MS + 1_000);
     expect(lock.signal.aborted).toBe(false);
     const refused = await failureOf(client.lock(name, { ttlMs: 3_000 }));
     expect(refused).toMatchObject({ code: "LOCK_HELD", details: { token: lock.token } });

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
 import { until } from "../integration/until.ts";
+import { sized } from "../sized.ts";
 import {
   begun,
   clientOf,
@@ -111,7 +112,7 @@ test("it ends by return, by its signal and with its client, even while it waits"
 });
 
 /** While no test waits for writes, they leave the CPU to nodes that start. */
-const IDLE_PAUSE_MS = 50;
+const IDLE_PAUSE_MS = sized(50, 0);
 
 /** Writes pairs of keys, each pair in one transaction, until it is told to stop. */
 class PairWriter {

@@ -45,18 +45,6 @@ const faults: Readonly<Record<string, Fault>> = {
   },
 };
 
-function leader(cluster: DockerCluster): Promise<DockerNode> {
-  const leads = async ({ url }: DockerNode) => {
-    const signal = AbortSignal.timeout(1_000);
-    const answer = await fetch(`${url}/v1/status`, { signal }).catch(() => null);
-    return ((await answer?.json()) as { role?: string } | undefined)?.role === "leader";
-  };
-  return until("there is a leader", async () => {
-    const leading = await Promise.all(cluster.nodes.map(leads));
-    return cluster.nodes[leading.indexOf(true)] ?? null;
-  });
-}
-
 /** Fails where clients are told anything that is not so. */
 export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const random = new Prng("containers");
@@ -68,7 +56,7 @@ export async function endureChaos(cluster: DockerCluster): Promise<void> {
   for (let round = 0; performance.now() < end; round++) {
     const [, strike] = Object.entries(faults)[round % 3] ?? [];
     // The leader every other time: the others hardly notice the loss of a follower.
-    const node = round % 2 === 0 ? await leader(cluster) : random.pick(cluster.nodes);
+    const node = round % 2 === 0 ? await cluster.leader() : random.pick(cluster.nodes);
     await strike?.(cluster, node);
     await sleep(1_000);
   }

@@ -87,7 +87,7 @@ export class DockerNode {
 
   /** By HTTP, as polling with the client would start many processes. False: no response. */
   async isLeader(): Promise<boolean> {
-    const reply = await call(`${this.url}/v1/status`).catch(() => null);
+    const reply = await call(`${this.url}/v1/status`, { timeoutMs: 2_000 }).catch(() => null);
     return reply?.body["role"] === "leader";
   }
 

@@ -27,7 +27,7 @@ async function put(key: string, value: string): Promise<number> {
   return Number(reply.headers["quorate-revision"]);
 }
 
-/** Past HTTP, where a body might find no room beside a backup. */
+/** Bypasses HTTP, where a body might find no room beside a backup. */
 async function putLarge(at: number): Promise<void> {
   const large = { key: keyFor(`large/${at}`), value: new Uint8Array(MIB - 1) };
   const put = { type: "put", ...large, conditions: [], returnPrevious: false } as const;

@@ -147,8 +147,10 @@ describe.each(routes)("$method $path $headers", (route) => {
   test.each(Object.entries(params))("%s: none of these values", async (name, values) => {
     // A bound of staleness needs a stale read.
     const before = name === "max_stale" ? "consistency=stale&" : "";
-    // Routes share the long lists.
-    const tried = values.length > 10 ? sampled(values, 3, routes.indexOf(route)) : values;
+    // Routes share the lists of WRONG, so each tries a part of them.
+    const isShared = (wrong: string) => Object.values(WRONG).flat().includes(wrong);
+    const shared = sampled(values.filter(isShared), 3, routes.indexOf(route));
+    const tried = [...values.filter((wrong) => !isShared(wrong)), ...shared];
     for (const wrong of tried) await refuse(`${before}${name}=${wrong}`);
   });
 

@@ -6,6 +6,7 @@ import { LIST_BYTES_MAX } from "../../src/http/limits.ts";
 import { encodeCommand } from "../../src/kv/command.ts";
 import { type Key, keyOf } from "../../src/kv/key.ts";
 import { bytes, keyFor, Lab, type LabNode, stale, within } from "../service/lab.ts";
+import { sized } from "../sized.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
 import { eventually } from "../eventually.ts";
 
@@ -387,7 +388,7 @@ describe("a range that takes long", () => {
   test("is given up at the deadline, and holds nothing after that", async () => {
     const { service, store } = node;
     const range = queryOver({ key: "" as Key, end: null });
-    for (let i = 0; i < 20_000; i++) {
+    for (let i = 0; i < sized(8_000, 20_000); i++) {
       const put = { type: "put", key: keyFor(`x/${i}`), value: bytes("v") } as const;
       node.node.submit(
         [encodeCommand({ ...put, conditions: [], returnPrevious: false })],

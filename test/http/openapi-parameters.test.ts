@@ -234,7 +234,10 @@ describe.each(withFields)("the body of %s", (id) => {
       const finer = (FINER[`${id}.${name}`] ?? []).map((one) => JSON.stringify(one));
       const values = TRIED.filter((one) => !finer.includes(JSON.stringify(one)));
       // Each password that is accepted is hashed.
-      for (const value of name === "password" ? sampled(values, 7) : values) {
+      const isCheap = (value: unknown) =>
+        name !== "password" || typeof value !== "string" || !value;
+      const hashed = values.filter((value) => !isCheap(value));
+      for (const value of [...values.filter(isCheap), ...sampled(hashed, hashed.length)]) {
         // A patch either grants or revokes.
         const body = { ...(name !== "revoke" && example.body), [name]: value };
         const reply = await ask(body);

@@ -97,6 +97,7 @@ test("a write through any node is seen by a read through any other, under load",
   await cluster.ready();
   const writers = new Writers(cluster.members, 8);
   onTestFinished(() => writers.stop());
+  writers.hurry(Infinity);
   const stale: string[] = [];
   for (let round = 1; round <= sized(5, 20); round++) {
     for (const from of cluster.members) {

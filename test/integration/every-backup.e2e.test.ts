@@ -18,6 +18,7 @@ import { PROGRAM, printed, quorate } from "../cli/run.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { contentsOf } from "../server/offline/data-dirs.ts";
 import { keyFor } from "../service/lab.ts";
+import { sampled } from "../sized.ts";
 import { call, get, put } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";
 import { BUCKET, S3_ENV, type S3Server, s3Missing, startS3 } from "./s3-server.ts";
@@ -154,14 +155,14 @@ async function restored(from: string, keepRevisions: boolean): Promise<KvStore> 
 
 const lacksS3 = (way: string) => way.includes("S3") && s3Missing !== null;
 
-for (const [maker, make] of Object.entries(MAKERS)) {
+for (const [at, [maker, make]] of Object.entries(MAKERS).entries()) {
   describe.skipIf(lacksS3(maker))(`a backup of ${maker}`, () => {
     let bytes: Buffer;
     beforeAll(async () => {
       bytes = await make();
     });
 
-    for (const [reader, place] of Object.entries(READERS)) {
+    for (const [reader, place] of sampled(Object.entries(READERS), 3, at)) {
       test.skipIf(lacksS3(reader))(`restores from ${reader}`, async () => {
         const kept = await restored(await place(bytes), true);
         const bumped = await restored(await place(bytes), false);

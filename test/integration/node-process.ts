@@ -22,7 +22,7 @@ export function refuseInternalError(line: string): void {
   if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
 }
 
-/** The environment without settings but the timeout, and without extra CAs, which slow starts. */
+/** Keeps only QUORATE_TIMEOUT of the settings, and drops extra CAs, which slow down each start. */
 export function cleanEnv(): NodeJS.ProcessEnv {
   const isKept = (name: string) => !/^(QUORATE_(?!TIMEOUT$)|NODE_EXTRA_CA_CERTS$)/.test(name);
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => isKept(name)));

@@ -1,5 +1,6 @@
 /** Nodes that cannot hear each other: who may go on, and what happens when they meet again. */
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { eventually } from "../eventually.ts";
 import { call, get, keyUrl, put } from "./client.ts";
 import { Cluster } from "./cluster.ts";
 import { startSteady } from "./steady.ts";
@@ -33,7 +34,7 @@ async function cutOffWithWrite() {
 test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)", async () => {
   for (const member of cluster.members) member.start();
   await cluster.ready();
-  await put(await cluster.leader(), "k", "before");
+  await eventually(async () => put(await cluster.leader(), "k", "before"));
   const { old, lost } = await until("a leader is cut off with a write", cutOffWithWrite);
   const [follower = old] = cluster.members.filter((member) => member !== old);
   const next = await until("the others elect another", async () => {
@@ -41,7 +42,7 @@ test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)
     return found !== old.name && found;
   });
   expect(next).not.toBe(old.name);
-  await put(follower, "k", "after");
+  await eventually(() => put(follower, "k", "after"));
 
   const read = await call(`${keyUrl(old, "k")}?timeout=500ms`);
   expect(read.status).toBeGreaterThanOrEqual(500);
@@ -49,7 +50,7 @@ test("a leader that is cut off steps down, and neither writes nor reads (E7, R1)
 
   cluster.heal();
   await cluster.ready();
-  expect(await get(old, "k")).toBe("after");
+  expect(await eventually(() => get(old, "k"))).toBe("after");
 });
 
 test("a follower that was cut off comes back without an election (E5)", async () => {

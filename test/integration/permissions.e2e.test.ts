@@ -78,10 +78,13 @@ function ask(
 }
 
 /** On a busy machine, hashing a password can take longer than the default timeout. */
-const PATIENT = { "quorate-timeout-ms": "60000" };
+const LONG_TIMEOUT = { "quorate-timeout-ms": "60000" };
 
 async function asRoot(method: string, path: string, body?: unknown): Promise<string> {
-  const { status, text } = await ask([method, path], body, { ...PATIENT, ...headersOf("root") });
+  const { status, text } = await ask([method, path], body, {
+    ...LONG_TIMEOUT,
+    ...headersOf("root"),
+  });
   expect(status, `${method} ${path} ${text}`).toBeLessThan(300);
   return text;
 }
@@ -90,7 +93,7 @@ beforeAll(async () => {
   cluster = await Cluster.start({ size: 1 });
   url = must(cluster.members[0], "a member").url;
   client = new RpcClient(url);
-  await ask(["PUT", "/v1/auth"], { enabled: true, password: "root" }, PATIENT);
+  await ask(["PUT", "/v1/auth"], { enabled: true, password: "root" }, LONG_TIMEOUT);
   const permissions = (right: string) => PREFIXES.map((prefix) => ({ right, prefix }));
   await asRoot("PUT", "/v1/roles/reading", { permissions: permissions("read") });
   await asRoot("PUT", "/v1/roles/writing", { permissions: permissions("write") });

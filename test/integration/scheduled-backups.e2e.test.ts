@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { printed, quorate } from "../cli/run.ts";
+import { eventually } from "../eventually.ts";
 import { call, get, put } from "./client.ts";
 import { Cluster, type ClusterOptions, type Member, type Settings } from "./cluster.ts";
 import { until } from "./until.ts";
@@ -46,7 +47,7 @@ test("the nodes make backups by themselves, also when some die", async () => {
   const abandoned = readdirSync(place).filter((name) => name.endsWith(".tmp"));
   const files = () => readdirSync(place).filter((name) => !abandoned.includes(name));
   const leader = await cluster.leader();
-  await put(leader, "late", "is there");
+  await eventually(() => put(leader, "late", "is there"));
   const before = made(cluster).length;
   await until("others make more", () => made(cluster).length >= before + 2);
   await until("old ones are removed", () => files().length === 2);

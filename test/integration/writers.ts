@@ -54,8 +54,13 @@ export class Writers {
   async more(count: number): Promise<void> {
     const target = this.count + count;
     // Further than needed, so that the test's next step meets writes in progress.
-    this.#target = target + 2 * this.#running.length;
+    this.hurry(count + 2 * this.#running.length);
     await until(`${count} more writes`, () => this.count >= target);
+  }
+
+  /** Runs at full speed for this many more writes. */
+  hurry(count: number): void {
+    this.#target = this.count + count;
   }
 
   async stop(): Promise<void> {

@@ -101,12 +101,12 @@ class BackupSchedule {
   }
 
   async #makeIfDue(): Promise<void> {
-    // The first command sets the id of the cluster. A backup with another id would never be pruned,
-    // and `quorate restore` would find backups of two clusters.
-    if (this.#parts.store.commands === 0) return;
     const last = (await this.#stored()).at(-1);
     const rank = this.#rank();
     if (rank === null) return;
+    // The first command sets the id of the cluster. A backup with another id would never be pruned,
+    // and `quorate restore` would find backups of two clusters.
+    if (this.#parts.store.commands === 0) return;
     // Where the nodes before this one cannot make a backup, its turn comes an interval later.
     const dueMs = this.#everyMs * (rank + 1);
     const sinceMs =
