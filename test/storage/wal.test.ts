@@ -50,6 +50,15 @@ test("an entry replaces the one at its index and all after it", () => {
   expect(places(reopened(rig).entries)).toBe("1@1 2@1 3@2 4@2");
 });
 
+test("of the terms and votes that share an append, the last one is saved", () => {
+  const rig = openRig();
+  for (const state of [hardState(1, "n1"), hardState(2, "n2"), hardState(3, "n3")]) {
+    rig.storage.wal.write(write({ hardState: state }), () => {});
+  }
+  rig.pump.settle();
+  expect(reopened(rig).hardState).toEqual(hardState(3, "n3"));
+});
+
 test("one append is under way at a time, and what waits shares the next", () => {
   const { pump, storage } = openRig();
   const { wal } = storage;
