@@ -4,7 +4,7 @@
  * medians. Load, nodes and ceiling share the machine, so compare ratios, not absolute numbers.
  */
 import { cpus, loadavg } from "node:os";
-import { PIECE_MS } from "../src/server/long-turns.ts";
+import { PIECE_MS } from "../src/process/event-loop-monitor.ts";
 import { startServer } from "./child.ts";
 import { type BenchCluster, residentMiB, startCluster } from "./cluster.ts";
 import { syncMs } from "./disk.ts";

@@ -2,7 +2,7 @@
  * Latency and processor time beside their targets: `node bench/targets.ts`, and the last part of
  * `make bench`. Tests count steps instead, as these figures depend on the machine.
  */
-import { PIECE_MS, processorMs } from "../src/server/long-turns.ts";
+import { PIECE_MS, processorMs } from "../src/process/event-loop-monitor.ts";
 import { rulesOfFormat } from "../src/kv/rules.ts";
 import { longHistory } from "../test/checker/long-history.ts";
 import { checkWitness } from "../test/checker/witness.ts";

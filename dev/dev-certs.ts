@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
-import { CertsFolder } from "../src/certs/folder.ts";
+import { CertsFolder } from "../src/tls/certs/folder.ts";
 
 /** Those of nodes that are added are valid for so long, as `quorate certs create` has it. */
 const DAYS = 365;

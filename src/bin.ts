@@ -8,6 +8,6 @@ try {
   process.exit(1);
 }
 // Before the program is loaded, as the process may start again.
-(await import("./server/heap-limit.ts")).ensureHeapLimit();
-(await import("./server/compile-cache.ts")).useCompileCache();
+(await import("./process/heap-limit.ts")).ensureHeapLimit();
+(await import("./process/compile-cache.ts")).useCompileCache();
 await import("./main.ts");

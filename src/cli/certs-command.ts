@@ -3,8 +3,8 @@ import { existsSync, mkdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
-import type { Subject } from "../certs/authority.ts";
-import type { CertsFolder } from "../certs/folder.ts";
+import type { Subject } from "../tls/certs/authority.ts";
+import type { CertsFolder } from "../tls/certs/folder.ts";
 import { InputError } from "../lib/node-text.ts";
 import { parseList } from "../lib/parse.ts";
 import { CommandError, EXIT } from "./exit.ts";
@@ -76,7 +76,7 @@ function withFlags(command: Command): Command {
 async function withFolder(flags: CertsFlags, work: Work, mayMakeIt = false): Promise<void> {
   const { dir, days, output: format } = flags;
   // Imported here, as other commands start faster without it.
-  const folders = await import("../certs/folder.ts");
+  const folders = await import("../tls/certs/folder.ts");
   try {
     if (mayMakeIt) mkdirSync(dir, { recursive: true, mode: 0o700 });
     // Of two commands at once, one would forget what the other has signed.

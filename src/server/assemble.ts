@@ -1,6 +1,6 @@
 /** Creates and connects the parts of a node. None of them listens or runs yet. */
 import { randomBytes } from "node:crypto";
-import type { Config } from "./config.ts";
+import type { Config } from "../config/config.ts";
 import type { Histogram } from "../lib/histogram.ts";
 import { Prng } from "../lib/random.ts";
 import type { Turns } from "../lib/turns.ts";
@@ -29,15 +29,15 @@ import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
 import type { RefusalCode } from "../transport/identity.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { beginRecovery, endRecovery, isNewsOfLoss, openPeerBook, logFound } from "./damage.ts";
-import { identityFor, newClusterIds } from "./members/first-start.ts";
-import { hasToJoin } from "./members/join.ts";
-import { LocalIdentity, newIncarnation, ownPeerUrl } from "./members/local-identity.ts";
-import { joinByPeers, type PeerJoinOptions } from "./members/peer-join.ts";
+import { identityFor, newClusterIds } from "../bootstrap/first-start.ts";
+import { hasToJoin } from "../bootstrap/join.ts";
+import { LocalIdentity, newIncarnation, ownPeerUrl } from "../bootstrap/local-identity.ts";
+import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
 import { Peers } from "../cluster/peers.ts";
 import { openAuditLog } from "./audit-log.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
-import { collectGarbage } from "./v8-flags.ts";
-import { failStop } from "./lifetime.ts";
+import { collectGarbage } from "../process/v8-flags.ts";
+import { failStop } from "../process/lifetime.ts";
 import {
   clientMemoryBytes,
   fitted,
@@ -46,9 +46,9 @@ import {
   segmentBytes,
   serviceSettings,
   snapshotLimits,
-} from "./limits.ts";
-import type { Log } from "./log.ts";
-import type { Security } from "./tls/security.ts";
+} from "../config/sizing.ts";
+import type { Log } from "../process/log.ts";
+import type { Security } from "../tls/security.ts";
 import { changeLine, membersLine, SlowDisk, snapshotLine } from "./report.ts";
 import { guardOf } from "./requests.ts";
 import { warnOfFullDisk } from "./space-watch.ts";

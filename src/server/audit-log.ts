@@ -8,9 +8,9 @@ import { RateLimit } from "../lib/rate-limit.ts";
 import type { Action, AuditLog, AuditRecord } from "../service/audit.ts";
 import { textOfName } from "../service/auth/names.ts";
 import { ServiceError } from "../request/errors.ts";
-import { StartError } from "./lifetime.ts";
-import type { Log } from "./log.ts";
-import { LogSink } from "./log-sink.ts";
+import { StartError } from "../process/lifetime.ts";
+import type { Log } from "../process/log.ts";
+import { LogSink } from "../process/log-sink.ts";
 import { throttled } from "./report.ts";
 
 export interface AuditOptions {

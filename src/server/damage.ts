@@ -7,9 +7,9 @@ import type { RaftStatus } from "../raft/status.ts";
 import type { Disk } from "../storage/disk.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 import type { RefusalCode } from "../transport/identity.ts";
-import { failStop } from "./lifetime.ts";
-import type { Log } from "./log.ts";
-import { type LocalIdentity, newIncarnation } from "./members/local-identity.ts";
+import { failStop } from "../process/lifetime.ts";
+import type { Log } from "../process/log.ts";
+import { type LocalIdentity, newIncarnation } from "../bootstrap/local-identity.ts";
 
 interface Healing {
   readonly disk: Disk;

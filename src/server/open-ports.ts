@@ -8,12 +8,12 @@ import { decodeType } from "../kv/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import { replaceFile, RESERVE } from "../storage/disk.ts";
 import type { Parts } from "./assemble.ts";
-import { type Config, ConfigError } from "./config.ts";
-import { asAddress, isLoopback } from "./config-values.ts";
-import { StartError } from "./lifetime.ts";
-import type { Log } from "./log.ts";
+import { type Config, ConfigError } from "../config/config.ts";
+import { asAddress, isLoopback } from "../config/values.ts";
+import { StartError } from "../process/lifetime.ts";
+import type { Log } from "../process/log.ts";
 import { pendingCommands } from "./pending-commands.ts";
-import { flagOf } from "./settings.ts";
+import { flagOf } from "../config/settings.ts";
 
 /** Keeps the exception across restarts, when the directory no longer looks like one of 0.1.0. */
 export const INSECURE_FILE = "allow-insecure";

@@ -9,7 +9,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { type Answered, DivergenceCheck } from "../cluster/divergence.ts";
 import { replaceFile } from "../storage/disk.ts";
 import type { Parts } from "./assemble.ts";
-import type { Log } from "./log.ts";
+import type { Log } from "../process/log.ts";
 import { throttled } from "./report.ts";
 
 /** The node is in quarantine while this file exists, even if it is empty. */

@@ -3,7 +3,7 @@ import type { SnapshotEvent } from "../node/snapshots.ts";
 import { unreachable } from "../lib/assert.ts";
 import type { CurrentConfiguration } from "../node/node.ts";
 import type { RaftStatus } from "../raft/status.ts";
-import type { Log } from "./log.ts";
+import type { Log } from "../process/log.ts";
 
 export interface StoreStatus {
   readonly keys: number;

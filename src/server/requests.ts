@@ -5,10 +5,10 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import type { Turns } from "../lib/turns.ts";
 import { RequestLayer } from "../request/scope.ts";
-import { failStop } from "./lifetime.ts";
-import { clientMemoryBytes } from "./limits.ts";
-import type { Log } from "./log.ts";
-import type { Metrics } from "./monitoring/metrics.ts";
+import { failStop } from "../process/lifetime.ts";
+import { clientMemoryBytes } from "../config/sizing.ts";
+import type { Log } from "../process/log.ts";
+import type { Metrics } from "../metrics/registry.ts";
 import { throttled } from "./report.ts";
 
 export function guardOf(log: Log, report: GuardDeps["report"]): Guard {

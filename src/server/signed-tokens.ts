@@ -7,7 +7,7 @@ import { parseDuration, parseList } from "../lib/parse.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { byteName, textOfName } from "../service/auth/names.ts";
 import { ServiceError } from "../request/errors.ts";
-import { StartError } from "./lifetime.ts";
+import { StartError } from "../process/lifetime.ts";
 
 /** etcd has the same defaults. */
 const DEFAULTS = { "sign-method": "", "pub-key": "", "priv-key": "", ttl: "5m" };

@@ -4,7 +4,7 @@ import type { KvService } from "../service/kv-service.ts";
 import { shortage } from "../cluster/space.ts";
 import { HEADROOM_STEP_MS, type Headroom } from "../storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
-import type { Log } from "./log.ts";
+import type { Log } from "../process/log.ts";
 import { throttled } from "./report.ts";
 
 /** Between two warnings. */

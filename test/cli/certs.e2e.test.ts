@@ -6,8 +6,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { CertsFolder } from "../../src/certs/folder.ts";
-import { revokedBy } from "../../src/certs/revoked.ts";
+import { CertsFolder } from "../../src/tls/certs/folder.ts";
+import { revokedBy } from "../../src/tls/certs/revoked.ts";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
 import { inProcess } from "./in-process.ts";
 import { printed, quorate } from "./run.ts";

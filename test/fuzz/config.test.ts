@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
-import { settingsByFlag, variableOf } from "../../src/server/settings.ts";
+import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
 import { configWith } from "../server/configuration.ts";
 import { sized } from "../sized.ts";
 

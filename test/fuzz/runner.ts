@@ -3,7 +3,7 @@
  * that breaks something to the part that matters.
  */
 import { assert } from "../../src/lib/assert.ts";
-import { processorMs } from "../../src/server/long-turns.ts";
+import { processorMs } from "../../src/process/event-loop-monitor.ts";
 import { collect } from "../memory-in-use.ts";
 import { Prng } from "../prng.ts";
 import { Mutator } from "./mutator.ts";

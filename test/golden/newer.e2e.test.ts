@@ -20,10 +20,10 @@ import {
 } from "../../src/node/identity.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { openOrRepair } from "../../src/node/repair.ts";
-import { readBackup } from "../../src/server/offline/backup-file.ts";
-import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/server/limits.ts";
-import { durable, withDisk } from "../../src/server/offline/offline-disk.ts";
-import { recover } from "../../src/server/offline/recover.ts";
+import { readBackup } from "../../src/backup/backup-file.ts";
+import { raftOptions, SEGMENT_BYTES_MAX, snapshotLimits } from "../../src/config/sizing.ts";
+import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { recover } from "../../src/bootstrap/recover.ts";
 import { type Entry, type EntryKind, makeEntry } from "../../src/raft/entry.ts";
 import {
   decodeConfiguration,

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { frameOf } from "./frames.ts";
 import { KV, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
-import { clientMemoryBytes } from "../../src/server/limits.ts";
+import { clientMemoryBytes } from "../../src/config/sizing.ts";
 import { Cluster, type Member } from "../integration/cluster.ts";
 import { until } from "../integration/until.ts";
 import { callHeaders, Flag, type Frame, headerBlock, RawConnection, Type } from "./raw-http2.ts";

@@ -10,10 +10,10 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { Maintenance } from "../../src/etcd/proto/etcd_pb.ts";
 import type { KvStore } from "../../src/kv/store.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { openTarget } from "../../src/server/backup/open-target.ts";
-import { backupName } from "../../src/server/backup/target.ts";
-import { readBackup } from "../../src/server/offline/backup-file.ts";
-import { restore } from "../../src/server/offline/restore.ts";
+import { openTarget } from "../../src/backup/open-target.ts";
+import { backupName } from "../../src/backup/target.ts";
+import { readBackup } from "../../src/backup/backup-file.ts";
+import { restore } from "../../src/bootstrap/restore.ts";
 import { PROGRAM, printed, quorate } from "../cli/run.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { contentsOf } from "../server/offline/data-dirs.ts";

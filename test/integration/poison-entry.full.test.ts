@@ -4,7 +4,7 @@ import { encodeCommand } from "../../src/kv/command.ts";
 import { must } from "../../src/lib/assert.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
 import { asIndex } from "../../src/raft/types.ts";
-import { durable, withDisk } from "../../src/server/offline/offline-disk.ts";
+import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { quorate } from "../cli/run.ts";
 import { put } from "../kv/fixtures.ts";

@@ -2,8 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readBackup } from "../../src/server/offline/backup-file.ts";
-import { restore } from "../../src/server/offline/restore.ts";
+import { readBackup } from "../../src/backup/backup-file.ts";
+import { restore } from "../../src/bootstrap/restore.ts";
 import { contentsOf } from "../server/offline/data-dirs.ts";
 import { bytesOfBackup } from "../service/frozen.ts";
 import { Lab, linearizable, within } from "../service/lab.ts";

@@ -5,7 +5,7 @@ import { request } from "node:http";
 import { connect, type Socket } from "node:net";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { clientServerLimits } from "../../src/http/limits.ts";
-import { clientMemoryBytes } from "../../src/server/limits.ts";
+import { clientMemoryBytes } from "../../src/config/sizing.ts";
 import { watchLimits } from "../../src/watch/limits.ts";
 import { call, put } from "./client.ts";
 import { Cluster, type Member } from "./cluster.ts";

@@ -5,7 +5,7 @@
  * never: so the network is a set that only grows, and loss, repetition and reordering need no steps
  * of their own. Only messages that can do nothing any more are taken out.
  */
-import { processorMs } from "../../src/server/long-turns.ts";
+import { processorMs } from "../../src/process/event-loop-monitor.ts";
 import { assert } from "../../src/lib/assert.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import type { Message } from "../../src/raft/message.ts";

@@ -1,5 +1,5 @@
 /** TLS for a listener in this process. */
-import { periodOf, selfSign } from "../../src/certs/authority.ts";
+import { periodOf, selfSign } from "../../src/tls/certs/authority.ts";
 import type { TlsOptions } from "../../src/net/tls.ts";
 
 /** With a self-signed certificate for 127.0.0.1, which clients must trust as `ca`. */

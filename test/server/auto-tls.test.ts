@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { autoFiles } from "../../src/server/tls/auto-tls.ts";
+import { autoFiles } from "../../src/tls/auto-tls.ts";
 import { temporaryFolder } from "./offline/data-dirs.ts";
 
 test.each(["cert", "key"])("it is kept, but replaced if its %s file is empty", async (file) => {

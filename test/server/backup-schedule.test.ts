@@ -2,10 +2,10 @@
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { Turns } from "../../src/lib/turns.ts";
 import type { Parts } from "../../src/server/assemble.ts";
-import { type BackupTarget, backupName } from "../../src/server/backup/target.ts";
-import { startBackups } from "../../src/server/backup/schedule.ts";
-import type { Config } from "../../src/server/config.ts";
-import type { Log } from "../../src/server/log.ts";
+import { type BackupTarget, backupName } from "../../src/backup/target.ts";
+import { startBackups } from "../../src/backup/schedule.ts";
+import type { Config } from "../../src/config/config.ts";
+import type { Log } from "../../src/process/log.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["Date", "performance", "setInterval", "setImmediate"] });

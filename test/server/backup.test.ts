@@ -1,8 +1,8 @@
 /** Whose turn it is to make a backup, and how backups are named. */
 import { expect, test } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
-import { backupName, storedBackup } from "../../src/server/backup/target.ts";
-import { rankOf } from "../../src/server/backup/schedule.ts";
+import { backupName, storedBackup } from "../../src/backup/target.ts";
+import { rankOf } from "../../src/backup/schedule.ts";
 
 const [n1, n2, n3] = ["n1", "n2", "n3"] as NodeId[] as [NodeId, NodeId, NodeId];
 

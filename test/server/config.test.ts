@@ -2,8 +2,8 @@
 import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
-import { flagsOf } from "../../src/server/config.ts";
-import { settingsByFlag, variableOf } from "../../src/server/settings.ts";
+import { flagsOf } from "../../src/config/config.ts";
+import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
 import { configWith } from "./configuration.ts";
 import { temporaryFolder } from "./offline/data-dirs.ts";
 

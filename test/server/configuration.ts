@@ -1,7 +1,7 @@
 /** The configuration that flags, environment variables and a file make, as in `quorate serve`. */
 import { Command } from "commander";
 import { vi } from "vitest";
-import { addSettings, type Config, resolveConfig } from "../../src/server/config.ts";
+import { addSettings, type Config, resolveConfig } from "../../src/config/config.ts";
 import { checkOpenPorts } from "../../src/server/open-ports.ts";
 
 type Values = Readonly<Record<string, string>>;

@@ -1,7 +1,7 @@
 /** How many connections a low `ulimit -n` leaves. */
 import { expect, test } from "vitest";
 import { refusedMax } from "../../src/net/connection-limits.ts";
-import { affordable, fewFilesLine, filesMax } from "../../src/server/descriptors.ts";
+import { affordable, fewFilesLine, filesMax } from "../../src/process/descriptors.ts";
 
 const wanted = { clients: 12_288, peers: 512 };
 

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } fro
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { expect, test } from "vitest";
-import { FolderTarget } from "../../src/server/backup/folder-target.ts";
-import { backupName } from "../../src/server/backup/target.ts";
+import { FolderTarget } from "../../src/backup/folder-target.ts";
+import { backupName } from "../../src/backup/target.ts";
 import { temporaryFolder } from "./offline/data-dirs.ts";
 
 test("of two nodes that begin in the same second, neither spoils the other's backup", async () => {

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { machineBytes } from "../../src/server/heap-limit.ts";
+import { machineBytes } from "../../src/process/heap-limit.ts";
 import { spaceIn } from "../../src/storage/node-files.ts";
 import { cleanEnv, PROGRAM } from "../integration/node-process.ts";
 import { freePorts } from "../integration/ports.ts";

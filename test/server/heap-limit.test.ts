@@ -1,6 +1,6 @@
 /** When a process replaces itself to get a larger heap. */
 import { expect, test } from "vitest";
-import { environmentFor, type Launch } from "../../src/server/heap-limit.ts";
+import { environmentFor, type Launch } from "../../src/process/heap-limit.ts";
 
 const GIB = 1024 ** 3;
 const usual: Launch = {

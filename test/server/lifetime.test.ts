@@ -1,7 +1,7 @@
 /** From signals to exit codes, whatever the node is doing. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { type Running, runUntilSignal } from "../../src/server/lifetime.ts";
-import type { Log } from "../../src/server/log.ts";
+import { type Running, runUntilSignal } from "../../src/process/lifetime.ts";
+import type { Log } from "../../src/process/log.ts";
 
 const NAMES = ["exit", "uncaughtException", "SIGUSR1", "SIGINT", "SIGTERM", "SIGHUP"] as const;
 const lines: string[] = [];

@@ -6,7 +6,7 @@ import {
   largeQuotaLine,
   quotaBytes,
   serviceSettings,
-} from "../../src/server/limits.ts";
+} from "../../src/config/sizing.ts";
 import { apply, put } from "../kv/fixtures.ts";
 
 test("a quota that needs more memory than the node has is warned of, with one that fits", () => {

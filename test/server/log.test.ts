@@ -5,7 +5,7 @@ import { closeSync, constants, mkdtempSync, openSync, readFileSync, rmSync } fro
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
-import { openLog } from "../../src/server/log.ts";
+import { openLog } from "../../src/process/log.ts";
 
 let folder = "";
 beforeEach(() => {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Turns } from "../../src/lib/turns.ts";
-import { LongTurns, processorMs } from "../../src/server/long-turns.ts";
+import { LongTurns, processorMs } from "../../src/process/event-loop-monitor.ts";
 import { eventually } from "../eventually.ts";
 import { collect } from "../memory-in-use.ts";
 

@@ -1,6 +1,6 @@
 /** The text for Prometheus, which anyone may ask for. */
 import { afterEach, expect, test, vi } from "vitest";
-import { Metrics } from "../../src/server/monitoring/metrics.ts";
+import { Metrics } from "../../src/metrics/registry.ts";
 
 afterEach(() => void vi.useRealTimers());
 

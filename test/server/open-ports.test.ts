@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Command, encodeCommand } from "../../src/kv/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { withDisk } from "../../src/server/offline/offline-disk.ts";
+import { withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { checkOpenPorts, INSECURE_FILE } from "../../src/server/open-ports.ts";
 import { configWith } from "./configuration.ts";
 

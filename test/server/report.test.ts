@@ -1,6 +1,6 @@
 /** The lines that tell an operator what a node does. */
 import { expect, test } from "vitest";
-import type { Log } from "../../src/server/log.ts";
+import type { Log } from "../../src/process/log.ts";
 import { changeLine, SlowDisk, snapshotLine, statusLine } from "../../src/server/report.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import type { Index, NodeId } from "../../src/raft/types.ts";

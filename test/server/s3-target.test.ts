@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { openS3 } from "../../src/server/backup/s3-target.ts";
-import { type BackupTarget, backupName } from "../../src/server/backup/target.ts";
-import { StartError } from "../../src/server/lifetime.ts";
-import { readBackup } from "../../src/server/offline/backup-file.ts";
+import { openS3 } from "../../src/backup/s3-target.ts";
+import { type BackupTarget, backupName } from "../../src/backup/target.ts";
+import { StartError } from "../../src/process/lifetime.ts";
+import { readBackup } from "../../src/backup/backup-file.ts";
 import { temporaryFolder } from "./offline/data-dirs.ts";
 
 const LARGE = 8 * 1024 * 1024 + 1;

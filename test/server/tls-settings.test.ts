@@ -1,6 +1,6 @@
 /** Settings about TLS that do not go together, and the URLs that follow from them. */
 import { expect, test } from "vitest";
-import { ConfigError } from "../../src/server/config.ts";
+import { ConfigError } from "../../src/config/config.ts";
 import { configWith } from "./configuration.ts";
 
 type Flags = Readonly<Record<string, string>>;

@@ -10,7 +10,7 @@ import { type ConnectionOptions, connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
 import { commonNameOf, tlsConnectionOf } from "../../src/lib/node-tls.ts";
 import { handshaker, type TlsOptions } from "../../src/net/tls.ts";
-import { openSecurity } from "../../src/server/tls/security.ts";
+import { openSecurity } from "../../src/tls/security.ts";
 import { configWith } from "./configuration.ts";
 import { temporaryFolder } from "./offline/data-dirs.ts";
 

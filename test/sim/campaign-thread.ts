@@ -1,5 +1,5 @@
 /** A thread of a campaign: one seed after another, until the time is over or one fails. */
-import { processorMs } from "../../src/server/long-turns.ts";
+import { processorMs } from "../../src/process/event-loop-monitor.ts";
 import { parentPort, workerData } from "node:worker_threads";
 import { must } from "../../src/lib/assert.ts";
 import { NO_TOTALS, type RareCount, type Report, type Share, sum } from "./campaign.ts";

@@ -1,17 +1,17 @@
 /** How a node finds the other members after they, or it, have got new addresses. */
 import type { Dispatcher } from "undici";
 import { asCallError } from "../../cluster/leader-calls.ts";
-import type { Config } from "../config.ts";
+import type { Config } from "../../config/config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../assemble.ts";
-import type { Log } from "../log.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import { isFoundedBy, ofAnotherCluster, withToken } from "./first-start.ts";
-import { clusterAt, foundingIdOf, isToJoin } from "./join.ts";
+import type { Log } from "../../process/log.ts";
+import { oneAtATime } from "../../lib/single-flight.ts";
+import { isFoundedBy, ofAnotherCluster, withToken } from "../../bootstrap/first-start.ts";
+import { clusterAt, foundingIdOf, isToJoin } from "../../bootstrap/join.ts";
 
 /** How often a node asks for the addresses of the others, while it does not find them. */
 const ASK_MS = 1_000;

@@ -5,9 +5,9 @@ import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
 import type { Parts } from "../assemble.ts";
-import type { Config } from "../config.ts";
-import type { Log } from "../log.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
+import type { Config } from "../../config/config.ts";
+import type { Log } from "../../process/log.ts";
+import { oneAtATime } from "../../lib/single-flight.ts";
 import { throttled } from "../report.ts";
 
 /** How often a node checks whether the configuration has its address. */

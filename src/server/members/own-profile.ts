@@ -9,9 +9,9 @@ import type { Profile } from "../../raft/types.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Config } from "../config.ts";
-import { oneAtATime } from "../one-at-a-time.ts";
-import type { LocalIdentity } from "./local-identity.ts";
+import type { Config } from "../../config/config.ts";
+import { oneAtATime } from "../../lib/single-flight.ts";
+import type { LocalIdentity } from "../../bootstrap/local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
 const LOOK_MS = 1_000;

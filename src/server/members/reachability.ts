@@ -1,13 +1,13 @@
 /** Warns if members of a cluster do not reach each other. */
-import type { Config } from "../config.ts";
+import type { Config } from "../../config/config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { hostIn } from "../../lib/node-tls.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { MemberView } from "../../cluster/cluster-view.ts";
 import type { Parts } from "../assemble.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
-import { addressText, isLoopback } from "../config-values.ts";
-import type { Log } from "../log.ts";
+import { addressText, isLoopback } from "../../config/values.ts";
+import type { Log } from "../../process/log.ts";
 
 /** A member that is silent for so long is not just slow. */
 export const SILENT_MS = 10_000;

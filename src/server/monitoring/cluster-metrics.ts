@@ -3,8 +3,8 @@ import { NO_QUOTA } from "../../kv/quota.ts";
 import type { FollowerStatus } from "../../raft/status.ts";
 import type { PeerStats } from "../../transport/http-transport.ts";
 import type { Parts } from "../assemble.ts";
-import type { Config } from "../config.ts";
-import type { Metrics, Sample } from "./metrics.ts";
+import type { Config } from "../../config/config.ts";
+import type { Metrics, Sample } from "../../metrics/registry.ts";
 
 export function addClusterMetrics(metrics: Metrics, parts: Parts, config: Config): void {
   addConsensus(metrics, parts);

@@ -9,13 +9,13 @@ import { type Overview, Overviews } from "../../cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../cluster/self-report.ts";
 import type { Parts } from "../assemble.ts";
 import { EventLog } from "./event-log.ts";
-import type { Config } from "../config.ts";
-import type { Log } from "../log.ts";
-import { LongTurns } from "../long-turns.ts";
+import type { Config } from "../../config/config.ts";
+import type { Log } from "../../process/log.ts";
+import { LongTurns } from "../../process/event-loop-monitor.ts";
 import { addClusterMetrics } from "./cluster-metrics.ts";
-import { Metrics } from "./metrics.ts";
-import { addProcessMetrics } from "./process-metrics.ts";
-import type { Security } from "../tls/security.ts";
+import { Metrics } from "../../metrics/registry.ts";
+import { addProcessMetrics } from "../../metrics/process-metrics.ts";
+import type { Security } from "../../tls/security.ts";
 
 /** As etcd's first bound for them. */
 const FSYNC_FIRST_MS = 1;

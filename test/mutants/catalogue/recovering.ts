@@ -291,7 +291,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "Who is rescued alone says it is a founder, and new members read that it was removed.",
     edits: [
       {
-        file: "src/server/offline/recover.ts",
+        file: "src/bootstrap/recover.ts",
         from: "const member = { id, peerUrl, incarnation, epoch: at, isJoining: false };",
         to: "const member = { id, peerUrl, incarnation, epoch: asIndex(0), isJoining: false };",
       },
@@ -303,7 +303,7 @@ export const recoveringNodes: readonly Mutation[] = [
     breaks: "Who founds alone, and again after it has lost all, founds the same cluster again.",
     edits: [
       {
-        file: "src/server/members/first-start.ts",
+        file: "src/bootstrap/first-start.ts",
         from: "  if (founders.size === 1) return newClusterId();\n",
         to: "",
       },

@@ -11,7 +11,7 @@ export const restores: readonly Mutation[] = [
     breaks: "A restored cluster goes on from the revision of the backup.",
     edits: [
       {
-        file: "src/server/offline/restore.ts",
+        file: "src/bootstrap/restore.ts",
         from: "const revision = Math.max(0, byClock);",
         to: "const revision = 0;",
       },

@@ -10,7 +10,7 @@ export const room: readonly Mutation[] = [
     breaks: "A backup that a disk has no space for is said to be restored there.",
     edits: [
       {
-        file: "src/server/offline/first-state.ts",
+        file: "src/bootstrap/first-state.ts",
         from: "if (snapshot === null) {",
         to: "if (snapshot === undefined) {",
       },
@@ -22,7 +22,7 @@ export const room: readonly Mutation[] = [
     breaks: "Nobody is warned of a quota that needs more memory than the node has.",
     edits: [
       {
-        file: "src/server/limits.ts",
+        file: "src/config/sizing.ts",
         from: "bytes <= most) return null;",
         to: "bytes > 0) return null;",
       },

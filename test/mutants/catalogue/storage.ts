@@ -388,7 +388,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     breaks: "Fast clients store more than the disk can hold twice, so that no snapshot fits.",
     edits: [
       {
-        file: "src/server/limits.ts",
+        file: "src/config/sizing.ts",
         from: "Math.min(memoryQuotaBytes(), ofDisk)",
         to: "memoryQuotaBytes()",
       },

@@ -5,12 +5,12 @@ const plausible = "src/raft/plausible.ts";
 const transfer = "src/raft/transfer.ts";
 const admission = "src/cluster/admission.ts";
 const proofs = "src/cluster/proofs.ts";
-const recover = "src/server/offline/recover.ts";
+const recover = "src/bootstrap/recover.ts";
 const peerServer = "src/transport/peer-server.ts";
 const tlsListener = "src/net/tls.ts";
-const revoked = "src/certs/revoked.ts";
+const revoked = "src/tls/certs/revoked.ts";
 const signedTokens = "src/server/signed-tokens.ts";
-const revocations = "src/server/tls/revocations.ts";
+const revocations = "src/tls/revocations.ts";
 
 export const strangers: readonly Mutation[] = [
   {
@@ -112,7 +112,7 @@ export const strangers: readonly Mutation[] = [
     breaks: "A node with TLS trusts any server at an address with http://.",
     edits: [
       {
-        file: "src/server/tls/connector.ts",
+        file: "src/tls/connector.ts",
         from: "allowPlain ? asked : withTls(asked)",
         to: "asked",
       },
@@ -122,7 +122,7 @@ export const strangers: readonly Mutation[] = [
   {
     id: "E15-socket-is-taken-over",
     breaks: "A second node takes the Unix socket of one that runs, and gets its clients.",
-    edits: [{ file: "src/server/listen.ts", from: " && !(await isListening(path))", to: "" }],
+    edits: [{ file: "src/bootstrap/listen.ts", from: " && !(await isListening(path))", to: "" }],
     tests: ["test/integration/unix-socket.e2e.test.ts"],
   },
   {
@@ -152,7 +152,7 @@ export const strangers: readonly Mutation[] = [
   {
     id: "E15-long-list-ends-the-node",
     breaks: "A long revocation list ends the node that reads it anew.",
-    edits: [{ file: "src/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
+    edits: [{ file: "src/tls/certs/revoked.ts", from: "rawData, ANY_SIZE", to: "rawData" }],
     tests: ["test/cli/certs.e2e.test.ts"],
   },
   {

@@ -51,7 +51,7 @@ export const turns: readonly Mutation[] = [
     breaks: "Small requests that come together after a pause are taken for one that takes long.",
     edits: [
       {
-        file: "src/server/long-turns.ts",
+        file: "src/process/event-loop-monitor.ts",
         from: "return ms >= this.#roundMs ?",
         to: "return ms >= PIECE_MS ?",
       },
@@ -71,7 +71,7 @@ export const turns: readonly Mutation[] = [
     breaks: "Short pieces of work in many iterations of the event loop are reported as a long one.",
     edits: [
       {
-        file: "src/server/long-turns.ts",
+        file: "src/process/event-loop-monitor.ts",
         from: "next = setImmediate(again).unref();\n  };",
         to: "setTimeout(again, LOOK_MS).unref();\n  };",
       },

@@ -1,7 +1,7 @@
 /** The table of flags, against the help of the etcd that is installed. */
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { etcdFlags } from "../../../src/server/as-etcd/flags.ts";
+import { etcdFlags } from "../../../src/config/etcd/flags.ts";
 
 const help = spawnSync("etcd", ["--help"], { encoding: "utf8" });
 

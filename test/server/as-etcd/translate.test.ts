@@ -4,10 +4,10 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { InputError } from "../../../src/lib/node-text.ts";
-import { etcdArguments } from "../../../src/server/as-etcd/etcd-command.ts";
-import { etcdFlags } from "../../../src/server/as-etcd/flags.ts";
-import { ignoredVariableWarnings, parseArguments } from "../../../src/server/as-etcd/sources.ts";
-import { translate } from "../../../src/server/as-etcd/translate.ts";
+import { etcdArguments } from "../../../src/cli/etcd-command.ts";
+import { etcdFlags } from "../../../src/config/etcd/flags.ts";
+import { ignoredVariableWarnings, parseArguments } from "../../../src/config/etcd/sources.ts";
+import { translate } from "../../../src/config/etcd/translate.ts";
 import { SAVED_AS } from "../../saved-as.ts";
 import { temporaryFolder } from "../offline/data-dirs.ts";
 

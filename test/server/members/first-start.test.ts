@@ -3,12 +3,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import {
-  clusterIdOf,
-  identityFor,
-  permissionToStart,
-} from "../../../src/server/members/first-start.ts";
-import type { Log } from "../../../src/server/log.ts";
+import { clusterIdOf, identityFor, permissionToStart } from "../../../src/bootstrap/first-start.ts";
+import type { Log } from "../../../src/process/log.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import { type NodeDisk, openNodeDisk } from "../../../src/storage/node-disk.ts";
 import { configWith } from "../configuration.ts";

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { foundingConfiguration } from "../../../src/raft/membership.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import type { Parts } from "../../../src/server/assemble.ts";
-import type { Config } from "../../../src/server/config.ts";
+import type { Config } from "../../../src/config/config.ts";
 import { findMembers } from "../../../src/server/members/moved-members.ts";
 import { Peers } from "../../../src/cluster/peers.ts";
 

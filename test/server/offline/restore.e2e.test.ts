@@ -4,11 +4,11 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSyn
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import { beforeEach, expect, onTestFinished, test } from "vitest";
-import { backupName } from "../../../src/server/backup/target.ts";
-import { StartError } from "../../../src/server/lifetime.ts";
-import { readBackup } from "../../../src/server/offline/backup-file.ts";
-import { clusterIdOf } from "../../../src/server/members/first-start.ts";
-import { bumpEntry, restore } from "../../../src/server/offline/restore.ts";
+import { backupName } from "../../../src/backup/target.ts";
+import { StartError } from "../../../src/process/lifetime.ts";
+import { readBackup } from "../../../src/backup/backup-file.ts";
+import { clusterIdOf } from "../../../src/bootstrap/first-start.ts";
+import { bumpEntry, restore } from "../../../src/bootstrap/restore.ts";
 import { decodeCommand } from "../../../src/kv/command.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
 import { openNodeDisk } from "../../../src/storage/node-disk.ts";

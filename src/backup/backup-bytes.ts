@@ -1,0 +1,83 @@
+/** Decodes the bytes of a backup, as Quorate's API or the Snapshot call of a release sent them. */
+import { createHash } from "node:crypto";
+import { KvStore } from "../kv/store.ts";
+import { MalformedError } from "../lib/bytes.ts";
+import type { SnapshotMeta } from "../raft/types.ts";
+import { SnapshotScanner } from "../storage/snapshot-format.ts";
+import { StartError } from "../process/lifetime.ts";
+
+/** Files that are easily mistaken for a backup, by their first bytes in hexadecimal. */
+const OTHER_FILES: readonly (readonly [start: RegExp, advice: string])[] = [
+  [/^1f8b08/, "compressed with gzip: pipe it through zcat into `quorate restore -`"],
+  [/^7b22/, "JSON: it may be an error response, an export, or base64 from etcd's JSON gateway"],
+];
+
+/** Rejects with MalformedError if the bytes are damaged, and StartError if they are no backup. */
+export async function decodeBackup(
+  pieces: AsyncIterable<Buffer>,
+  file: string,
+): Promise<{ readonly meta: SnapshotMeta; readonly store: KvStore }> {
+  const store = new KvStore();
+  const restorer = store.restorer();
+  const trailer = new EtcdTrailer();
+  const scanner = new SnapshotScanner({
+    onChunk: (chunk) => restorer.feed(chunk),
+    onTrailer: (bytes) => trailer.add(bytes),
+  });
+  let isFirst = true;
+  for await (const piece of pieces) {
+    if (isFirst) refuseOtherFiles(piece, file);
+    isFirst = false;
+    const before = trailer.length;
+    scanner.push(piece);
+    trailer.cover(piece.subarray(0, piece.length - (trailer.length - before)));
+  }
+  const meta = scanner.finish();
+  trailer.check();
+  restorer.commit();
+  return { meta, store };
+}
+
+function refuseOtherFiles(first: Buffer, file: string): void {
+  const start = first.toString("hex", 0, 32);
+  const [, advice] = OTHER_FILES.find(([pattern]) => pattern.test(start)) ?? [];
+  if (advice !== undefined) throw new StartError(`${file} is ${advice}`);
+}
+
+const BLOCK_BYTES = 512;
+const SHA256_BYTES = 32;
+
+/** What that call appended: zeros up to a multiple of 512 bytes, and a SHA-256 of it all. */
+class EtcdTrailer {
+  readonly #hash = createHash("sha256");
+  #coveredBytes = 0;
+  #found = Buffer.alloc(0);
+
+  get length(): number {
+    return this.#found.length;
+  }
+
+  /** Takes bytes of the backup itself. */
+  cover(bytes: Uint8Array): void {
+    this.#hash.update(bytes);
+    this.#coveredBytes += bytes.length;
+  }
+
+  /** Takes bytes that follow the backup. Throws MalformedError. */
+  add(bytes: Uint8Array): void {
+    if (this.length + bytes.length >= BLOCK_BYTES + SHA256_BYTES) {
+      throw new MalformedError("bytes after the end");
+    }
+    this.#found = Buffer.concat([this.#found, bytes]);
+  }
+
+  /** Throws MalformedError unless the trailer is absent or correct. */
+  check(): void {
+    if (this.length === 0) return;
+    const padding = Buffer.alloc((BLOCK_BYTES - (this.#coveredBytes % BLOCK_BYTES)) % BLOCK_BYTES);
+    const expected = Buffer.concat([padding, this.#hash.update(padding).digest()]);
+    if (!this.#found.equals(expected)) {
+      throw new MalformedError("the bytes after the end are not its SHA-256 checksum");
+    }
+  }
+}

@@ -1,0 +1,124 @@
+/** Finds and reads a backup: a file, standard input, or what `--backup-to` has kept. */
+import { createReadStream, existsSync, statSync } from "node:fs";
+import type { Readable } from "node:stream";
+import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
+import { openFile, spool } from "../etcd-data/files.ts";
+import { UnsupportedError } from "../etcd-data/obstacles.ts";
+import { MalformedError, NewerError } from "../lib/bytes.ts";
+import { reason } from "../storage/node-files.ts";
+import { SLICE_BYTES } from "../storage/snapshot-files.ts";
+import { isS3, openTarget } from "./open-target.ts";
+import { clusterOf, type StoredBackup } from "./target.ts";
+import { StartError } from "../process/lifetime.ts";
+import { decodeBackup } from "./backup-bytes.ts";
+import type { BackupContent, ReadOptions } from "./backup-content.ts";
+import { readEtcdBackup } from "./etcd-backup.ts";
+
+/** The names of backups have the time of the machine that made them. */
+const CLOCKS_DIFFER_MS = 60_000;
+
+/**
+ * Reads a file, or the newest backup in a folder or in S3, and checks it. It may be a snapshot of
+ * etcd. Rejects with StartError if it cannot be read, or is damaged.
+ */
+export async function readBackup(from: string, options: ReadOptions = {}): Promise<BackupContent> {
+  let file = from;
+  try {
+    const found = await open(from);
+    file = found.file;
+    const { start, pieces } = await peek(found.bytes);
+    if (!isBolt(start)) return { file, ...(await decodeBackup(pieces, file)) };
+    // A database is not read in order, so a stream is copied first.
+    if (found.isFile) found.bytes.destroy();
+    const source = found.isFile ? openFile(from) : await spool(pieces);
+    return { file, ...(await readEtcdBackup(source, options)) };
+  } catch (cause) {
+    if (cause instanceof StartError) throw cause;
+    if (cause instanceof UnsupportedError || cause instanceof NewerError) {
+      throw new StartError(`cannot restore ${file}: ${cause.message}`, { cause });
+    }
+    if (!(cause instanceof MalformedError)) {
+      throw new StartError(`cannot read ${file}: ${reason(cause)}`, { cause });
+    }
+    throw new StartError(
+      `${file} is damaged or incomplete (${cause.message}): nothing was restored; ` +
+        "take another backup",
+      { cause },
+    );
+  }
+}
+
+interface Source {
+  readonly file: string;
+  readonly bytes: Readable;
+  /** It is a regular file, which can be read at any offset. */
+  readonly isFile?: boolean;
+}
+
+/** The first bytes of a stream, and all of its pieces. */
+async function peek(stream: Readable): Promise<{ start: Buffer; pieces: AsyncIterable<Buffer> }> {
+  const rest: AsyncIterableIterator<Buffer> = stream[Symbol.asyncIterator]();
+  let start = Buffer.alloc(0);
+  while (start.length < Meta.end) {
+    const next = await rest.next();
+    if (next.done === true) break;
+    start = Buffer.concat([start, next.value]);
+  }
+  async function* pieces() {
+    try {
+      yield start;
+      yield* rest;
+    } finally {
+      stream.destroy();
+    }
+  }
+  return { start, pieces: pieces() };
+}
+
+async function open(from: string): Promise<Source> {
+  if (from === "-" && !existsSync(from)) {
+    if (process.stdin.isTTY) throw new StartError("standard input is a terminal: specify a file");
+    return { file: "standard input", bytes: process.stdin };
+  }
+  const isPlace = isS3(from) || statSync(from).isDirectory();
+  if (!isPlace) {
+    const bytes = createReadStream(from, { highWaterMark: SLICE_BYTES });
+    return { file: from, bytes, isFile: statSync(from).isFile() };
+  }
+  const target = await openTarget(from);
+  const stored = await target.list();
+  const newest = newestOf(stored);
+  if (newest === null) return openObject(from);
+  if (newest.at > Date.now() + CLOCKS_DIFFER_MS) {
+    throw new StartError(
+      `${newest.name} in ${from} is from the future, so a clock was wrong, and it may not be the ` +
+        "newest: specify the backup to restore",
+    );
+  }
+  const clusters = Map.groupBy(stored, clusterOf);
+  if (clusters.size > 1) {
+    const names = [...clusters.values()].map((each) => newestOf(each)?.name);
+    throw new StartError(
+      `${from} has backups of ${clusters.size} clusters: use one, such as the newest of each, ` +
+        names.join(" or "),
+    );
+  }
+  return { file: `${target.text}/${newest.name}`, bytes: await target.read(newest.name) };
+}
+
+/** Opens `from`, which holds no backups, as the name of one object in S3. */
+async function openObject(from: string): Promise<Source> {
+  const none = new StartError(`there is no backup in ${from}`);
+  const [, folder, name, query = ""] = /^(s3:\/\/[^?]+)\/([^/?]+)(\?.*)?$/.exec(from) ?? [];
+  if (folder === undefined || name === undefined) throw none;
+  const target = await openTarget(folder + query);
+  try {
+    return { file: `${target.text}/${name}`, bytes: await target.read(decodeURIComponent(name)) };
+  } catch (error) {
+    throw (error as Error).name === "NoSuchKey" ? none : error;
+  }
+}
+
+function newestOf(stored: readonly StoredBackup[]): StoredBackup | null {
+  return stored.toSorted((one, other) => one.at - other.at).at(-1) ?? null;
+}

@@ -1,0 +1,81 @@
+/** Backups in a folder, which all nodes may share. */
+import { randomUUID } from "node:crypto";
+import { createReadStream, createWriteStream, type Stats } from "node:fs";
+import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
+import { join } from "node:path";
+import type { Readable } from "node:stream";
+import { pipeline } from "node:stream/promises";
+import { syncDirectory } from "../lib/node-files.ts";
+import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
+
+const UNFINISHED = ".tmp";
+/** A node gives up a backup that makes no progress much sooner than this. */
+const ABANDONED_MS = 10 * 60_000;
+
+export class FolderTarget implements BackupTarget {
+  readonly text: string;
+
+  constructor(path: string) {
+    this.text = path;
+  }
+
+  async list(): Promise<readonly StoredBackup[]> {
+    await mkdir(this.text, { recursive: true });
+    const names = await readdir(this.text);
+    const found = names.flatMap((name) => storedBackup(name, 0) ?? []);
+    const sized = found.map(async (one) => {
+      const stats = await this.#stat(one.name);
+      return stats === null ? [] : [{ ...one, bytes: stats.size }];
+    });
+    return (await Promise.all(sized)).flat();
+  }
+
+  async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
+    await this.#removeUnfinished(name);
+    // Two nodes may begin in the same second, and must not write to one file.
+    const temporary = this.#pathOf(`${name}-${randomUUID()}${UNFINISHED}`);
+    try {
+      // It contains all data, so only its owner may read it.
+      const file = createWriteStream(temporary, { mode: 0o600, flush: true });
+      await pipeline(source, file, { signal });
+      await rename(temporary, this.#pathOf(name));
+    } finally {
+      await rm(temporary, { force: true });
+    }
+    await syncDirectory(this.text);
+  }
+
+  async read(name: string): Promise<Readable> {
+    return createReadStream(this.#pathOf(name));
+  }
+
+  remove(name: string): Promise<void> {
+    return rm(this.#pathOf(name), { force: true });
+  }
+
+  #pathOf(name: string): string {
+    return join(this.text, name);
+  }
+
+  /** Null: another node has just removed or renamed the file. */
+  async #stat(name: string): Promise<Stats | null> {
+    try {
+      return await stat(this.#pathOf(name));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
+      throw error;
+    }
+  }
+
+  /** Removes what nodes of this cluster have left that died while they made a backup. */
+  async #removeUnfinished(next: string): Promise<void> {
+    const ofCluster = next.slice(0, next.lastIndexOf("-"));
+    const names = await readdir(this.text);
+    const left = names.filter((name) => name.startsWith(ofCluster) && name.endsWith(UNFINISHED));
+    for (const name of left) {
+      // Nodes that removed each other's files in progress might never finish a backup.
+      const stats = await this.#stat(name);
+      if (stats !== null && Date.now() - stats.mtimeMs > ABANDONED_MS) await this.remove(name);
+    }
+  }
+}

@@ -1,0 +1,76 @@
+/** Reads `s3://bucket/prefix?endpoint=url`, and the variables that AWS's own tools use. */
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import { StartError } from "../process/lifetime.ts";
+
+export interface S3Settings {
+  readonly bucket: string;
+  /** It ends with a slash, or is empty. */
+  readonly prefix: string;
+  /** Null: Amazon's. */
+  readonly endpoint: string | null;
+  readonly region: string;
+  readonly attemptsMax: number;
+}
+
+const ATTEMPTS_DEFAULT = 5;
+
+/** Throws StartError. */
+export function s3SettingsOf(text: string): S3Settings {
+  const { env } = process;
+  const url = URL.parse(text);
+  if (url === null || url.hostname === "") throw new StartError(`${text} names no bucket`);
+  const given =
+    url.searchParams.get("endpoint") || env["AWS_ENDPOINT_URL_S3"] || env["AWS_ENDPOINT_URL"];
+  const settings = {
+    bucket: url.hostname,
+    prefix: prefixOf(url),
+    endpoint: given ? endpointOf(given, text) : null,
+    region: env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || "us-east-1",
+    attemptsMax: Number(env["AWS_MAX_ATTEMPTS"]) || ATTEMPTS_DEFAULT,
+  };
+  // The SDK's last resort is EC2's metadata service, which would hide that credentials are missing.
+  env["AWS_EC2_METADATA_DISABLED"] ||= "true";
+  if (!hasCredentials()) {
+    throw new StartError(
+      `${text} needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a credentials file, or ` +
+        "AWS_EC2_METADATA_DISABLED=false for the role of an EC2 instance",
+    );
+  }
+  return settings;
+}
+
+function prefixOf({ pathname, href }: URL): string {
+  try {
+    const prefix = decodeURIComponent(pathname).replace(/^\/|\/$/g, "");
+    return prefix === "" ? "" : `${prefix}/`;
+  } catch (cause) {
+    throw new StartError(`${href} is not a valid URL: write % as %25`, { cause });
+  }
+}
+
+function endpointOf(given: string, place: string): string {
+  const url = URL.parse(given.includes("://") ? given : `https://${given}`);
+  if (url === null || !/^https?:$/.test(url.protocol)) {
+    throw new StartError(`the endpoint "${given}" of ${place} is not an HTTP or HTTPS URL`);
+  }
+  return url.origin + url.pathname;
+}
+
+/** Whether a source of credentials is configured. It is not asked, as it may be down for now. */
+function hasCredentials(): boolean {
+  const { env } = process;
+  const files = [
+    env["AWS_SHARED_CREDENTIALS_FILE"] || join(homedir(), ".aws", "credentials"),
+    env["AWS_CONFIG_FILE"] || join(homedir(), ".aws", "config"),
+  ];
+  return [
+    env["AWS_ACCESS_KEY_ID"] && env["AWS_SECRET_ACCESS_KEY"],
+    env["AWS_WEB_IDENTITY_TOKEN_FILE"],
+    env["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
+    env["AWS_CONTAINER_CREDENTIALS_FULL_URI"],
+    env["AWS_EC2_METADATA_DISABLED"] === "false",
+    files.some(existsSync),
+  ].some(Boolean);
+}

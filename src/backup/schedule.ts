@@ -1,0 +1,193 @@
+/**
+ * `--backup-to`: makes backups for as long as the cluster runs. All nodes see in the target itself
+ * when the last one was made, and take turns by it. So nothing is lost with a node, and a change of
+ * the leader does not lead to a second backup.
+ */
+import { Readable } from "node:stream";
+import { AssertionError } from "../lib/assert.ts";
+import { nodeClock } from "../lib/node-clock.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Backup } from "../service/backups.ts";
+import { ownCall } from "../request/call.ts";
+import type { Parts } from "../server/assemble.ts";
+import type { Config } from "../config/config.ts";
+import { durationMs } from "../config/values.ts";
+import { clientMemoryBytes } from "../config/sizing.ts";
+import { publicClusterId } from "../server/members/cluster-id.ts";
+import type { Log } from "../process/log.ts";
+import { oneAtATime } from "../lib/single-flight.ts";
+import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
+
+/** How often a node looks at the target, unless the backups come more often. */
+const LOOK_MS = 60_000;
+/** The time from a failure to the next try. */
+const RETRY_MS = 5 * 60_000;
+/** The time for this node to get everything that was acknowledged. */
+const BEGIN_MS = 30_000;
+/** How often a backup in progress is checked. */
+const CHECK_MS = 1_000;
+/** A target that takes nothing for so long has failed. */
+const STALL_MS = 2 * 60_000;
+
+interface Options {
+  readonly config: Config;
+  readonly log: Log;
+}
+
+/** Returns how to stop. */
+export function startBackups(parts: Parts, target: BackupTarget, options: Options): () => void {
+  return new BackupSchedule(parts, target, options).start();
+}
+
+/**
+ * How many of the voters that run are to make the next backup before this node: the leader comes
+ * last, as it has most to do. Null: this node makes none.
+ */
+export function rankOf(
+  self: NodeId,
+  leader: NodeId | null,
+  running: readonly NodeId[],
+): number | null {
+  if (leader === null || !running.includes(self)) return null;
+  const followers = running.filter((id) => id !== leader).toSorted();
+  return self === leader ? followers.length : followers.indexOf(self);
+}
+
+class BackupSchedule {
+  readonly #parts: Parts;
+  readonly #options: Options;
+  readonly #target: BackupTarget;
+  readonly #everyMs: number;
+  readonly #startedAt = nodeClock.now();
+  readonly #stopped = new AbortController();
+  /** By the monotonic clock, as the other one may be put back. */
+  #retryAt = 0;
+
+  constructor(parts: Parts, target: BackupTarget, options: Options) {
+    this.#parts = parts;
+    this.#options = options;
+    this.#target = target;
+    this.#everyMs = durationMs(options.config.backupEvery);
+  }
+
+  /** Returns how to stop. */
+  start(): () => void {
+    const lookMs = Math.min(LOOK_MS, this.#everyMs / 2);
+    const look = oneAtATime(() => this.#look());
+    const stopLooking = nodeClock.every(lookMs, look);
+    return () => {
+      stopLooking();
+      this.#stopped.abort();
+    };
+  }
+
+  async #look(): Promise<void> {
+    if (nodeClock.now() < this.#retryAt) return;
+    try {
+      await this.#makeIfDue();
+    } catch (error) {
+      if (error instanceof AssertionError) throw error;
+      if (!this.#stopped.signal.aborted) this.#fail(error as NodeJS.ErrnoException);
+    }
+  }
+
+  #fail({ message, code }: NodeJS.ErrnoException): void {
+    const waitMs = Math.min(RETRY_MS, this.#everyMs);
+    this.#retryAt = nodeClock.now() + waitMs;
+    // Errors of connections may have a code alone.
+    const why = message || code;
+    const next = `retrying in ${Math.ceil(waitMs / 1_000)} s`;
+    this.#options.log.warn(`backup to ${this.#target.text} failed: ${why}; ${next}`);
+  }
+
+  async #makeIfDue(): Promise<void> {
+    const last = (await this.#stored()).at(-1);
+    const rank = this.#rank();
+    if (rank === null) return;
+    // The first command sets the id of the cluster. A backup with another id would never be pruned,
+    // and `quorate restore` would find backups of two clusters.
+    if (this.#parts.store.commands === 0) return;
+    // Where the nodes before this one cannot make a backup, its turn comes an interval later.
+    const dueMs = this.#everyMs * (rank + 1);
+    const sinceMs =
+      last === undefined ? nodeClock.now() - this.#startedAt + this.#everyMs : Date.now() - last.at;
+    if (sinceMs < dueMs) return;
+    await this.#make(rank);
+    const { config, log } = this.#options;
+    const stored = await this.#stored();
+    const made = stored.at(-1);
+    log.info(`backup to ${this.#target.text}: ${made?.name} has ${made?.bytes} bytes`);
+    for (const { name } of stored.slice(0, -config.backupKeep)) await this.#prune(name);
+  }
+
+  async #prune(name: string): Promise<void> {
+    try {
+      await this.#target.remove(name);
+    } catch (error) {
+      const { message, code } = error as NodeJS.ErrnoException;
+      const file = `${this.#target.text}/${name}`;
+      this.#options.log.warn(`cannot remove the old backup ${file}: ${message || code}`);
+    }
+  }
+
+  /** The backups of this cluster, the oldest first. */
+  async #stored(): Promise<readonly StoredBackup[]> {
+    const { service } = this.#parts;
+    const cluster = publicClusterId(this.#parts);
+    const all = await this.#target.list();
+    // One from the future, by a clock that was wrong, would keep the cluster from making more.
+    const latest = Date.now() + this.#everyMs;
+    const isOwn = ({ name, at }: StoredBackup) => {
+      return at < latest && name === backupName(cluster, at);
+    };
+    const stored = all.filter(isOwn).toSorted((one, other) => one.at - other.at);
+    const last = stored.at(-1);
+    const to = this.#target.text;
+    service.backups.last = last === undefined ? null : { at: last.at, bytes: last.bytes, to };
+    return stored;
+  }
+
+  #rank(): number | null {
+    const { self, leaders, opened, peers } = this.#parts;
+    const { voters } = opened.node.currentMembers().configuration;
+    const runs = (id: NodeId) => id === self.id || peers.get(id)?.answers !== false;
+    return rankOf(self.id, leaders.leader, voters.filter(runs));
+  }
+
+  /** Makes a backup. Resolves when it is complete, and rejects if it has failed. */
+  async #make(rank: number): Promise<void> {
+    const { service } = this.#parts;
+    const name = backupName(publicClusterId(this.#parts), Date.now());
+    const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
+    const backup = await service.backups.begin({ ...ownCall(BEGIN_MS), ...read });
+    const givenUp = new AbortController();
+    let takenAt = performance.now();
+    async function* pieces(): AsyncGenerator<Uint8Array> {
+      for await (const piece of backup.pieces()) {
+        takenAt = performance.now();
+        yield piece;
+      }
+    }
+    const timer = setInterval(() => {
+      const isReplaced = (this.#rank() ?? rank) > rank;
+      const why = isReplaced ? "another node has taken over the backup" : lagOf(backup, takenAt);
+      if (why !== null) givenUp.abort(new Error(why));
+    }, CHECK_MS);
+    try {
+      const signal = AbortSignal.any([givenUp.signal, this.#stopped.signal]);
+      const source = Readable.from(pieces(), { objectMode: false });
+      await this.#target.write(name, source, signal);
+    } finally {
+      clearInterval(timer);
+      backup.release();
+    }
+  }
+}
+
+/** Why the target is too slow, given when it last took a piece. Null: it keeps up. */
+function lagOf(backup: Backup, takenAt: number): string | null {
+  if (performance.now() - takenAt > STALL_MS) return "the destination has stopped accepting data";
+  // The backup keeps in memory what is replaced meanwhile.
+  const isLarge = backup.replacedBytes() > clientMemoryBytes() / 2;
+  return isLarge ? "the upload is too slow for the current write rate" : null;
+}

@@ -1,0 +1,309 @@
+/** Checks that the data directory belongs to this node, and whether a new one may be used. */
+import { createHash, randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  clusterKeeping,
+  hexId,
+  idsOfLoneFounder,
+  keepsEtcdId,
+} from "../cluster/node-member-ids.ts";
+import { fittedProfile } from "../raft/profile.ts";
+import { profileOf } from "../server/members/own-profile.ts";
+import { peerUrlsOf } from "../raft/change.ts";
+import type { Config } from "../config/config.ts";
+import {
+  type Hello,
+  mayStart,
+  type NodeIdentity,
+  readIdentity,
+  writeIdentity,
+} from "../node/identity.ts";
+import type { ClusterIds } from "../kv/format.ts";
+import { printable } from "../lib/text.ts";
+import { canRecover, recoverIdentity } from "../node/repair.ts";
+import { foundingConfiguration, memberOf, MEMBERS_MAX } from "../raft/membership.ts";
+import type { Member, NodeId } from "../raft/types.ts";
+import type { Disk } from "../storage/disk.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { StartError } from "../process/lifetime.ts";
+import { foreignDataIn } from "./foreign-data.ts";
+import {
+  type Asker,
+  incarnationOf,
+  isToJoin,
+  JOIN_FILE,
+  joinCluster,
+  tellUnusedJoin,
+} from "./join.ts";
+import type { Log } from "../process/log.ts";
+import { newIncarnation } from "./local-identity.ts";
+
+/** The time between two rounds of questions. */
+const PAUSE_MS = 200;
+
+const CLUSTER_ID_LENGTH = 16;
+/** It is the same as no token, so that members may differ in whether they give it. */
+const ETCD_DEFAULT_TOKEN = "etcd-cluster";
+/** Limits the name of a foreign file in a message. */
+const PATH_CHARS_MAX = 200;
+
+/**
+ * All founders compute the same id from their names and addresses. A single founder gets a random
+ * one: if it loses its data and founds another cluster, the nodes that joined the old one must see
+ * the difference. `beginning` identifies the data that a restored cluster starts with.
+ */
+export function clusterIdOf(founders: ReadonlyMap<NodeId, string>, beginning = ""): string {
+  if (founders.size === 1) return newClusterId();
+  const members = [...founders].map(([name, url]) => `${name}=${url}`).sort();
+  const hash = createHash("sha256").update(members.join(",")).update(beginning);
+  return hash.digest("hex").slice(0, CLUSTER_ID_LENGTH);
+}
+
+/** The `beginning` of a cluster that is founded with these settings. */
+export function withToken(
+  { initialClusterToken: token }: Pick<Config, "initialClusterToken">,
+  beginning = "",
+): string {
+  return !token || token === ETCD_DEFAULT_TOKEN ? beginning : `${beginning} token ${token}`;
+}
+
+export function newClusterId(): string {
+  return randomBytes(CLUSTER_ID_LENGTH / 2).toString("hex");
+}
+
+/** The ids for a new cluster that this node may come to lead: see cluster-id.ts. */
+export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds {
+  // The founding id of a single founder is random already.
+  const isKept = bootstrap.members.length === 1 || keepsEtcdId(cluster);
+  return { founding: cluster, drawn: isKept ? cluster : newClusterId() };
+}
+
+/**
+ * Reads the identity from the data directory. If that is new, makes the identity of a founder, or
+ * joins a cluster. Throws StorageError if the directory belongs to another node, StartError if the
+ * cluster refuses the node, and AbortError when the signal fires.
+ */
+export async function identityFor(
+  disk: Disk,
+  config: Config,
+  asker: Asker & {
+    readonly log: Log;
+    /** As `joinByPeers`. */
+    readonly joinByPeers: (incarnation: string) => Promise<NodeIdentity>;
+  },
+): Promise<NodeIdentity> {
+  const { log } = asker;
+  const { name, peerUrl, dataDir, initialCluster, join } = config;
+  const fresh = founder(name, initialCluster ?? new Map([[name, peerUrl]]), withToken(config));
+  // Only a founder can derive its identity again.
+  const founders = isToJoin(config) ? 1 : (initialCluster?.size ?? 1);
+  const { identity: found, damage } = await readOrRecover(disk, fresh, founders);
+  if (damage !== null)
+    log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
+  if (found !== null) {
+    checkOwner(found, config);
+    if (join.length > 0) await tellUnusedJoin(found, join, asker);
+    return found;
+  }
+  checkIsEmpty(disk, dataDir);
+  if (!isToJoin(config) && disk.list().includes(JOIN_FILE)) throw wasToJoin(dataDir);
+  let identity = config.isEtcd && founders === 1 ? withEtcdIds(fresh, config) : fresh;
+  if (join.length > 0) identity = await joinCluster(disk, config, asker);
+  else if (isToJoin(config)) identity = await asker.joinByPeers(await incarnationOf(disk));
+  await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
+  return identity;
+}
+
+/** Clients of etcd see the ids that etcd would have. The HTTP API's cluster id stays random. */
+function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
+  const token = config.initialClusterToken || ETCD_DEFAULT_TOKEN;
+  const { memberId, clusterId } = idsOfLoneFounder(config.peerUrls, token);
+  const profile = fittedProfile({ ...profileOf(config), memberId: hexId(memberId) });
+  const members = identity.bootstrap.members.map((member) => ({ ...member, profile }));
+  return {
+    ...identity,
+    cluster: clusterKeeping(clusterId, identity.cluster),
+    bootstrap: { ...identity.bootstrap, members },
+  };
+}
+
+/** The identity of a founder, before it has a log. `beginning`: see clusterIdOf. */
+export function founder(
+  id: NodeId,
+  founders: ReadonlyMap<NodeId, string>,
+  beginning?: string,
+): NodeIdentity {
+  if (founders.size > MEMBERS_MAX) {
+    throw new StartError(
+      `--initial-cluster lists ${founders.size} members: at most ${MEMBERS_MAX}`,
+    );
+  }
+  const bootstrap = foundingConfiguration(founders);
+  const incarnation = newIncarnation();
+  const cluster = clusterIdOf(founders, beginning);
+  const voters = founders.size;
+  return { cluster, id, incarnation, joined: false, since: 0, voters, bootstrap };
+}
+
+/**
+ * Checks that the settings fit the data directory. Whether --initial-cluster lists the current
+ * members is checked when the log is open: see heedInitialCluster.
+ */
+function checkOwner(found: NodeIdentity, config: Config): void {
+  const { name, dataDir, initialCluster } = config;
+  if (!isOwner(found, config)) {
+    throw new StorageError(
+      `${dataDir} belongs to node ${found.id}, not to ${name}: give each node its own --data-dir`,
+    );
+  }
+  if (found.joined || initialCluster === null || isToJoin(config)) return;
+  // The members of a converted cluster come from etcd's data.
+  if (keepsEtcdId(found.cluster)) return;
+  // The node has not started yet, so its token can still be wrong.
+  const hasToken =
+    initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));
+  if (!hasToken || !isFoundedBy(found, initialCluster)) throw ofAnotherCluster(found, dataDir);
+}
+
+/** The settings that say which node an operator means. */
+export type Owner = Pick<Config, "name"> & Partial<Pick<Config, "etcdName" | "isEtcd" | "peerUrl">>;
+
+/**
+ * A node's id differs from its name if another member had that name. A member of etcd can also get
+ * another name, as long as it stays at its address: a copy elsewhere must not pass for it.
+ */
+export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean {
+  const { name, etcdName, isEtcd = false, peerUrl = "" } = config;
+  if (id === name) return true;
+  const member = memberOf(bootstrap, id);
+  if (member === undefined) return false;
+  const isAtUrl = peerUrlsOf(member).includes(peerUrl);
+  return member.profile?.name === (etcdName ?? name) || (isEtcd && isAtUrl);
+}
+
+export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): StorageError {
+  return new StorageError(
+    `${dataDir} belongs to another cluster (${cluster}): omit --initial-cluster, use its ` +
+      "original value, or choose another --data-dir",
+  );
+}
+
+/** Whether these nodes have founded the cluster, as far as this node can know. */
+export function isFoundedBy(
+  { cluster, bootstrap }: NodeIdentity,
+  founders: ReadonlyMap<NodeId, string>,
+  beginning = "",
+): boolean {
+  const isFounder = bootstrap.members.every(({ epoch }) => epoch === 0);
+  // A node that has joined later knows only the id that the founders have computed.
+  if (!isFounder) return founders.size === 1 || cluster === clusterIdOf(founders, beginning);
+  const isSame = ({ id, peerUrl }: Member) => founders.get(id) === peerUrl;
+  const areMany = founders.size > 1;
+  return (
+    founders.size === bootstrap.members.length && (!areMany || bootstrap.members.every(isSame))
+  );
+}
+
+function wasToJoin(dataDir: string): StorageError {
+  return new StorageError(
+    `${dataDir} belongs to a node that was about to join a cluster: start it with --join again ` +
+      `(or --initial-cluster-state existing), or remove ${JOIN_FILE} from it to create a new ` +
+      "cluster",
+  );
+}
+
+interface Recovered {
+  readonly identity: NodeIdentity | null;
+  readonly damage: string | null;
+}
+
+function readOrRecover(disk: Disk, fresh: NodeIdentity, voters: number): Promise<Recovered> {
+  if (!canRecover(voters)) return Promise.resolve({ identity: readIdentity(disk), damage: null });
+  return new Promise((resolve) => {
+    recoverIdentity(disk, fresh, (identity, damage) => resolve({ identity, damage }));
+  });
+}
+
+export interface FirstQuestions {
+  readonly identity: NodeIdentity;
+  readonly voters: readonly NodeId[];
+  /** Resolves to null if the node does not answer. */
+  readonly hello: (peer: NodeId) => Promise<Answer | null>;
+  /** Called once, if there are not enough answers yet. */
+  readonly onWaiting: () => void;
+  /** A process that was heard within this time still runs. */
+  readonly inUseMs: number;
+}
+
+interface Answer extends Hello {
+  readonly silentMs: number | null;
+}
+
+/**
+ * Asks the others whether a node with a new data directory may start. `new`: this is its first
+ * start. `lost`: it had another data directory before, and must recover. Rejects with StorageError
+ * if the other directory is in use, or the node cannot recover, and with AbortError when the signal
+ * fires.
+ */
+export async function permissionToStart(
+  questions: FirstQuestions,
+  signal: AbortSignal,
+): Promise<"new" | "lost"> {
+  const { identity, voters, hello, onWaiting, inUseMs } = questions;
+  const { id } = identity;
+  const others = voters.filter((voter) => voter !== id);
+  const answers = new Map<NodeId, Answer>();
+  let knownAt: number | null = null;
+  for (let round = 0; ; round++) {
+    await Promise.all(
+      others.map(async (peer) => {
+        const answer = await hello(peer);
+        if (answer !== null) answers.set(peer, answer);
+      }),
+    );
+    const decision = mayStart(voters, answers);
+    if (decision === "yes") return "new";
+    if (decision === "lost") {
+      if (!canRecover(voters.length)) throw beyondHelp(id);
+      const silent = [...answers.values()].map(({ silentMs }) => silentMs ?? inUseMs);
+      if (Math.min(...silent) >= inUseMs) return "lost";
+      knownAt ??= performance.now();
+      if (performance.now() - knownAt > IN_USE_FACTOR * inUseMs) throw inUse(id);
+    } else if (round === 0) {
+      onWaiting();
+    }
+    await sleep(PAUSE_MS, undefined, { signal });
+  }
+}
+
+/** The other process runs if it is still heard after so many times `inUseMs`. */
+const IN_USE_FACTOR = 3;
+
+function inUse(id: NodeId): StorageError {
+  return new StorageError(
+    `${id} is already running with another data directory: choose another --name, or stop the ` +
+      "other node",
+  );
+}
+
+function beyondHelp(id: NodeId): StorageError {
+  return new StorageError(
+    `the cluster knows ${id} with another data directory. If that directory is lost, so are ` +
+      "its votes and log entries, and this cluster is too small to recover them: start with that " +
+      "directory, or run quorate recover on another node to make it a cluster of one",
+  );
+}
+
+/** A directory with unknown files is not used, nor one with data in its subdirectories. */
+function checkIsEmpty(disk: Disk, dataDir: string): void {
+  const file = disk.list().find((name) => !name.endsWith(".tmp") && name !== JOIN_FILE);
+  const foreign = file ?? foreignDataIn(dataDir);
+  if (foreign === null) return;
+  const isOfEtcd = /(^|\/)member(\/|$)/.test(foreign);
+  const shown = printable(foreign, PATH_CHARS_MAX);
+  const hint = isOfEtcd ? ". To convert the data of etcd, start with quorate etcd" : "";
+  throw new StorageError(
+    `${dataDir} contains ${shown}, but is not a Quorate data directory: choose an empty ` +
+      `--data-dir${hint}`,
+  );
+}

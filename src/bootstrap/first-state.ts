@@ -1,0 +1,60 @@
+/** Fills an empty data directory with a state that comes from elsewhere. */
+import { type NodeIdentity, writeIdentity } from "../node/identity.ts";
+import type { Write } from "../raft/message.ts";
+import { asIndex, asTerm, type SnapshotMeta } from "../raft/types.ts";
+import type { Disk } from "../storage/disk.ts";
+import { openStorage } from "../storage/open.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
+import { durable } from "./offline-disk.ts";
+
+/** Where data of etcd stands in the log. Members of etcd with equal data differ in their index. */
+export const ETCD_POSITION = { index: asIndex(1), term: asTerm(1) } as const;
+
+export interface FirstState {
+  readonly identity: NodeIdentity;
+  readonly position: Omit<SnapshotMeta, "configuration">;
+  readonly chunks: Iterator<Uint8Array>;
+  /** What follows the snapshot. */
+  readonly log: Pick<Write, "hardState" | "entries">;
+  /** Gets the bytes that are written so far. If it throws, the directory stays unfinished. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
+/**
+ * The identity is written last: no node starts in an unfinished directory. Rejects with
+ * StorageError if the disk is full, and with what `chunks` throws.
+ */
+export async function writeFirstState(
+  disk: Disk,
+  dataDir: string,
+  state: FirstState,
+): Promise<void> {
+  const { identity, position, log, onProgress } = state;
+  const meta = { ...position, configuration: identity.bootstrap };
+  const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
+  const snapshot = await new Promise((resolve, reject) => {
+    // The writer takes chunks in callbacks of the disk, where an exception would end the process.
+    const chunks = function* () {
+      try {
+        let bytes = 0;
+        for (const chunk of { [Symbol.iterator]: () => state.chunks }) {
+          bytes += chunk.length;
+          onProgress?.(bytes);
+          yield chunk;
+        }
+      } catch (error) {
+        queueMicrotask(() => writer.abort());
+        reject(error);
+      }
+    };
+    const writer = storage.snapshots.save({ meta, chunks: chunks(), now: Date.now }, resolve);
+  });
+  if (snapshot === null) {
+    throw new StorageError(
+      `the disk of ${dataDir} has no space for the backup: make room, and begin again`,
+    );
+  }
+  await durable((done) => storage.wal.write({ number: 0, reset: meta, ...log }, done));
+  await durable((done) => writeIdentity(disk, identity, done));
+}

@@ -1,0 +1,116 @@
+/** Opens the listeners of a node, and closes them when their requests are done. */
+import { once } from "node:events";
+import { existsSync, lstatSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
+import { dirname } from "node:path";
+import type { FastifyInstance } from "fastify";
+import { must } from "../lib/assert.ts";
+import type { Listener } from "../net/listener.ts";
+import type { TlsOptions } from "../net/tls.ts";
+import { isListening } from "../storage/node-lock.ts";
+import { type Address, addressText, type Listen, type SocketFile } from "../config/values.ts";
+import { StartError } from "../process/lifetime.ts";
+
+/** An address of a listener. */
+export interface ListenAddress {
+  readonly address: Address | SocketFile;
+  /** Null: the address is plain. */
+  readonly tls: TlsOptions | null;
+}
+
+/** The addresses of a setting. `tls` is for those that use TLS. */
+export function withTls(
+  addresses: readonly Listen<Address | SocketFile>[],
+  tls: TlsOptions | null,
+): readonly ListenAddress[] {
+  return addresses.map((address) => ({ address, tls: address.isTls ? must(tls, "no TLS") : null }));
+}
+
+/** Listens on all addresses. Throws StartError if it cannot. `flag` is the setting with them. */
+export async function listen(
+  listener: Listener,
+  addresses: readonly ListenAddress[],
+  flag: string,
+): Promise<void> {
+  for (const { address, tls } of addresses) {
+    try {
+      if ("path" in address) await prepareSocket(address);
+      await listener.listen("path" in address ? { path: address.path } : bindingOf(address), tls);
+    } catch (cause) {
+      throw refused(address, { flag, cause });
+    }
+  }
+}
+
+/** Removes the socket that a killed node has left behind. */
+async function prepareSocket({ path }: SocketFile): Promise<void> {
+  // Node would report a missing folder as a lack of permission.
+  if (!existsSync(dirname(path))) throw new Error("its directory does not exist");
+  const isSocket = lstatSync(path, { throwIfNoEntry: false })?.isSocket() === true;
+  if (isSocket && !(await isListening(path))) rmSync(path, { force: true });
+}
+
+/**
+ * Takes the addresses without responding there, so they are certain to be free before the node does
+ * anything that cannot be undone. Returns how to free them, which may be called more than once.
+ * Throws StartError as `listen` does.
+ */
+export async function reserveAll(addresses: readonly Address[], flag: string) {
+  const reserve = async (address: Address) => {
+    const server = createServer((socket) => socket.destroy()).listen(bindingOf(address));
+    await once(server, "listening").catch((cause: unknown) => {
+      throw refused(address, { flag, cause });
+    });
+    return server;
+  };
+  const servers = await Promise.all(addresses.map(reserve));
+  return () => Promise.all(servers.splice(0).map((server) => once(server.close(), "close")));
+}
+
+/** `localhost` may resolve to `::1` first, where clients that use 127.0.0.1 would find nothing. */
+function bindingOf({ host, port }: Address): Address {
+  return { host: host === "localhost" ? "127.0.0.1" : host, port };
+}
+
+function refused(
+  address: Address | SocketFile,
+  { flag, cause }: { readonly flag: string; readonly cause: unknown },
+): StartError {
+  const { code, message } = cause as NodeJS.ErrnoException;
+  const place = "path" in address ? address.path : `port ${address.port} of ${address.host}`;
+  const what =
+    code === "EADDRINUSE"
+      ? `${place} is in use: stop the process that listens there, or choose another ${flag}`
+      : `cannot listen on ${addressText(address)} (${message}): choose another ${flag}`;
+  return new StartError(what, { cause });
+}
+
+/**
+ * Counts the requests from now on. The returned function accepts no new connections, waits for the
+ * running requests for `timeoutMs` at most, and closes all connections, also those without a
+ * request.
+ */
+export function drainable(app: FastifyInstance): (timeoutMs: number) => Promise<void> {
+  let running = 0;
+  let onIdle = () => {};
+  app.server.on("request", (_request, response) => {
+    running += 1;
+    response.once("close", () => {
+      running -= 1;
+      if (running === 0) onIdle();
+    });
+  });
+  return async (timeoutMs) => {
+    const closed = app.close();
+    await new Promise<void>((resolve) => {
+      const timer = setTimeout(resolve, timeoutMs);
+      onIdle = () => {
+        clearTimeout(timer);
+        resolve();
+      };
+      if (running === 0) onIdle();
+    });
+    app.server.closeAllConnections();
+    await closed;
+  };
+}

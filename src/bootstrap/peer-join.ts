@@ -1,0 +1,119 @@
+/**
+ * `--initial-cluster-state existing`: a node whose peer URL was added to a cluster joins it through
+ * the peer ports of the members. cluster/joins.ts is the other side.
+ */
+import { setTimeout as sleep } from "node:timers/promises";
+import { asCallError } from "../cluster/leader-calls.ts";
+import { must } from "../lib/assert.ts";
+import { Prng } from "../lib/random.ts";
+import { printable } from "../lib/text.ts";
+import type { NodeIdentity } from "../node/identity.ts";
+import { memberOf } from "../raft/membership.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { RequestLayer } from "../request/scope.ts";
+import type { JoinReply } from "../transport/call-schemas.ts";
+import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
+import { PeerCallError } from "../transport/peer-link.ts";
+import { createJoiningServer } from "../transport/peer-server.ts";
+import type { Config } from "../config/config.ts";
+import { StartError } from "../process/lifetime.ts";
+import { listen, withTls } from "./listen.ts";
+import type { Log } from "../process/log.ts";
+import type { Security } from "../tls/security.ts";
+import { JoinTroubles } from "./join-errors.ts";
+import { profileOf } from "../server/members/own-profile.ts";
+
+export interface PeerJoinOptions {
+  readonly config: Config;
+  readonly log: Log;
+  readonly security: Pick<Security, "connectorTo" | "peerPort">;
+  readonly requests: RequestLayer;
+  readonly signal: AbortSignal;
+  /** Frees the addresses of --peer-listen. */
+  readonly releasePeerPort: () => Promise<unknown>;
+}
+
+/** The time between two rounds of asking all members. */
+const PAUSE_MS = 500;
+/** The cluster has to agree on the change within this time. */
+const JOIN_MS = 10_000;
+const WHY_CHARS_MAX = 500;
+
+/**
+ * Asks the members in --initial-cluster, in turn, until one lets this node join. Rejects with
+ * StartError if the cluster has no member at this node's peer URL, and with AbortError when the
+ * signal fires. If it is interrupted, it can run again with the same incarnation.
+ */
+export async function joinByPeers(
+  incarnation: string,
+  options: PeerJoinOptions,
+): Promise<NodeIdentity> {
+  const { config, log, security, signal } = options;
+  const others = new Map([...(config.initialCluster ?? [])].filter(([id]) => id !== config.name));
+  if (others.size === 0) {
+    throw new StartError(
+      "--initial-cluster-state is existing, but --initial-cluster lists no other member: list " +
+        "the members of the cluster, or use the state new to create one",
+    );
+  }
+  const transport = transportOf(incarnation, options);
+  const server = createJoiningServer(incarnation, options.requests);
+  const troubles = new JoinTroubles(log);
+  const stop = () => void transport.close();
+  signal.addEventListener("abort", stop);
+  try {
+    await options.releasePeerPort();
+    await listen(server.listener, withTls(config.peerListen, security.peerPort), "--peer-listen");
+    transport.setPeers(others);
+    for (;;) {
+      for (const [id, url] of others) {
+        const reply = await ask(transport, id, config);
+        signal.throwIfAborted();
+        if (reply.type === "joined") return identityFrom(reply, incarnation);
+        const why = printable(reply.why, WHY_CHARS_MAX);
+        if (reply.type === "refused") throw new StartError(`${url} refuses this node: ${why}`);
+        troubles.add(url, why);
+      }
+      await sleep(PAUSE_MS, undefined, { signal });
+    }
+  } finally {
+    signal.removeEventListener("abort", stop);
+    await Promise.all([server.app.close(), transport.close()]);
+  }
+}
+
+/** A transport for a node that does not know its cluster yet. */
+function transportOf(incarnation: string, { config, security }: PeerJoinOptions): HttpTransport {
+  const { name: id, peerUrl } = config;
+  const nothing = () => {};
+  return new HttpTransport({
+    self: { cluster: "unknown", id, incarnation, since: null, start: 0, epoch: 0, peerUrl },
+    limits: transportLimits(config.heartbeatMs),
+    random: new Prng(incarnation),
+    ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
+    epochOf: () => null,
+    readAt: nothing,
+    onUnreachable: nothing,
+    onRefused: nothing,
+  });
+}
+
+async function ask(transport: HttpTransport, id: NodeId, config: Config): Promise<JoinReply> {
+  const reply = await transport.calls.join(id, profileOf(config), JOIN_MS).catch(asCallError);
+  if (!(reply instanceof PeerCallError)) return reply;
+  const why = reply.isUnknownPath
+    ? "that is not a Quorate peer port, or the node has an older version"
+    : reply.message;
+  return { type: "later", why };
+}
+
+/** If the member has another incarnation, it has lost its votes and its log, and must recover. */
+function identityFrom(
+  { cluster, id, configuration: bootstrap }: Extract<JoinReply, { type: "joined" }>,
+  incarnation: string,
+): NodeIdentity {
+  const member = must(memberOf(bootstrap, id), "the reply has this member");
+  const since = member.incarnation === incarnation ? member.epoch : null;
+  const voters = bootstrap.voters.length;
+  return { cluster, id, incarnation, joined: false, since, voters, bootstrap };
+}

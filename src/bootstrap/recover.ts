@@ -1,0 +1,220 @@
+/** Makes a cluster of one from a surviving node, if a majority is lost permanently. */
+import { existsSync } from "node:fs";
+import { decodeCommand, decodeType } from "../kv/command.ts";
+import { malformedIn } from "../lib/bytes.ts";
+import { type NodeIdentity, PEERS_FILE, readIdentity, writeIdentity } from "../node/identity.ts";
+import { type Entry, makeEntry } from "../raft/entry.ts";
+import {
+  configurationOf,
+  decodeConfiguration,
+  encodeConfiguration,
+  memberOf,
+} from "../raft/membership.ts";
+import type { Saved } from "../raft/options.ts";
+import { asIndex, asTerm, type ClusterTime, type Index } from "../raft/types.ts";
+import type { Disk } from "../storage/disk.ts";
+import { type OpenStorage, openStorage } from "../storage/open.ts";
+import { segmentSequence } from "../storage/segment.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import type { Config } from "../config/config.ts";
+import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
+import { isOwner, newClusterId, type Owner } from "./first-start.ts";
+import { newIncarnation } from "./local-identity.ts";
+import { QUARANTINE_FILE } from "../server/quarantine.ts";
+import { inspectSnapshot } from "./inspect.ts";
+import { durable, withDisk } from "./offline-disk.ts";
+import { bumpEntry } from "./restore.ts";
+
+/** The state of the survivor. */
+export interface Recovered {
+  readonly cluster: string;
+  /** The last entry that is kept. */
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /** The node was recovering from a loss of its own, so more may be missing. */
+  readonly wasRecovering: boolean;
+}
+
+export interface RecoverOptions {
+  /** Drops this entry and all later ones. Left out: the whole log is kept. */
+  readonly beforeEntry?: number | undefined;
+}
+
+/**
+ * Makes this node the only member of a new cluster. The log that it keeps is committed, whether or
+ * not it was ever acknowledged. Messages of the old members are refused, as the cluster id differs.
+ *
+ * The identity is written first. If the command is interrupted after that, it can run again. Throws
+ * StorageError if the directory is in use, damaged, or belongs to another node.
+ */
+export async function recover(
+  config: Owner & Pick<Config, "dataDir">,
+  { beforeEntry }: RecoverOptions = {},
+): Promise<Recovered> {
+  const { dataDir } = config;
+  if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${NAME_A_SURVIVOR}`);
+  return withDisk(dataDir, async (disk) => {
+    const survivor = survivorIn(disk, config);
+    const wasRecovering = survivor.since === null;
+    const recoveringAs = wasRecovering ? survivor.incarnation : null;
+    const opened = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX, recoveringAs });
+    const { wal } = opened;
+    const kept = beforeEntry === undefined ? opened.saved : before(opened.saved, beforeEntry);
+    const saved = withoutForged(kept, dataDir);
+    const isChanged = saved !== kept;
+    const revision = revisionReached(disk, opened);
+    const { index: lastIndex, term: lastTerm } = saved.entries.at(-1) ?? saved.base;
+    const at = asIndex(lastIndex + 1);
+    const identity = aloneInNewCluster(survivor, saved, at);
+    // New members may have the names of the old ones.
+    disk.remove(PEERS_FILE);
+    await durable((done) => writeIdentity(disk, identity, done));
+    const first = recoveryEntry(saved, identity);
+    // Clients may have seen later revisions than this node has.
+    const added = [first, bumpEntry({ ...first, index: asIndex(at + 1) }, revision)];
+    const entries = isChanged ? [...saved.entries, ...added] : added;
+    const hardState = { term: first.term, vote: null };
+    const reset = isChanged ? saved.base : null;
+    await durable((done) => wal.write({ number: 0, hardState, reset, entries }, done));
+    return { cluster: identity.cluster, lastIndex, lastTerm, wasRecovering };
+  });
+}
+
+/** The log without the entries from `index` on. The entries that are written next replace them. */
+function before(saved: Saved, index: number): Saved {
+  const { snapshot, base, entries } = saved;
+  const last = (entries.at(-1) ?? base).index;
+  if (index > last) {
+    throw new StorageError(
+      `there is no entry ${index}, as this log ends with entry ${last}: use a node that has ` +
+        "failed on that entry",
+    );
+  }
+  const covered = snapshot?.index ?? base.index;
+  if (index <= covered) {
+    throw new StorageError(
+      `entry ${index} is already part of the snapshot that ends with entry ${covered}: use a ` +
+        "later entry, use another node, or restore a backup",
+    );
+  }
+  return { ...saved, entries: entries.slice(0, index - base.index - 1) };
+}
+
+/** The revision of the snapshot or of a later bump: the log is not applied, as that may fail. */
+function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): number {
+  let revision = 0;
+  const problem = malformedIn(() => {
+    if (snapshotName !== null) ({ revision } = inspectSnapshot(disk, snapshotName));
+  });
+  if (problem !== null)
+    throw new StorageError(`${snapshotName} cannot be read: ${problem.message}`);
+  for (const { kind, data } of saved.entries) {
+    malformedIn(() => {
+      const command =
+        kind === "command" && decodeType(data) === "bump" ? decodeCommand(data) : null;
+      if (command?.type === "bump") revision = Math.max(revision, command.revision);
+    });
+  }
+  return revision;
+}
+
+/**
+ * The node is a member since the entry `at`, as if it had been removed and added again. New members
+ * read the old configurations in the log, and must not take the old member for this one.
+ */
+function aloneInNewCluster(survivor: NodeIdentity, saved: Saved, at: Index): NodeIdentity {
+  const { id } = survivor;
+  // With its profile, it keeps the name and the id that clients know.
+  const { peerUrl = "", profile } = lastKnown(survivor, saved) ?? {};
+  const incarnation = newIncarnation();
+  const member = { id, peerUrl, incarnation, epoch: at, isJoining: false };
+  const bootstrap = {
+    ...configurationOf({ voters: [id] }),
+    members: [{ ...member, ...(profile && { profile }) }],
+  };
+  return {
+    cluster: newClusterId(),
+    id,
+    incarnation,
+    joined: true,
+    since: at,
+    voters: 1,
+    bootstrap,
+  };
+}
+
+/** The survivor as the newest configuration describes it, or else as it has started. */
+function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved) {
+  const entry = entries.findLast(({ kind }) => kind === "config");
+  const newest = entry === undefined ? snapshot?.configuration : decodeConfiguration(entry.data);
+  const [first, last] = [bootstrap, newest ?? bootstrap].map((each) => memberOf(each, id));
+  return last?.epoch === first?.epoch ? last : first;
+}
+
+const NAME_A_SURVIVOR = "use the --data-dir of a surviving node";
+
+function survivorIn(disk: Disk, config: Owner & Pick<Config, "dataDir">): NodeIdentity {
+  const { dataDir } = config;
+  const found = readIdentity(disk);
+  const hasLog = disk.list().some((file) => segmentSequence(file) !== null);
+  if (found === null || !found.joined || !hasLog) {
+    throw new StorageError(`${dataDir} is not a node's data directory: ${NAME_A_SURVIVOR}`);
+  }
+  if (!isOwner(found, config)) {
+    throw new StorageError(`${dataDir} belongs to node ${found.id}: use --name ${found.id}`);
+  }
+  if (disk.list().includes(QUARANTINE_FILE)) {
+    throw new StorageError(
+      `${dataDir} is quarantined because its state diverged: use another node`,
+    );
+  }
+  return found;
+}
+
+/** Half of the largest number. No cluster reaches such a term or time without forged messages. */
+const FORGED = 2 ** 52;
+
+/**
+ * Lowers terms and times that forged messages have raised so far that no larger number could
+ * follow. That is safe, as messages of the old cluster are refused.
+ */
+function withoutForged(saved: Saved, dataDir: string): Saved {
+  const { hardState, snapshot, base, entries } = saved;
+  const last = entries.at(-1);
+  if (Math.max(hardState.term, last?.time ?? 0) < FORGED) return saved;
+  // The snapshot is not changed, so they must not be lower than there.
+  const term = asTerm(Math.max(FORGED, base.term));
+  const time = Math.max(FORGED, snapshot?.time ?? 0) as ClusterTime;
+  if (Math.max(term, time) === Number.MAX_SAFE_INTEGER) {
+    throw new StorageError(`the term or clock in ${dataDir} is at its limit: restore a backup`);
+  }
+  const lowered = entries.map((entry) =>
+    entry.term > term || entry.time > time
+      ? makeEntry({ ...entry, term: lower(entry.term, term), time: lower(entry.time, time) })
+      : entry,
+  );
+  return {
+    ...saved,
+    entries: lowered,
+    hardState: { term: lower(hardState.term, term), vote: null },
+  };
+}
+
+function lower<N extends number>(number: N, max: N): N {
+  return number > max ? max : number;
+}
+
+/** The configuration with this node alone, in a term that had no leader. */
+function recoveryEntry(
+  { hardState, snapshot, base, entries }: Saved,
+  { bootstrap }: NodeIdentity,
+): Entry {
+  const last = entries.at(-1);
+  return makeEntry({
+    index: asIndex((last ?? base).index + 1),
+    term: asTerm(hardState.term + 1),
+    time: last?.time ?? snapshot?.time ?? (0 as ClusterTime),
+    kind: "config",
+    data: encodeConfiguration(bootstrap),
+  });
+}

@@ -1,0 +1,47 @@
+/** `quorate etcd`: runs a node with etcd's configuration. */
+import { basename } from "node:path";
+import type { Command } from "commander";
+import { endWithoutOutput } from "./session.ts";
+import { variableWarnings } from "./variables.ts";
+import { start } from "./serve-command.ts";
+import { parseArguments } from "../config/etcd/sources.ts";
+
+const NOTES = `
+It takes the flags, ETCD_* variables and YAML file of etcd 3.4 to 3.7. The program does the same if
+it is invoked under the name etcd. quorate etcd --help lists every flag.
+
+Examples:
+  quorate etcd --listen-client-urls http://127.0.0.1:2379 \\
+    --advertise-client-urls http://127.0.0.1:2379`;
+
+/** Adds `etcd` to the help. `etcdArguments` takes its arguments before commander sees them. */
+export function addEtcdCommand(program: Command): void {
+  program
+    .command("etcd")
+    .description("Run a node with etcd's flags, variables or configuration file.")
+    .addHelpText("after", NOTES);
+}
+
+/** The arguments for `runAsEtcd`. Null: the program was not invoked as etcd. */
+export function etcdArguments({ argv, argv0 }: Pick<NodeJS.Process, "argv" | "argv0">) {
+  const [, script = "", ...args] = argv;
+  // The single executable has its name in `argv0`.
+  const isEtcd = [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
+  if (isEtcd) return args;
+  return args[0] === "etcd" ? args.slice(1) : null;
+}
+
+/** Rejects with InputError if the configuration cannot be used. */
+export async function runAsEtcd(args: readonly string[], program: Command): Promise<void> {
+  const flags = parseArguments(args);
+  if (flags === null || flags.get("version")?.text === "true") {
+    // Imported here and below, as the client commands start faster without it.
+    const { helpText, versionText } = await import("../config/etcd/help.ts");
+    process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
+    process.stdout.write(flags === null ? helpText() : versionText());
+    return;
+  }
+  const { translate, withEtcdFlags } = await import("../config/etcd/translate.ts");
+  const { config, warnings } = translate(flags, process.env);
+  await start(config, [...warnings, ...variableWarnings(program, process.env)], withEtcdFlags);
+}

@@ -1,0 +1,45 @@
+/** `quorate inspect`: shows the content of a data directory, also while a node runs there. */
+import { type Command, Option } from "commander";
+import { EXIT } from "./exit.ts";
+import { outputOption } from "./global-options.ts";
+import type { OutputFlags } from "./output.ts";
+import { wholeNumber } from "./readers.ts";
+import { offline } from "./offline-command.ts";
+
+/** How many entries are shown without --from. */
+const ENTRIES = 20;
+
+const NOTES = `
+It is read-only, and safe while the node runs. The last entries may not be committed yet.
+
+Examples:
+  quorate inspect n1
+  quorate inspect n1 --from 1 | grep '"key":"app/port"'
+
+Exit codes: 0 no damage; 1 a file is damaged; 2 usage error; 3 the directory cannot be read.`;
+
+type Flags = OutputFlags & { readonly from?: number; readonly to?: number };
+
+export function addInspectCommand(program: Command): void {
+  const entry = (flag: string, text: string) => {
+    return new Option(`${flag} <index>`, text).argParser(wholeNumber(1));
+  };
+  program
+    .command("inspect")
+    .description("Show the node, members, snapshots and log in a data directory.")
+    .argument("<data-dir>")
+    .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES})`))
+    .addOption(entry("--to", "the last entry to show"))
+    .addOption(outputOption())
+    .addHelpText("after", NOTES)
+    .action((path: string, { from, to, ...flags }: Flags) => {
+      return offline(flags, async (output) => {
+        // Imported here, as the other commands start faster without it.
+        const { inspect, show } = await import("../bootstrap/inspect.ts");
+        const found = inspect(path);
+        const last = to ?? found.entries.at(-1)?.index ?? 0;
+        show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);
+        if (found.problems.length > 0) process.exitCode = EXIT.no;
+      });
+    });
+}

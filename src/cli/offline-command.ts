@@ -1,0 +1,20 @@
+/** Runs the commands that read or write a data directory themselves, without a server. */
+import { CommandError, EXIT } from "./exit.ts";
+import { Output, type OutputFlags } from "./output.ts";
+import { endWithoutOutput } from "./session.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { StartError } from "../process/lifetime.ts";
+
+/** Does the work, which prints its result. Rejects with CommandError if it fails. */
+export async function offline(
+  flags: OutputFlags,
+  work: (output: Output) => Promise<void>,
+): Promise<void> {
+  process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
+  try {
+    await work(new Output(process.stdout, flags.output));
+  } catch (error) {
+    if (!(error instanceof StartError || error instanceof StorageError)) throw error;
+    throw new CommandError(error.message, EXIT.failed);
+  }
+}

@@ -1,0 +1,130 @@
+/** All commands of `quorate`, and how their errors become a line of text and an exit code. */
+import { type Command, CommanderError, InvalidArgumentError } from "commander";
+import about from "../../package.json" with { type: "json" };
+import { AdvisingCommand } from "./advising-command.ts";
+import { addAuthCommands } from "./auth-command.ts";
+import { addBackupCommand } from "./backup-command.ts";
+import { addCertsCommands } from "./certs-command.ts";
+import { addCompactCommand } from "./compact-command.ts";
+import { addCompletionCommand } from "./completion-command.ts";
+import { addDeleteCommand } from "./delete-command.ts";
+import { CommandError, EXIT, Interrupted } from "./exit.ts";
+import { addExportCommand } from "./export-command.ts";
+import { globalOptionsHelp, withCommandFirst } from "./global-options.ts";
+import { addImportCommand } from "./import-command.ts";
+import { addKeyCommands } from "./key-commands.ts";
+import { addLeaderCommand } from "./leader-command.ts";
+import { addLeaseCommands } from "./lease-commands.ts";
+import { addListCommand } from "./list-command.ts";
+import { addLockCommand } from "./lock-command.ts";
+import { addManCommand } from "./man-command.ts";
+import { addMemberCommands } from "./member-command.ts";
+import { oneLine } from "./output.ts";
+import { endWithoutOutput, warn } from "./session.ts";
+import { addStatusCommand } from "./status-command.ts";
+import { addTokenCommands } from "./token-command.ts";
+import { addTopCommand } from "./top-command.ts";
+import { addTxnCommand } from "./txn-command.ts";
+import { addUserCommands } from "./user-commands.ts";
+import { normalizeVariables, variableWarnings } from "./variables.ts";
+import { addWatchCommand } from "./watch-command.ts";
+import { InputError } from "../lib/node-text.ts";
+import { addEtcdCommand, etcdArguments, runAsEtcd } from "./etcd-command.ts";
+import { addInspectCommand } from "./inspect-command.ts";
+import { addRecoverCommand } from "./recover-command.ts";
+import { addRestoreCommand } from "./restore-command.ts";
+import { addServeCommand } from "./serve-command.ts";
+
+const COMMANDS = [
+  addServeCommand,
+  addEtcdCommand,
+  addKeyCommands,
+  addDeleteCommand,
+  addListCommand,
+  addWatchCommand,
+  addTxnCommand,
+  addLockCommand,
+  addLeaseCommands,
+  addMemberCommands,
+  addLeaderCommand,
+  addAuthCommands,
+  addUserCommands,
+  addTokenCommands,
+  addStatusCommand,
+  addTopCommand,
+  addCompactCommand,
+  addBackupCommand,
+  addExportCommand,
+  addImportCommand,
+  addCertsCommands,
+  addRestoreCommand,
+  addRecoverCommand,
+  addInspectCommand,
+  addCompletionCommand,
+  addManCommand,
+];
+
+export function createProgram(): Command {
+  const program = new AdvisingCommand("quorate")
+    .description("A linearizable, replicated key-value server, and its client.")
+    .version(about.version)
+    .configureOutput({ writeOut: printHelp, outputError: (text, write) => write(inOneLine(text)) })
+    .addHelpText("after", ({ command }) => globalOptionsHelp(command))
+    .showSuggestionAfterError()
+    .exitOverride();
+  for (const add of COMMANDS) add(program);
+  return program;
+}
+
+/** Runs the command in `process.argv`, and sets `process.exitCode`. */
+export async function runCommandLine(): Promise<void> {
+  const program = createProgram();
+  normalizeVariables(process.env);
+  const warnings = variableWarnings(program, process.env);
+  program.hook("preAction", (_program, command) => {
+    // A node writes them to its log, and completion must not print into the line being typed.
+    if (!["serve", "complete"].includes(command.name())) warnings.splice(0).forEach(warn);
+  });
+  try {
+    const ofEtcd = etcdArguments(process);
+    if (ofEtcd !== null) return await runAsEtcd(ofEtcd, program);
+    await program.parseAsync(withCommandFirst(program, process.argv.slice(2)), { from: "user" });
+  } catch (error) {
+    // A misspelled variable may be the cause.
+    if (error instanceof InputError) warnings.forEach(warn);
+    process.exitCode = exitCodeOf(error);
+  }
+}
+
+/** Prints the error in one line, unless commander has printed it. */
+function exitCodeOf(error: unknown): number {
+  if (error instanceof InvalidArgumentError || error instanceof InputError) {
+    return fail(error.message, EXIT.usage);
+  }
+  if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.done : EXIT.usage;
+  // Exits at once: output that nobody reads would keep the process alive.
+  if (error instanceof Interrupted) process.exit(error.exitCode);
+  if (error instanceof CommandError) return fail(error.message, error.exitCode);
+  throw error;
+}
+
+function fail(message: string, exitCode: number): number {
+  warn(message);
+  return exitCode;
+}
+
+/** A reader such as `head` may close the output before it has read all. */
+function printHelp(text: string): void {
+  process.stdout.on("error", (error) => endWithoutOutput(error, "read"));
+  process.stdout.write(text);
+}
+
+/** In the form of the other errors of this program. A bare complaint gets something to do. */
+function inOneLine(text: string): string {
+  const line = text
+    .replace(/^error: /, "quorate: ")
+    .trim()
+    .replaceAll("\n", " ")
+    .replace(/'$/, "'; see --help");
+  return `${oneLine(line)}\n`;
+}

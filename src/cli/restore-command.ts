@@ -1,0 +1,76 @@
+/** `quorate restore`: makes the members of a new cluster from a backup, one after the other. */
+import type { Command } from "commander";
+import { outputOption } from "./global-options.ts";
+import { Output, type OutputFlags } from "./output.ts";
+import { Progress } from "./progress.ts";
+import { warn } from "./session.ts";
+import { size } from "./units.ts";
+import { addSettings, type Config, resolveOfflineConfig } from "../config/config.ts";
+import { offline } from "./offline-command.ts";
+import type { RestoreOptions } from "../bootstrap/restore.ts";
+
+const NOTES = `
+Given a directory or s3://bucket/prefix, as in --backup-to, it restores the newest backup there.
+Restore every member from the same file, with the same --initial-cluster, into its own empty data
+directory. Then start them all with the same settings.
+The file may be a snapshot of etcd 3.4 to 3.7, or its member/snap/db. Keys always keep their
+revisions and versions. If the cluster was not written to after the backup, as in a move from etcd,
+--keep-revisions keeps the history too.
+
+Examples:
+  zcat monday.backup.gz | quorate restore - --name n1 --data-dir n1
+  quorate restore etcd-snapshot.db --keep-revisions --name n1 --data-dir n1
+  quorate restore monday.backup --name n1 --data-dir n1 \\
+    --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
+
+type Flags = RestoreOptions & OutputFlags;
+
+export function addRestoreCommand(program: Command): void {
+  const command = program
+    .command("restore")
+    .description("Restore a backup into the data directory of a new cluster's member.")
+    .argument(
+      "<file>",
+      "a backup, an etcd snapshot, a --backup-to location, or - for standard input",
+    );
+  addSettings(command, ["name", "data-dir", "initial-cluster", "peer-url"])
+    .option("--keep-revisions", "keep the backup's revision and history; restart all clients")
+    .addOption(outputOption())
+    .addHelpText("after", NOTES)
+    .action((from: string, { keepRevisions = false, output }: Flags, self: Command) => {
+      return restoreAndPrint(from, resolveOfflineConfig(self), { keepRevisions, output });
+    });
+}
+
+function restoreAndPrint(from: string, config: Config, flags: Flags): Promise<void> {
+  return offline(flags, async (output) => {
+    // Imported here, as the other commands start faster without it.
+    const { restore } = await import("../bootstrap/restore.ts");
+    const { name, dataDir } = config;
+    const progress = new Progress(new Output(process.stderr));
+    const restored = await restore(from, config, {
+      ...flags,
+      onProgress: (done, bytes) => progress.show(`${size(bytes)} ${done}`),
+      onWarning(line) {
+        progress.end();
+        warn(line);
+      },
+    }).finally(() => progress.end());
+    const { file, cluster, revision, compactRevision, keys, index } = restored;
+    output.say(
+      `${dataDir} holds node ${name} of a new cluster: revision ${revision}, ${keys} keys.\n` +
+        `Restore every other member from ${file}, then start them all. Start this one with:\n` +
+        `  quorate serve --name ${name} --data-dir ${dataDir} …`,
+      {
+        name,
+        file,
+        data_dir: dataDir,
+        cluster,
+        revision,
+        compact_revision: compactRevision,
+        keys,
+        index,
+      },
+    );
+  });
+}

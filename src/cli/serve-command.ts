@@ -1,0 +1,93 @@
+/** `quorate serve`: reads the configuration, and runs a node. */
+import { flushCompileCache } from "node:module";
+import { isatty } from "node:tty";
+import { type Command, Option } from "commander";
+import about from "../../package.json" with { type: "json" };
+import { variableWarnings } from "./variables.ts";
+import { readTextFile } from "../lib/node-text.ts";
+import { ignoredVariableWarnings } from "../config/etcd/sources.ts";
+import { addSettings, type Config, flagsOf, resolveConfig } from "../config/config.ts";
+import { variableOf } from "../config/settings.ts";
+import { portsWithTls } from "../config/tls-settings.ts";
+
+const NOTES = `
+Flags override environment variables, which override the file.
+
+Examples:
+  quorate serve
+  quorate serve --name n1 --data-dir n1 --client-listen 127.0.0.1:4001 \\
+    --initial-cluster n1=http://127.0.0.1:5001,n2=http://127.0.0.1:5002,n3=http://127.0.0.1:5003`;
+
+/** Adds `serve`. Its action rejects with InputError if the configuration cannot be used. */
+export function addServeCommand(program: Command): void {
+  const command = program
+    .command("serve")
+    .description("Run a node. Without options, it starts a single-node cluster.");
+  const file = new Option(
+    "--config <path>",
+    'read settings from a JSON file such as {"name": "n1"}',
+  );
+  addSettings(command)
+    .addOption(file.env(variableOf("config")))
+    .addHelpText("after", NOTES)
+    .action(({ config: path }: { readonly config?: string }, self: Command) => {
+      const text = path ? readTextFile(path, `--config ${path}`) : "";
+      const config = resolveConfig(self, path ? { path, text } : null);
+      const { env } = process;
+      return start(config, [...variableWarnings(program, env), ...ignoredVariableWarnings(env)]);
+    });
+}
+
+/**
+ * Runs a node until it is stopped. `reword` adapts the message of a failed start to the flags that
+ * the operator uses. Rejects with InputError before anything is opened.
+ */
+export async function start(
+  config: Config,
+  warnings: readonly string[],
+  reword = (message: string) => message,
+): Promise<never> {
+  // Imported here, as the client commands start faster without it.
+  const [
+    { setV8Flags },
+    { openLog, openLogOutput },
+    { runUntilSignal, StartError },
+    ports,
+    { serve },
+  ] = await Promise.all([
+    import("../process/v8-flags.ts"),
+    import("../process/log.ts"),
+    import("../process/lifetime.ts"),
+    import("../server/open-ports.ts"),
+    import("../server/serve.ts"),
+  ]);
+  const confirmOpenPorts = ports.checkOpenPorts(config);
+  // Node.js otherwise writes NODE_COMPILE_CACHE at exit, which a killed node never reaches.
+  flushCompileCache();
+  setV8Flags();
+  const { name, logLevel: level, logFormat } = config;
+  const fds = config.logOutput.map(openLogOutput);
+  const isColourful = fds.every((fd) => isatty(fd));
+  const isPretty = logFormat === "pretty" || (logFormat === "auto" && isColourful);
+  const [fd = process.stdout.fd, ...moreFds] = fds;
+  const log = openLog({ name, level, isPretty, isColourful, fd, moreFds });
+  // All the settings in force are many lines of a terminal.
+  log.info(`quorate ${about.version} starts${isPretty ? "" : `: ${flagsOf(config)}`}`);
+  for (const warning of warnings) log.warn(warning);
+  const begin = (signal: AbortSignal) => {
+    return serve({ config, log, signal, confirmOpenPorts }).catch((error: unknown) => {
+      if (error instanceof StartError) error.message = reword(error.message);
+      throw error;
+    });
+  };
+  const { clients, peers } = portsWithTls(config);
+  const hasTls = clients || peers;
+  // Systemd sends SIGHUP to reload, and there is no terminal that could hang up.
+  const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  if (isService && !hasTls) {
+    process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to reload"));
+  }
+  return hasTls || isService
+    ? runUntilSignal(log, begin, ["SIGINT", "SIGTERM"])
+    : runUntilSignal(log, begin);
+}

@@ -1,0 +1,315 @@
+/**
+ * The configuration of a node. A flag comes before the environment variable, that before the file,
+ * and that before the default.
+ */
+import { existsSync } from "node:fs";
+import { type Command, Option } from "commander";
+import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts";
+import { urlIn, withScheme } from "../lib/node-url.ts";
+import { nearestName } from "../lib/parse.ts";
+import type { NodeId } from "../raft/types.ts";
+import {
+  type Address,
+  addressText,
+  isLoopback,
+  type Listen,
+  type ListenAddress,
+  listenText,
+} from "./values.ts";
+import { portsWithTls, tlsSettingsProblem } from "./tls-settings.ts";
+import {
+  flagOf,
+  type Key,
+  keys,
+  settings,
+  settingsByFlag,
+  type Values,
+  variableOf,
+} from "./settings.ts";
+
+/** The values that are completed from other settings. */
+interface Derived {
+  readonly clientListen: readonly ListenAddress[];
+  readonly peerListen: readonly Listen<Address>[];
+  readonly metricsListen: readonly ListenAddress[];
+  /** The first of `clientUrls`. */
+  readonly clientUrl: string;
+  readonly clientUrls: readonly string[];
+  /** The first of `peerUrls`. */
+  readonly peerUrl: string;
+  readonly peerUrls: readonly string[];
+}
+
+/** What only `quorate etcd` sets. */
+export interface EtcdMode {
+  /** Whether the node was started as `quorate etcd`. */
+  readonly isEtcd: boolean;
+  /** The name that clients of etcd see, which can be any text. Null: it is `name`. */
+  readonly etcdName: string | null;
+  /** The directory of etcd's log, if that is not in the data directory. */
+  readonly walDir: string | null;
+  /** Whether the node first makes itself the only member, as `quorate recover` does. */
+  readonly forcesNewCluster: boolean;
+}
+
+const NOT_ETCD: EtcdMode = { isEtcd: false, etcdName: null, walDir: null, forcesNewCluster: false };
+
+export type Config = Omit<Values, keyof Derived> & Derived & EtcdMode;
+
+/** The configuration cannot be used. The message is one line that says what to do. */
+export class ConfigError extends InputError {
+  override readonly name = "ConfigError";
+}
+
+/** The text of a setting, and where it was given. */
+export interface Given {
+  readonly text: string;
+  readonly where: string;
+}
+
+/** `must` says what is valid. */
+export function invalidValue({ text, where }: Given, must: string | undefined): ConfigError {
+  return new ConfigError(`${where} cannot be ${JSON.stringify(text)}: ${must}`);
+}
+
+interface ConfigFile {
+  readonly path: string;
+  readonly text: string;
+}
+
+/** An election timeout must survive a few lost heartbeats. */
+const HEARTBEATS_PER_ELECTION = 5;
+/** The longest default heartbeat interval. */
+const HEARTBEAT_MS_MAX = 100;
+
+/** Adds all settings as options. The help lists those in `shown`. */
+export function addSettings(command: Command, shown = [...settingsByFlag.keys()]): Command {
+  for (const [flag, { value, help, byDefault, isSwitch }] of settingsByFlag) {
+    const name = isSwitch === true ? `--${flag} [${value}]` : `--${flag} <${value}>`;
+    const option = new Option(name, help).default(byDefault, byDefault).preset("true");
+    command.addOption(option.env(variableOf(flag)).hideHelp(!shown.includes(flag)));
+  }
+  return command;
+}
+
+/** Reads the options that `addSettings` has added, and the file. Throws InputError. */
+export function resolveConfig(command: Command, file: ConfigFile | null = null): Config {
+  return configFrom(givenTo(command, file), NOT_ETCD);
+}
+
+/** Parses and checks the settings. `given` returns null for a default. Throws InputError. */
+export function configFrom(given: (key: Key) => Given | null, mode: EtcdMode): Config {
+  const config = readSettings(given, mode);
+  checkRelations(config);
+  return config;
+}
+
+/** For commands that change a data directory: they open no port, so they need no certificates. */
+export function resolveOfflineConfig(command: Command): Config {
+  const config = readSettings(givenTo(command, null), NOT_ETCD);
+  if (config.initialCluster !== null) checkFounders(config, config.initialCluster);
+  return config;
+}
+
+function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given | null {
+  const inFile = file === null ? null : readFile(file);
+  return (key) => {
+    const flag = flagOf(key);
+    const text = command.getOptionValue(key) as string;
+    const source = command.getOptionValueSource(key);
+    if (source === "cli") return { text, where: `--${flag}` };
+    if (source === "env" && variableText(text) !== "") {
+      // A data directory whose name ends in a carriage return must not be left for an empty one.
+      const isExact = key === "dataDir" && existsSync(text);
+      return { text: isExact ? text : variableText(text), where: variableOf(flag) };
+    }
+    const fromFile = inFile?.get(flag);
+    return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
+  };
+}
+
+function readSettings(given: (key: Key) => Given | null, mode: EtcdMode): Config {
+  const values = Object.fromEntries(keys.map((key) => [key, valueOf(key, given(key))])) as Values;
+  const { heartbeatMs, electionMs, autoCompaction, historySeconds } = values;
+  const usualMs = Math.min(HEARTBEAT_MS_MAX, Math.floor(electionMs / HEARTBEATS_PER_ELECTION));
+  const isReplaced = autoCompaction !== null && given("historySeconds") === null;
+  return Object.freeze({
+    ...values,
+    ...mode,
+    ...addressesOf(values),
+    heartbeatMs: heartbeatMs || usualMs,
+    historySeconds: isReplaced ? 0 : historySeconds,
+  });
+}
+
+function valueOf(key: Key, given: Given | null): unknown {
+  const { byDefault, parse, ...setting } = settings[key];
+  if (given === null && "unset" in setting) return setting.unset;
+  const { text, where } = given ?? { text: byDefault, where: `--${flagOf(key)}` };
+  const parsed = parse.safeParse(text);
+  if (parsed.success) return parsed.data;
+  throw invalidValue({ text, where }, parsed.error.issues[0]?.message);
+}
+
+/** Addresses without a scheme use TLS if the node has a certificate. URLs follow from them. */
+function addressesOf(values: Values): Derived & Pick<Values, "join"> {
+  const { name, initialCluster, allowPlain } = values;
+  const hasTls = portsWithTls(values);
+  const clientListen = values.clientListen.map((at) => ({
+    ...at,
+    isTls: at.isTls ?? hasTls.clients,
+  }));
+  const peerListen = values.peerListen.map((at) => ({ ...at, isTls: at.isTls ?? hasTls.peers }));
+  const metricsListen = values.metricsListen.map((at) => ({ ...at, isTls: at.isTls ?? false }));
+  // While a cluster migrates to TLS, its URLs stay as they are.
+  const schemeOf = (isTls: boolean) => (isTls && !allowPlain ? "https" : "http");
+  const complete = (url: string) => urlIn(withScheme(url, schemeOf(hasTls.clients))) ?? url;
+  const listed = initialCluster?.get(name);
+  const [clientUrl = urlOf(clientListen, schemeOf, "--client-url"), ...moreClientUrls] =
+    values.clientUrl.map(complete);
+  const [peerUrl = listed ?? urlOf(peerListen, schemeOf, "--peer-url"), ...morePeerUrls] =
+    values.peerUrl;
+  return {
+    clientListen,
+    peerListen,
+    metricsListen,
+    clientUrl,
+    clientUrls: [...new Set([clientUrl, ...moreClientUrls])],
+    peerUrl,
+    peerUrls: [...new Set([peerUrl, ...morePeerUrls])],
+    join: values.join.map(complete),
+  };
+}
+
+/** The URL of a listener. Other nodes cannot connect to "all addresses", or to a socket. */
+function urlOf(
+  addresses: readonly ListenAddress[],
+  schemeOf: (isTls: boolean) => string,
+  flag: string,
+): string {
+  const ports = addresses.filter((address) => "port" in address);
+  const reachable = ports.filter(({ host }) => !isAnyHost(host));
+  // Of several, other machines can use only one that is not on loopback.
+  const best = reachable.find(({ host }) => !isLoopback(host)) ?? reachable[0];
+  if (best !== undefined) return `${schemeOf(best.isTls)}://${addressText(best)}`;
+  const [first] = ports;
+  // The image sets this. Unlike QUORATE_CLIENT_URL, it follows the port and overrides no setting.
+  const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
+  if (byDefault && first) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
+  const place = first?.host ?? "a socket";
+  throw new ConfigError(
+    `${flag} is required when a node listens on ${place}: set it to the URL at which others ` +
+      "reach this node",
+  );
+}
+
+function isAnyHost(host: string): boolean {
+  return host === "0.0.0.0" || host === "::";
+}
+
+/** The flags that make this configuration, for the log. A secret is not shown. */
+export function flagsOf(config: Config): string {
+  const { clients, peers } = portsWithTls(config);
+  const { autoCompaction: policy, initialCluster } = config;
+  const shown: Record<Key, unknown> = {
+    ...config,
+    clientListen: config.clientListen.map((at) => listenText(at, { isTls: clients })),
+    peerListen: config.peerListen.map((at) => listenText(at, { isTls: peers })),
+    metricsListen: config.metricsListen.map((at) => listenText(at, { isTls: false })),
+    clientUrl: config.clientUrls,
+    peerUrl: config.peerUrls,
+    initialCluster: [...(initialCluster ?? [])].map(([name, url]) => `${name}=${url}`),
+    joinToken: config.joinToken && "…",
+    autoCompaction:
+      policy && `${policy.mode}:${policy.keep}${policy.mode === "periodic" ? "ms" : ""}`,
+  };
+  return keys
+    .filter((key) => shown[key] !== null && !(shown[key] === false && "isSwitch" in settings[key]))
+    .map((key) => ({ key, text: [shown[key]].flat().join(",") }))
+    .filter(({ text }) => text !== "")
+    .map(({ key, text }) => `--${flagOf(key)} ${text}`)
+    .join(" ");
+}
+
+/** Checks what depends on more than one setting. */
+function checkRelations(config: Config): void {
+  const problem = tlsSettingsProblem(config);
+  if (problem !== null) throw new ConfigError(problem);
+  const { heartbeatMs, electionMs, initialCluster } = config;
+  if (electionMs < HEARTBEATS_PER_ELECTION * heartbeatMs) {
+    throw new ConfigError(
+      `--election-ms ${electionMs} is too short for --heartbeat-ms ${heartbeatMs}: ` +
+        `use at least ${HEARTBEATS_PER_ELECTION * heartbeatMs}`,
+    );
+  }
+  if (initialCluster !== null) checkFounders(config, initialCluster);
+  if (initialCluster !== null && config.join.length > 0) {
+    throw new ConfigError(
+      "--join and --initial-cluster cannot be used together: a node either joins a cluster or " +
+        "creates one",
+    );
+  }
+  checkPorts(config);
+}
+
+/** No two listeners can have the same port on the same host. */
+function checkPorts(config: Config): void {
+  const all = (["clientListen", "peerListen", "metricsListen"] as const).flatMap((key) => {
+    return config[key].flatMap((at) => ("port" in at ? { ...at, flag: `--${flagOf(key)}` } : []));
+  });
+  for (const [at, { host, port, flag }] of all.entries()) {
+    const other = all.slice(at + 1).find((each) => {
+      return each.port === port && (each.host === host || isAnyHost(each.host) || isAnyHost(host));
+    });
+    if (other === undefined) continue;
+    const who = other.flag === flag ? `two addresses of ${flag}` : `${flag} and ${other.flag}`;
+    throw new ConfigError(`${who} both use port ${port}: choose different ports`);
+  }
+}
+
+function checkFounders(
+  { name, peerUrl }: Pick<Config, "name" | "peerUrl">,
+  initialCluster: ReadonlyMap<NodeId, string>,
+): void {
+  const listed = initialCluster.get(name);
+  if (listed === undefined) {
+    const names = [...initialCluster.keys()].join(", ");
+    throw new ConfigError(`--initial-cluster lists ${names}, but not this node: add ${name}=<url>`);
+  }
+  if (listed !== peerUrl) {
+    throw new ConfigError(
+      `--peer-url is ${peerUrl}, but --initial-cluster says ${name}=${listed}: make them equal`,
+    );
+  }
+}
+
+/** The settings in a file, as text. */
+function readFile({ path, text }: ConfigFile): ReadonlyMap<string, string> {
+  const content = parseJson(text, path);
+  if (typeof content !== "object" || content === null || Array.isArray(content)) {
+    throw new ConfigError(`${path} must contain an object such as {"name": "n1"}`);
+  }
+  const texts = new Map<string, string>();
+  for (const [key, value] of Object.entries(content) as [string, unknown][]) {
+    const line = () => `line ${lineAt(text, keyOffset(text, key))}`;
+    const placeholder = settingsByFlag.get(key)?.value;
+    if (placeholder === undefined) {
+      const advice = `did you mean ${nearestName(key, settingsByFlag.keys())}?`;
+      throw new ConfigError(`${path} has the unknown key "${key}" (${line()}): ${advice}`);
+    }
+    const isList = Array.isArray(value) && placeholder.endsWith("…");
+    if (value === null || (isList && value.length === 0)) continue;
+    const items: readonly unknown[] = isList ? value : [value];
+    const types = ["string", "number", ...(placeholder === "bool" ? ["boolean"] : [])];
+    if (!items.every((item) => types.includes(typeof item))) {
+      throw new ConfigError(`"${key}" in ${path} must be text or a number (${line()})`);
+    }
+    texts.set(key, items.join(","));
+  }
+  return texts;
+}
+
+function keyOffset(json: string, key: string): number {
+  const strings = [...json.matchAll(/("(?:[^"\\]|\\.)*")\s*(:?)/g)];
+  return strings.find(([, name = "", colon]) => colon && JSON.parse(name) === key)?.index ?? 0;
+}

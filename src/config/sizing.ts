@@ -1,0 +1,194 @@
+/** Limits that no operator needs to set, each with its reason. */
+import { getHeapStatistics } from "node:v8";
+import type { Config } from "./config.ts";
+import { machineBytes } from "../process/heap-limit.ts";
+import type { SnapshotLimits } from "../node/snapshots.ts";
+import type { RaftOptions } from "../raft/options.ts";
+import type { Configuration } from "../raft/types.ts";
+import type { DiskSpace } from "../storage/disk.ts";
+
+const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
+
+/** The log continues in a new file after this size, so that old files can be removed. */
+export const SEGMENT_BYTES_MAX = 64 * MIB;
+const SEGMENT_BYTES_MIN = 16 * MIB;
+/** The longest log has about so many files. */
+const LOG_SEGMENTS = 256;
+/** The share of the disk for the log before a snapshot, and for history if space is scarce. */
+const DISK_SHARE = 1 / 32;
+const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
+/** The share of the disk for history. The default quota leaves no more room for it. */
+const HISTORY_DISK_SHARE = 1 / 8;
+/** How long a stopping node waits for running requests. */
+export const DRAIN_MS = 5_000;
+
+/** The memory of a node without data. */
+const IDLE_BYTES = 40 * MIB;
+/**
+ * The share of the remaining memory for data. History and stored responses take up to 0.4 times as
+ * much, and the log, clients, the garbage collector and the page cache need memory too.
+ */
+const QUOTA_SHARE = 0.25;
+/** An operator may give data up to this share of the machine without a warning. */
+const QUOTA_SHARE_MAX = 0.5;
+/**
+ * The share of the disk for data, which is there in two snapshots and the log. Free space is
+ * checked only once a second, and clients can fill a small disk faster than that.
+ */
+const QUOTA_DISK_SHARE = 1 / 4;
+const QUOTA_BYTES_MIN = 4 * MIB;
+/** The share of the memory for requests and responses, but enough for some of the largest. */
+const CLIENTS_SHARE = 1 / 8;
+const CLIENTS_BYTES_MIN = 80 * MIB;
+const CLIENTS_BYTES_MAX = 512 * MIB;
+/** The memory for each connection, which takes up to 19 KB with a request that waits. */
+const CONNECTION_SHARE_BYTES = 40 * 1024;
+const CONNECTIONS_MIN = 1_024;
+/** The share of the memory for an old state while a received snapshot is loaded beside it. */
+const BESIDE_SHARE = 1 / 16;
+const BESIDE_BYTES_MAX = 64 * MIB;
+/** The share of the memory for the log before a snapshot. */
+const LOG_SHARE = 1 / 16;
+/** The shares of the memory and of the disk for the log while a snapshot is written. */
+const LOG_SHARE_MAX = 1 / 4;
+const LOG_DISK_SHARE_MAX = 1 / 8;
+/** Beyond a gigabyte, the log may grow to this share of the quota. */
+const LOG_QUOTA_SHARE_MAX = 1 / 2;
+const UNLIMITED = Number.MAX_SAFE_INTEGER;
+/** About twenty times what the smallest log entry takes in V8's heap. */
+const ENTRY_SHARE_BYTES = 5_000;
+
+/** The part of V8's heap that only new objects can use: at most three times 32 MiB. */
+const YOUNG_BYTES = 96 * MIB;
+
+/**
+ * The memory for this process. Keys and small values are in V8's heap, whose limit is that of the
+ * machine unless the operator has set one: see heap-limit.ts.
+ */
+function availableBytes(): number {
+  return Math.min(getHeapStatistics().heap_size_limit - YOUNG_BYTES, machineBytes());
+}
+
+/** How much memory the requests and responses of all clients may take. */
+export function clientMemoryBytes(): number {
+  const bytes = Math.min(Math.floor(availableBytes() * CLIENTS_SHARE), CLIENTS_BYTES_MAX);
+  return Math.max(bytes, CLIENTS_BYTES_MIN);
+}
+
+/** How many connections of clients fit beside the data. They are outside the budget of requests. */
+export function connectionsFor(bytes = availableBytes()): number {
+  return Math.max(Math.floor((bytes - IDLE_BYTES) / CONNECTION_SHARE_BYTES), CONNECTIONS_MIN);
+}
+
+/** How much data this node can hold, as `src/kv/quota.ts` counts it. */
+export function quotaBytes(config: Pick<Config, "quotaBytes" | "diskQuotaBytes">): number {
+  const ofDisk = Math.floor((config.diskQuotaBytes ?? UNLIMITED) * QUOTA_DISK_SHARE);
+  return config.quotaBytes ?? Math.min(memoryQuotaBytes(), ofDisk);
+}
+
+function memoryQuotaBytes(): number {
+  return Math.max(Math.floor((availableBytes() - IDLE_BYTES) * QUOTA_SHARE), QUOTA_BYTES_MIN);
+}
+
+/** A warning if the quota may need more memory than this node has. */
+export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | null {
+  const bytes = config.quotaBytes;
+  const available = availableBytes();
+  const most = Math.max(Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX), QUOTA_BYTES_MIN);
+  if (bytes === null || bytes <= most) return null;
+  const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE_MAX) / MIB);
+  const isHeapShort = needed * MIB <= machineBytes();
+  const remedy = isHeapShort
+    ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${needed}`
+    : "give the machine or container more memory";
+  return (
+    `--quota-bytes ${bytes} may be too much for this node's memory: it needs ${needed} MiB, and ` +
+    `has ${Math.floor(available / MIB)}. Use ${most} or less, or ${remedy}`
+  );
+}
+
+/** Reduces the length of the log to what memory and disk allow. */
+export function fitted(config: Config, { total }: DiskSpace): Config {
+  const most = Math.min(availableBytes() * LOG_SHARE, total * DISK_SHARE);
+  const snapshotBytes = Math.min(config.snapshotBytes, Math.floor(most));
+  return { ...config, snapshotBytes, diskQuotaBytes: total };
+}
+
+/** The settings of the service. The disk must have room for history, besides the data. */
+export function serviceSettings(config: Config) {
+  const { diskQuotaBytes, historySeconds, valueBytes, clientRequests } = config;
+  const diskBytes = diskQuotaBytes ?? UNLIMITED;
+  const bytesMax = Math.floor(diskBytes * HISTORY_DISK_SHARE);
+  const scarceBytesMax = Math.min(SCARCE_HISTORY_BYTES_MAX, Math.floor(diskBytes * DISK_SHARE));
+  const ageMs = historySeconds * 1_000;
+  return {
+    retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax },
+    isQuotaSet: config.quotaBytes !== null,
+    valueBytesMax: valueBytes,
+    requestsPerSecond: clientRequests,
+    sessionMs: config.authTokenTtl * 1_000,
+    // One client can have ten elevenths: see lib/shares.ts.
+    watches: { watchersMax: config.clientWatches + Math.ceil(config.clientWatches / 10) },
+  };
+}
+
+/** How much the log may grow while a snapshot is written. */
+function logBytesMax(config: Config): number {
+  const ofDisk = (config.diskQuotaBytes ?? UNLIMITED) * LOG_DISK_SHARE_MAX;
+  const ofQuota = Math.max(GIB, quotaBytes(config) * LOG_QUOTA_SHARE_MAX);
+  return Math.floor(Math.min(availableBytes() * LOG_SHARE_MAX, ofDisk, ofQuota));
+}
+
+/** A start reads the whole segment in which its snapshot ends, and each one stays open. */
+export function segmentBytes(config: Config): number {
+  const bytes = Math.max(SEGMENT_BYTES_MIN, Math.floor(logBytesMax(config) / LOG_SEGMENTS));
+  return Math.min(bytes, SEGMENT_BYTES_MAX, config.snapshotBytes);
+}
+
+export function raftOptions(config: Config, bootstrap: Configuration): Omit<RaftOptions, "random"> {
+  return {
+    id: config.name,
+    bootstrap,
+    heartbeatMs: config.heartbeatMs,
+    electionMs: config.electionMs,
+    leaseMs: leaseMs(config),
+    // If a follower stalls, one round of reads takes this much longer.
+    readHedgeMs: 5,
+    // Each tick wakes an idle node. It must not come just before a heartbeat is due.
+    tickMs: config.heartbeatMs + 1,
+    // A larger batch may take longer to send than the heartbeat interval, and delay heartbeats.
+    appendEntriesMax: 1024,
+    appendBytesMax: MIB,
+    // Enough for the delay of a fast network. More would only wait in the sockets of the follower.
+    window: { messages: 64, bytes: 8 * MIB },
+    // A turn ends earlier if the entries take long.
+    applyEntriesMax: 1024,
+    // Snapshots start long before, so this is reached only if they cannot be written.
+    logBytesMax: logBytesMax(config),
+    // About a second of writes. Clients that would wait longer get an error instead.
+    unappliedEntriesMax: 20_000,
+    unappliedBytesMax: 64 * MIB,
+  };
+}
+
+/**
+ * The clock of the leader may be slow by the bound, while that of another node is fast by the same.
+ * So the lease is shorter than the time for which the others do not campaign.
+ */
+function leaseMs({ electionMs, leaseDrift }: Config): number {
+  if (leaseDrift === null) return 0;
+  return Math.floor((electionMs * (100 - leaseDrift)) / (100 + leaseDrift));
+}
+
+export function snapshotLimits(config: Config): SnapshotLimits {
+  const most = Math.floor(availableBytes() / ENTRY_SHARE_BYTES);
+  const entries = Math.min(config.snapshotEntries, most);
+  return {
+    entries,
+    logBytes: config.snapshotBytes,
+    // A node that was away for a moment needs no snapshot, as the log has what it lacks.
+    trailingEntries: Math.floor(entries / 2),
+    besideBytesMax: Math.min(availableBytes() * BESIDE_SHARE, BESIDE_BYTES_MAX),
+  };
+}

@@ -1,0 +1,241 @@
+/** Parsers for the values of settings. */
+import { resolve } from "node:path";
+import { z } from "zod";
+import { originIn, urlIn, withScheme } from "../lib/node-url.ts";
+import {
+  parseBoolean,
+  parseChoice,
+  parseDuration,
+  parseList,
+  parseSize,
+  UNIT_MS,
+} from "../lib/parse.ts";
+import { isNodeId, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
+import type { CompactionPolicy } from "../service/auto-compaction.ts";
+import { isCipherSuite } from "./cipher-suites.ts";
+
+/** Where to listen. */
+export interface Address {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** A Unix domain socket. */
+export interface SocketFile {
+  readonly path: string;
+}
+
+/** An address to listen on. `isTls` is null if the operator has given no scheme. */
+export type Listen<Where, IsTls = boolean> = Where & { readonly isTls: IsTls };
+export type ListenAddress = Listen<Address | SocketFile>;
+
+export function nodeName() {
+  return z.string().refine(isNodeId, `use ${NODE_ID_RULE}`);
+}
+
+/** A schema for a parser that returns null for invalid text. `must` says what is valid. */
+function parsedBy<T>(parse: (text: string) => T | null, must: string) {
+  return z.string().transform((text, context): T => {
+    const value = parse(text.trim());
+    if (value !== null) return value;
+    context.addIssue(must);
+    return z.NEVER;
+  });
+}
+
+function wholeWithin(number: number | null, min: number, max: number): number | null {
+  return number !== null && Number.isInteger(number) && number >= min && number <= max
+    ? number
+    : null;
+}
+
+export function wholeNumber(min: number, max: number) {
+  const parse = (text: string) => wholeWithin(/^\d+$/.test(text) ? Number(text) : null, min, max);
+  return parsedBy(parse, `use a whole number from ${min} to ${max}`);
+}
+
+/** Reads a size, in bytes. */
+export function size(min: number, max: number) {
+  const must = `use a whole number from ${min} to ${max}, or such a size with a unit (MB, MiB, GB)`;
+  return parsedBy((text) => wholeWithin(parseSize(text), min, max), must);
+}
+
+/** Reads a duration as a whole number of `unit`, which is also the unit of a bare number. */
+export function timeIn(unit: "ms" | "s", min: number, max: number) {
+  const parse = (text: string) => {
+    const ms = parseDuration(text, unit);
+    return wholeWithin(ms === null ? null : ms / UNIT_MS[unit], min, max);
+  };
+  return parsedBy(
+    parse,
+    `use a whole number from ${min} to ${max} (${unit}), or a duration such as 2s`,
+  );
+}
+
+export function oneOf<const T extends string>(choices: readonly T[]) {
+  return parsedBy((text) => parseChoice(text, choices), `use one of ${choices.join(", ")}`);
+}
+
+export function filePath() {
+  return z
+    .string()
+    .min(1, "name a file")
+    .transform((path) => resolve(path));
+}
+
+/** Reads a time of at least a second, and leaves it as text: see `durationMs`. */
+export function duration() {
+  const parse = (text: string) => (durationMs(text) >= UNIT_MS.s ? text : null);
+  return parsedBy(parse, "use a duration such as 30m, 6h or 1d");
+}
+
+export function durationMs(text: string): number {
+  return parseDuration(text) ?? Number.NaN;
+}
+
+/** Reads a folder, or the URL of a place in S3. */
+export function backupPlace() {
+  const must = "name a directory, or s3://bucket/prefix";
+  return z
+    .string()
+    .regex(/^(s3:\/\/[a-z0-9][a-z0-9.-]+(\/[^?]*)?(\?endpoint=.+)?|(?!\w+:\/\/).+)$/, must)
+    .transform((text) => (text.startsWith("s3://") ? text : resolve(text)));
+}
+
+export function yesOrNo() {
+  return parsedBy(parseBoolean, "use true or false");
+}
+
+/** Reads `host:port`, with IPv6 hosts in brackets. `:port` stands for all IPv4 addresses. */
+function addressIn(text: string): Address | null {
+  const [, inBrackets, plain, digits] =
+    /^(?:\[([0-9a-fA-F:.]+)\]|([^:\s]+))?:(\d{1,5})$/.exec(text) ?? [];
+  const port = wholeWithin(Number(digits), 1, 65_535);
+  return port === null ? null : { host: inBrackets ?? plain ?? "0.0.0.0", port };
+}
+
+/** Reads `host:port` or a URL. */
+function listenPortIn(text: string): Listen<Address, boolean | null> | null {
+  const [, scheme, rest = ""] = /^(?:(https?):\/\/)?(.*?)\/?$/.exec(text) ?? [];
+  const where = addressIn(rest);
+  return where && { ...where, isTls: scheme === undefined ? null : scheme === "https" };
+}
+
+/** Also reads `unix:path`, `http+unix:path` and `https+unix:path`. */
+function listenAddressIn(text: string): Listen<Address | SocketFile, boolean | null> | null {
+  const [, scheme, path] = /^(?:(https?)\+)?unix:(?:\/\/)?(.+)$/.exec(text) ?? [];
+  if (path === undefined) return listenPortIn(text);
+  return { path, isTls: scheme === undefined ? null : scheme === "https" };
+}
+
+export function listenPorts() {
+  return list(listenPortIn, "use host:port, such as 127.0.0.1:5001");
+}
+
+export function listenAddresses() {
+  // The path of a single socket may contain commas.
+  const parse = (text: string): readonly Listen<Address | SocketFile, boolean | null>[] | null => {
+    const whole = /^unix:[^:]+$/.test(text) ? listenAddressIn(text) : null;
+    return whole === null ? parseList(text, listenAddressIn) : [whole];
+  };
+  return parsedBy(parse, "use host:port, such as 127.0.0.1:4001, or unix:path");
+}
+
+/** The reverse of `listenAddresses`. It has a scheme only if that is not the usual one. */
+export function listenText(where: ListenAddress, usual: { readonly isTls: boolean }): string {
+  const scheme = `${where.isTls ? "https" : "http"}${"path" in where ? "+" : "://"}`;
+  return `${where.isTls === usual.isTls ? "" : scheme}${addressText(where)}`;
+}
+
+export function addressText(where: Address | SocketFile): string {
+  if ("path" in where) return `unix:${where.path}`;
+  const { host, port } = where;
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+/** A socket counts as a port that only this machine reaches. */
+export function asAddress(where: Address | SocketFile): Address {
+  return "path" in where ? { host: "localhost", port: 0 } : where;
+}
+
+/** Whether only this machine can connect to the host. */
+export function isLoopback(host: string): boolean {
+  return host === "localhost" || host === "::1" || /^127\.\d+\.\d+\.\d+$/.test(host);
+}
+
+/** Reads URLs without a path. */
+export function peerUrls() {
+  return list(originIn, "use URLs without a path, such as http://127.0.0.1:5001");
+}
+
+/** A URL without a scheme stays as it is: config.ts adds the scheme that the TLS settings imply. */
+function clientUrlIn(text: string): string | null {
+  return urlIn(withScheme(text, "http")) === null ? null : text;
+}
+
+/** Reads URLs that may have a path, as a node may be behind a proxy. */
+export function clientUrls() {
+  const parse = (text: string): readonly string[] | null => {
+    // The path of a single URL may contain commas.
+    const isSingle = /^https?:\/\/[^,/]+\/[^,:][^:]*[^,:]$/.test(text);
+    return isSingle && clientUrlIn(text) !== null ? [text] : parseList(text, clientUrlIn);
+  };
+  return parsedBy(parse, "use URLs such as http://127.0.0.1:4001, separated by commas");
+}
+
+export function allowedOrigins() {
+  const read = (text: string) => (text === "*" ? text : originIn(text));
+  return list(read, "use * or origins such as https://app.example.com, separated by commas");
+}
+
+export function allowedHosts() {
+  const read = (text: string) => (text === "*" ? text : hostOf(text));
+  return list(read, "use names such as quorate.example.com, without a port, separated by commas");
+}
+
+export function texts() {
+  return list((text) => text, "give one or more values, separated by commas");
+}
+
+export function cipherSuites() {
+  const must = "use names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, separated by commas";
+  return list((name) => (isCipherSuite(name) ? name : null), must);
+}
+
+/** Reads `periodic:8h` or `revision:1000`. */
+export function compactionPolicy() {
+  const parse = (text: string): CompactionPolicy | null => {
+    const [, mode, amount = ""] = /^(periodic|revision):(.+)$/.exec(text) ?? [];
+    const isCount = mode === "revision" && /^\d+$/.test(amount);
+    const keep = mode === "periodic" ? parseDuration(amount) : isCount ? Number(amount) : null;
+    if (keep === null || keep <= 0) return null;
+    return { mode: isCount ? "revision" : "periodic", keep };
+  };
+  return parsedBy(parse, "use periodic:<time> or revision:<count>, such as periodic:8h");
+}
+
+/** Reads a list with commas. `read` returns null for parts that are wrong. */
+function list<T>(read: (part: string) => T | null, must: string) {
+  return parsedBy((text): readonly T[] | null => parseList(text, read), must);
+}
+
+function hostOf(text: string): string | null {
+  const isHost = /^([\w.-]+|\[[\da-fA-F:.]+\])$/.test(text);
+  return isHost ? (URL.parse(`http://${text}`)?.hostname ?? null) : null;
+}
+
+/** Reads `n1=http://…,n2=…`. */
+export function cluster() {
+  const must = "use name=url,name=url,… with each name and each URL once";
+  return parsedBy((text): ReadonlyMap<NodeId, string> | null => {
+    const listed = parseList(text, memberIn);
+    const members = new Map(listed);
+    return new Set(members.values()).size === listed?.length ? members : null;
+  }, must);
+}
+
+function memberIn(text: string): readonly [NodeId, string] | null {
+  const [, id = "", address = ""] = /^([^=\s]*)\s*=\s*(\S*)$/.exec(text) ?? [];
+  const url = originIn(address);
+  return isNodeId(id) && url !== null ? [id, url] : null;
+}

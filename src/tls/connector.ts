@@ -1,0 +1,86 @@
+/** Connections of this node to others: it shows its certificate, and checks theirs. */
+import { X509Certificate } from "node:crypto";
+import { type PeerCertificate, TLSSocket } from "node:tls";
+import { buildConnector } from "undici";
+import { isPlainAnswer, tlsProblem } from "../client/tls-problem.ts";
+import { isFor } from "../lib/node-tls.ts";
+import type { LiveCredentials } from "./live-credentials.ts";
+import type { CertificateCheck } from "./trust.ts";
+
+export interface ConnectorOptions {
+  /** New connections use the newest. */
+  readonly credentials: LiveCredentials;
+  /** False: any certificate will do, so the connection is encrypted, and no more. */
+  readonly verifies: boolean;
+  /** Applies only if `verifies` is true. */
+  readonly check: CertificateCheck;
+  /** False: TLS is spoken also to `http://`, which may be left from the time before TLS. */
+  readonly allowPlain: boolean;
+  /** The name of the node, which its certificate may have instead of its host. */
+  readonly name?: string;
+  readonly timeoutMs: number;
+  /** Called when TLS is why there is no connection. */
+  readonly onProblem?: (text: string) => void;
+}
+
+const NO_TLS =
+  "that node does not use TLS: give it certificates, or start this one with --allow-plain";
+
+export function connectorWith(options: ConnectorOptions): buildConnector.connector {
+  const {
+    credentials,
+    verifies,
+    check,
+    allowPlain,
+    name,
+    timeoutMs,
+    onProblem = () => {},
+  } = options;
+  return (asked, callback) => {
+    const target = allowPlain ? asked : withTls(asked);
+    const connect = buildConnector({
+      timeout: timeoutMs,
+      allowH2: false,
+      // A session that is resumed would not be verified again.
+      maxCachedSessions: 0,
+      secureContext: credentials.current.context,
+      rejectUnauthorized: verifies,
+      checkServerIdentity: (host, certificate) => identityError([host, name], certificate),
+    });
+    connect(target, (...[error, socket]) => {
+      if (error === null) {
+        const why = verifies && socket instanceof TLSSocket ? problemOf(socket, check) : null;
+        if (why === null) return callback(null, socket);
+        socket.destroy();
+        onProblem(`${asked.protocol}//${asked.host}: ${why}`);
+        return callback(new Error(why), null);
+      }
+      const needsPlain = target !== asked && isPlainAnswer(error);
+      const problem = needsPlain ? NO_TLS : tlsProblem(error);
+      if (problem !== null) onProblem(`${asked.protocol}//${asked.host}: ${problem}`);
+      callback(needsPlain ? new Error(NO_TLS) : error, null);
+    });
+  };
+}
+
+/** The target with TLS. The port stays, also the implied 80, as nodes keep theirs. */
+function withTls(target: buildConnector.Options): buildConnector.Options {
+  if (target.protocol === "https:") return target;
+  return { ...target, protocol: "https:", port: target.port || "80" };
+}
+
+function problemOf(socket: TLSSocket, check: CertificateCheck): string | null {
+  const certificate = socket.getPeerX509Certificate();
+  const problem = certificate === undefined ? "is missing" : check(socket, certificate);
+  return problem === null ? null : `the server's certificate ${problem}`;
+}
+
+/** Undefined: the certificate is for the host or the node. */
+function identityError(
+  [host, name]: readonly [string, string | undefined],
+  { raw }: PeerCertificate,
+): Error | undefined {
+  if (isFor(new X509Certificate(raw), name === undefined ? [host] : [host, name])) return undefined;
+  const error = new Error(`the certificate is not for ${host}`);
+  return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID", host });
+}

@@ -1,0 +1,145 @@
+/** Reads certificates, keys and revocation lists, and says what is wrong with them. */
+import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import { type PemKind, readPemFile } from "../lib/node-pem.ts";
+import { InputError, readFileBytes } from "../lib/node-text.ts";
+import { StartError } from "../process/lifetime.ts";
+import { pemBlock, trustAnchor } from "./trust.ts";
+
+/** The files of one listener. */
+export interface TlsFiles {
+  readonly cert: string;
+  readonly key: string;
+  /** The authorities of the other end. Null: those of the system, or none is verified. */
+  readonly ca: string | null;
+  readonly crl: string | null;
+  /** The certificate for connections to others, if it is another one. */
+  readonly outgoing?: { readonly cert: string; readonly key: string };
+}
+
+/** The TLS versions and cipher suites that are allowed. */
+export type TlsPolicy = Pick<SecureContextOptions, "minVersion" | "maxVersion" | "ciphers">;
+
+/** The content of the files, checked. */
+export interface TlsCredentials {
+  readonly certificate: X509Certificate;
+  /** The authority of the other end that is valid for the longest time. Null: none is given. */
+  readonly authority: X509Certificate | null;
+  readonly authorities: readonly X509Certificate[];
+  readonly options: SecureContextOptions;
+  /** For connections of this node to others. */
+  readonly context: SecureContext;
+  /** Null: there is no list. */
+  readonly crl: string | null;
+}
+
+/** Throws StartError, in one line, if the files cannot be used. */
+export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCredentials {
+  const { certificate, ...own } = readPair(files);
+  const ca = files.ca === null ? null : read(files.ca);
+  const authorities = ca === null ? null : certificatesIn(files.ca, ca);
+  const crl = files.crl === null ? null : readList(files.crl);
+  const anchorOf = (pem: string) => trustAnchor(new X509Certificate(pem)).trimEnd();
+  const options: SecureContextOptions = {
+    ...own,
+    minVersion: "TLSv1.2",
+    ...policy,
+    ...(ca !== null && { ca: ca.replace(CERTIFICATES, anchorOf) }),
+  };
+  const open = (pair: typeof own) => {
+    return parsed(files.cert, "valid PEM file", () => createSecureContext({ ...options, ...pair }));
+  };
+  let context = open(own);
+  if (files.outgoing !== undefined) {
+    const { cert, key } = readPair(files.outgoing);
+    context = open({ cert, key });
+  }
+  const authority = authorities && lastToEnd(authorities);
+  return { certificate, authority, authorities: authorities ?? [], options, context, crl };
+}
+
+function readPair(files: Pick<TlsFiles, "cert" | "key">) {
+  const cert = read(files.cert);
+  const key = read(files.key, "key");
+  const [certificate] = certificatesIn(files.cert, cert);
+  const secret: KeyObject = parsed(files.key, "private key", () => createPrivateKey(key));
+  if (!certificate.checkPrivateKey(secret)) {
+    throw new StartError(`the key ${files.key} does not belong to the certificate ${files.cert}`);
+  }
+  return { cert, key, certificate };
+}
+
+/** Returns PEM. The file may also be DER, which is the only form that etcd 3.6 reads. */
+function readList(file: string): string {
+  const bytes = asStartError(() => readFileBytes(file));
+  const isDer = bytes[0] === 0x30 && !bytes.includes("-----BEGIN ");
+  const crl = isDer ? pemBlock("X509 CRL", bytes) : read(file, "revocation list");
+  parsed(file, "revocation list", () => createSecureContext({ crl }));
+  return crl;
+}
+
+const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+
+/** Node.js 26 crashes when it connects to a server whose certificates have such a key. */
+const BAD_CURVE = /^(brainpool|secp\d+k)/;
+
+type Certificates = readonly [X509Certificate, ...X509Certificate[]];
+
+/** A chain, or several authorities: while one is replaced, the file has the old one and the new. */
+function certificatesIn(file: string | null, pem: string): Certificates {
+  const [first = pem, ...more] = pem.match(CERTIFICATES) ?? [];
+  return [parseCertificate(file, first), ...more.map((text) => parseCertificate(file, text))];
+}
+
+function parseCertificate(file: string | null, pem: string): X509Certificate {
+  const certificate = parsed(file, "certificate", () => new X509Certificate(pem));
+  const { namedCurve = "" } = certificate.publicKey.asymmetricKeyDetails ?? {};
+  if (!BAD_CURVE.test(namedCurve)) return certificate;
+  throw new StartError(`${file} has a key on ${namedCurve}, which does not work: use P-256`);
+}
+
+/** Warns of a certificate that others refuse, now or soon. Null: it is fine. */
+export function datesLine(
+  { validFrom, validTo }: X509Certificate,
+  file: string,
+  now: number,
+): string | null {
+  if (now < Date.parse(validFrom)) {
+    return `the certificate ${file} is not valid before ${validFrom}: check the clock`;
+  }
+  const days = Math.floor((Date.parse(validTo) - now) / DAY_MS);
+  if (days < 0) return `the certificate ${file} expired on ${validTo}: renew it`;
+  // One that lives for days is renewed by a program.
+  const isLong = Date.parse(validTo) - Date.parse(validFrom) > 2 * SOON_DAYS * DAY_MS;
+  return isLong && days < SOON_DAYS
+    ? `the certificate ${file} expires in ${days} days: renew it`
+    : null;
+}
+
+const DAY_MS = 86_400_000;
+const SOON_DAYS = 30;
+
+function lastToEnd(certificates: Certificates): X509Certificate {
+  return certificates.reduce((a, b) => (Date.parse(b.validTo) > Date.parse(a.validTo) ? b : a));
+}
+
+function read(file: string, kind: PemKind = "certificate"): string {
+  return asStartError(() => readPemFile(file, kind));
+}
+
+function asStartError<T>(readFile: () => T): T {
+  try {
+    return readFile();
+  } catch (cause) {
+    throw cause instanceof InputError ? new StartError(cause.message, { cause }) : cause;
+  }
+}
+
+/** Throws StartError if `parse` throws. */
+export function parsed<T>(file: string | null, what: string, parse: () => T): T {
+  try {
+    return parse();
+  } catch (cause) {
+    throw new StartError(`${file} is not a ${what}: ${(cause as Error).message}`, { cause });
+  }
+}

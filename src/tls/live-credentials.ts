@@ -1,0 +1,143 @@
+/** Credentials that follow their files: after SIGHUP at once, and else soon after a change. */
+import { stat } from "node:fs/promises";
+import type { RevocationCheck } from "./certs/revoked.ts";
+import { StartError } from "../process/lifetime.ts";
+import type { Log } from "../process/log.ts";
+import {
+  datesLine,
+  parsed,
+  readCredentials,
+  type TlsCredentials,
+  type TlsFiles,
+  type TlsPolicy,
+} from "./credentials.ts";
+import { Revocations } from "./revocations.ts";
+
+/** How often it looks at the files. Watching them would miss what symbolic links lead to. */
+const LOOK_MS = 1_000;
+/** How often it warns of a certificate that ends soon. */
+const DATES_MS = 86_400_000;
+
+type TlsLog = Pick<Log, "info" | "warn" | "error">;
+
+interface Source {
+  readonly files: TlsFiles;
+  readonly policy: TlsPolicy;
+  readonly log: TlsLog;
+}
+
+interface Loaded extends TlsCredentials {
+  /** Null: there is no list. */
+  readonly isRevoked: RevocationCheck | null;
+}
+
+export class LiveCredentials {
+  readonly revocations = new Revocations();
+  readonly #files: TlsFiles;
+  readonly #policy: TlsPolicy;
+  readonly #log: TlsLog;
+  readonly #onChange: ((now: TlsCredentials) => void)[] = [];
+  #current: Loaded;
+  /** The state of the files that were read last, and of those that were seen last. */
+  #read: string;
+  #seen: string;
+
+  private constructor({ files, policy, log }: Source, loaded: Loaded, state: string) {
+    this.#files = files;
+    this.#policy = policy;
+    this.#log = log;
+    this.#read = state;
+    this.#seen = state;
+    this.#current = loaded;
+    this.#apply();
+    process.on("SIGHUP", () => void this.#reload());
+    setInterval(() => void this.#look(), LOOK_MS).unref();
+    setInterval(() => this.#checkDates(), DATES_MS).unref();
+  }
+
+  /** Rejects with StartError if the files cannot be used. */
+  static async open(
+    files: TlsFiles,
+    log: TlsLog,
+    policy: TlsPolicy = {},
+  ): Promise<LiveCredentials> {
+    const state = await stateOf(files);
+    return new LiveCredentials({ files, policy, log }, await load(files, policy), state);
+  }
+
+  get current(): TlsCredentials {
+    return this.#current;
+  }
+
+  /** Calls `run` after each change. */
+  onChange(run: (now: TlsCredentials) => void): void {
+    this.#onChange.push(run);
+  }
+
+  /** Files are written one after the other, so it waits until they stay the same. */
+  async #look(): Promise<void> {
+    const state = await stateOf(this.#files);
+    const isSettled = state === this.#seen;
+    this.#seen = state;
+    if (isSettled && state !== this.#read) await this.#reload();
+  }
+
+  /** Keeps the old ones if the new ones are of no use. */
+  async #reload(): Promise<void> {
+    this.#read = await stateOf(this.#files);
+    const { cert } = this.#files;
+    try {
+      this.#current = await load(this.#files, this.#policy);
+    } catch (error) {
+      if (!(error instanceof StartError)) throw error;
+      this.#log.error(`${error.message}; the old files stay in use`);
+      return;
+    }
+    this.#log.info(`reloaded ${cert}: it is valid until ${this.#current.certificate.validTo}`);
+    this.#apply();
+  }
+
+  #apply(): void {
+    const { isRevoked, authorities } = this.#current;
+    this.#checkDates();
+    for (const run of this.#onChange) run(this.#current);
+    if (isRevoked !== null) this.revocations.update(isRevoked, authorities);
+  }
+
+  #checkDates(): void {
+    const { certificate, authority, isRevoked } = this.#current;
+    const { cert, ca, crl } = this.#files;
+    const now = Date.now();
+    const lines = [
+      datesLine(certificate, cert, now),
+      authority && ca && datesLine(authority, ca, now),
+      isRevoked && isRevoked.expiresAt < now && `the revocation list ${crl} has expired: renew it`,
+    ];
+    for (const line of lines) if (line) this.#log.warn(line);
+  }
+}
+
+async function load(files: TlsFiles, policy: TlsPolicy): Promise<Loaded> {
+  // Imported here, as most nodes never need it.
+  const lists = files.crl === null ? null : await import("./certs/revoked.ts");
+  const credentials = readCredentials(files, policy);
+  const { crl } = credentials;
+  if (lists === null || crl === null) return { ...credentials, isRevoked: null };
+  const isRevoked = parsed(files.crl, "revocation list", () => lists.revokedBy(crl));
+  return { ...credentials, isRevoked };
+}
+
+/** Changes whenever one of the files does, also by a link on the way to it. */
+async function stateOf({ cert, key, ca, crl, outgoing }: TlsFiles): Promise<string> {
+  const all = [cert, key, ca, crl, outgoing?.cert, outgoing?.key];
+  const files = all.filter((file) => typeof file === "string");
+  const states = files.map(async (file) => {
+    try {
+      const { ino, size, mtimeMs } = await stat(file);
+      return `${ino} ${size} ${mtimeMs}`;
+    } catch (error) {
+      return String((error as NodeJS.ErrnoException).code);
+    }
+  });
+  return (await Promise.all(states)).join();
+}
