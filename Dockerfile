@@ -7,7 +7,7 @@ COPY README.md LICENSE ./
 COPY dev dev
 COPY docs/openapi.json docs/
 COPY src src
-RUN node dev/build.ts && chmod +x dist/quorate.js
+RUN node dev/build/main.ts && chmod +x dist/quorate.js
 
 FROM node:26-bookworm-slim AS base
 # Without QUORATE_CLIENT_URL, a node advertises its client port on DEFAULT_CLIENT_HOST.

@@ -30,20 +30,20 @@ npm:
 	@command -v npm >/dev/null || { echo "npm is missing: install Node.js 20 or later"; exit 1; }
 
 run: $(stamp) ## Run three nodes on ports 4001 to 4003 until Ctrl-C, keeping their data. For TLS: CERTS=certs
-	@node_modules/.bin/node dev/run.ts $(DIR) $(CLIENT_PORT) $(PEER_PORT) $(CERTS)
+	@node_modules/.bin/node dev/local-cluster/run.ts $(DIR) $(CLIENT_PORT) $(PEER_PORT) $(CERTS)
 
 kill-leader: $(stamp) ## Kill the leader of `make run` with kill -9
-	@node_modules/.bin/node dev/tell.ts $(DIR) kill-leader
+	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) kill-leader
 
 # npm sets NODE to the path of Node.js, which is not the name of a node.
 start: $(stamp) ## Restart the stopped nodes of `make run`, or one node: make start NODE=n1
-	@node_modules/.bin/node dev/tell.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
+	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) start "$(if $(findstring /,$(value NODE)),,$$NODE)"
 
 add-node: $(stamp) ## Add a node to the cluster of `make run`
-	@node_modules/.bin/node dev/tell.ts $(DIR) add-node
+	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) add-node
 
 remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remove-node NODE=n3
-	@node_modules/.bin/node dev/tell.ts $(DIR) remove-node "$$NODE"
+	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) remove-node "$$NODE"
 
 up: docker ## Run three nodes in containers on ports 4001 to 4003
 	$(compose) up --build --detach
@@ -123,7 +123,7 @@ bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=
 	@node_modules/.bin/node bench/capacity/main.ts
 
 screenshots: $(stamp) ## Regenerate the screenshots in docs/images with Chromium
-	@node_modules/.bin/node dev/screenshots.ts
+	@node_modules/.bin/node dev/docs/screenshots.ts
 
 proto: $(stamp) ## Regenerate the code for src/etcd/proto/*.proto
 	npx --yes --package=@bufbuild/buf@1.76.0 --package=@bufbuild/protoc-gen-es@2.17.0 \

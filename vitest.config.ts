@@ -3,8 +3,8 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig } from "vitest/config";
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from "vitest/node";
-import { reachOf } from "./test/reach.ts";
-import { sized } from "./test/sized.ts";
+import { reachOf } from "./test/support/reach.ts";
+import { sized } from "./test/support/sized.ts";
 
 const ROOT = import.meta.dirname;
 const ALL = "test/**/*.test.ts";
@@ -28,7 +28,7 @@ const common = {
   },
   // Node.js imports the source itself: through Vite, simulations take 50 % longer.
   experimental: { viteModuleRunner: false, nodeLoader: false },
-  setupFiles: ["test/setup.ts"],
+  setupFiles: ["test/support/setup.ts"],
   // Timeouts only end a test that hangs. They are far above what a busy machine needs.
   expect: { poll: { timeout: 60_000 } },
   testTimeout: sized(300_000, 1_200_000),
@@ -40,7 +40,8 @@ const CHANGES_PROCESS = /syncBuiltinESMExports|stubGlobal|process\.on\(/;
 /** A file needs its own process if it measures or changes the whole process. */
 function needsOwnProcess(file: string): boolean {
   const reach = reachOf(ROOT, file);
-  const isMeasuring = reach.has("test/memory-in-use.ts") || reach.has("test/work-done.ts");
+  const isMeasuring =
+    reach.has("test/support/memory-in-use.ts") || reach.has("test/support/work-done.ts");
   return isMeasuring || CHANGES_PROCESS.test(readFileSync(join(ROOT, file), "utf8"));
 }
 
@@ -49,7 +50,7 @@ const isolated = globSync(ALL, { cwd: ROOT, exclude: [E2E, FULL] }).filter(needs
 /** Chromium cancels its requests when a container starts, as that changes the machine's network. */
 function withBrowser(tier: string): string[] {
   const files = globSync(tier, { cwd: ROOT });
-  return files.filter((file) => reachOf(ROOT, file).has("test/integration/browser.ts"));
+  return files.filter((file) => reachOf(ROOT, file).has("test/support/browser.ts"));
 }
 
 function project(name: string, groupOrder: number, own: ProjectConfig): { test: ProjectConfig } {
@@ -68,7 +69,7 @@ class LongFirst extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    globalSetup: "test/built-program.ts",
+    globalSetup: "test/support/built-program.ts",
     sequence: { sequencer: LongFirst },
     reporters: report ? ["default", ["json", { outputFile: report }]] : ["default"],
     projects: [

@@ -1,6 +1,6 @@
 /** `node bench/regrow.ts`: how long writes take while every node of their cluster is replaced. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Cluster } from "../test/integration/cluster.ts";
+import { Cluster } from "../test/support/cluster.ts";
 import { Regrowth } from "../test/integration/regrowth.ts";
 import { median } from "./median.ts";
 

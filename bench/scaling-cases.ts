@@ -1,10 +1,10 @@
 /** The cases of scaling.ts. They run in one process, on the store, watch hub and waiters. */
 import type { AuthChange } from "../src/kv/auth/change.ts";
-import type { Command, PlainCommand } from "../src/kv/command.ts";
+import type { Command, PlainCommand } from "../src/kv/commands/command.ts";
 import { FORMAT } from "../src/kv/format.ts";
-import type { Key } from "../src/kv/key.ts";
-import type { Operation } from "../src/kv/operation.ts";
-import { type KeyRange, prefixRange } from "../src/kv/query.ts";
+import type { Key } from "../src/kv/mvcc/key.ts";
+import type { Operation } from "../src/kv/commands/operation.ts";
+import { type KeyRange, prefixRange } from "../src/kv/mvcc/query.ts";
 import { KvStore } from "../src/kv/store.ts";
 import { assert } from "../src/lib/assert.ts";
 import { Waiters } from "../src/node/waiters.ts";

@@ -3,7 +3,7 @@
  * them, at N and at 10 N. Processor time and memory may grow as n log n, and a search through all
  * items shows as a factor near 100. Arguments select cases by a part of their names.
  */
-import { memoryInUse } from "../test/memory-in-use.ts";
+import { memoryInUse } from "../test/support/memory-in-use.ts";
 import { median } from "./median.ts";
 import { CASES, type ScalingCase } from "./scaling-cases.ts";
 

@@ -9,11 +9,11 @@ import { checkWitness } from "../test/checker/witness.ts";
 import { peerTargets } from "../test/fuzz/peer-targets.ts";
 import { fuzzAll } from "../test/fuzz/runner.ts";
 import { storageTargets } from "../test/fuzz/storage-targets.ts";
-import { call, put } from "../test/integration/client.ts";
-import { Cluster, type ClusterOptions } from "../test/integration/cluster.ts";
+import { call, put } from "../test/support/client.ts";
+import { Cluster, type ClusterOptions } from "../test/support/cluster.ts";
 import { apply } from "../test/kv/fixtures.ts";
 import * as large from "../test/kv/large-stores.ts";
-import { collect } from "../test/memory-in-use.ts";
+import { collect } from "../test/support/memory-in-use.ts";
 
 /** Below 1, the data sets are smaller. */
 const SCALE = Number(process.env["SCALE"] ?? 1);

@@ -139,7 +139,7 @@ test("no protocol can stop the process", () => {
 });
 
 test("tests bear a busy machine", () => {
-  const others = inTests.filter(({ path }) => path !== "test/eventually.ts");
+  const others = inTests.filter(({ path }) => path !== "test/support/eventually.ts");
   expect(violations(others, bannedInTests)).toEqual([]);
 });
 

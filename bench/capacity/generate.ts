@@ -1,11 +1,11 @@
 /** Fills data directories with a generated snapshot, which is much faster than writing the keys. */
 import { Digest } from "../../src/kv/digest.ts";
 import { IdempotencyTable } from "../../src/kv/idempotency.ts";
-import type { Key } from "../../src/kv/key.ts";
-import { Keyspace } from "../../src/kv/keyspace.ts";
+import type { Key } from "../../src/kv/mvcc/key.ts";
+import { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
 import { Leases } from "../../src/kv/leases.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
-import { encodeSnapshot } from "../../src/kv/snapshot.ts";
+import { encodeSnapshot } from "../../src/kv/snapshot/writer.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { readIdentity } from "../../src/node/identity.ts";
 import { SEGMENT_BYTES_MAX } from "../../src/config/sizing.ts";

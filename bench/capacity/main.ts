@@ -10,7 +10,7 @@
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { bundle } from "../../dev/bundle.ts";
+import { bundle } from "../../dev/build/bundle.ts";
 import { generateState } from "./generate.ts";
 import { fill, OBJECT_BYTES, overwrite } from "./load.ts";
 import { Node, until } from "./node.ts";

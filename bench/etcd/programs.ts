@@ -59,7 +59,7 @@ export function programOf(name: keyof typeof GO_PROGRAMS): string {
 /** Builds what is missing, so that no compiler runs during a measurement. */
 export function prepareAll(): void {
   for (const name of ["etcd", "benchmark", "load"] as const) programOf(name);
-  execFileSync(process.execPath, [join(ROOT, "dev/build.ts")], { stdio: "inherit" });
+  execFileSync(process.execPath, [join(ROOT, "dev/build/main.ts")], { stdio: "inherit" });
 }
 
 /** Changes with the source of the load program. */

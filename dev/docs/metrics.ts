@@ -2,8 +2,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NodeProcess } from "../../test/integration/node-process.ts";
-import { freePorts } from "../../test/integration/ports.ts";
+import { NodeProcess } from "../../test/support/node-process.ts";
+import { freePorts } from "../../test/support/ports.ts";
 import { code, prose, table } from "./markdown.ts";
 
 export async function metrics(): Promise<string> {

@@ -2,7 +2,7 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { bundleInOne } from "../bundle.ts";
+import { bundleInOne } from "../build/bundle.ts";
 
 export type Architecture = "x64" | "arm64";
 

@@ -1,5 +1,5 @@
 /** What a backup holds, whether it is one of Quorate or a snapshot of etcd. */
-import type { FrozenStore } from "../kv/snapshot.ts";
+import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { FrozenState } from "../node/ports.ts";
 import type { SnapshotMeta } from "../raft/types.ts";

@@ -2,8 +2,8 @@
 import { Buffer } from "node:buffer";
 import { statSync } from "node:fs";
 import { cut, oneLine, type Output, type Row, textIn } from "../cli/output.ts";
-import { decodeCommand } from "../kv/command.ts";
-import { SnapshotReader } from "../kv/snapshot-reader.ts";
+import { decodeCommand } from "../kv/commands/command.ts";
+import { SnapshotReader } from "../kv/snapshot/reader.ts";
 import { must } from "../lib/assert.ts";
 import { bytesOf, MalformedError, NewerError } from "../lib/bytes.ts";
 import { type NodeIdentity, readIdentity } from "../node/identity.ts";

@@ -1,6 +1,6 @@
 /** Makes a cluster of one from a surviving node, if a majority is lost permanently. */
 import { existsSync } from "node:fs";
-import { decodeCommand, decodeType } from "../kv/command.ts";
+import { decodeCommand, decodeType } from "../kv/commands/command.ts";
 import { malformedIn } from "../lib/bytes.ts";
 import { type NodeIdentity, PEERS_FILE, readIdentity, writeIdentity } from "../node/identity.ts";
 import { type Entry, makeEntry } from "../raft/entry.ts";

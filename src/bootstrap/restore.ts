@@ -1,6 +1,6 @@
 /** Makes the data directory of one member of a new cluster from a backup. */
-import { encodeCommand } from "../kv/command.ts";
-import { loweredChunks } from "../kv/oldest-format.ts";
+import { encodeCommand } from "../kv/commands/command.ts";
+import { loweredChunks } from "../kv/snapshot/oldest-format.ts";
 import { type Entry, type EntryFields, makeEntry } from "../raft/entry.ts";
 import { asIndex, asTerm, type NodeId, type SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";

@@ -4,8 +4,8 @@
  */
 import { byteString } from "../lib/bytes.ts";
 import { digestOfPage } from "../kv/digest.ts";
-import type { Key } from "../kv/key.ts";
-import type { Page, IncrementalRead } from "../kv/range.ts";
+import type { Key } from "../kv/mvcc/key.ts";
+import type { Page, IncrementalRead } from "../kv/mvcc/range.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Term } from "../raft/types.ts";

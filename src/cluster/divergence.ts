@@ -5,7 +5,7 @@
  */
 import { bytesOf } from "../lib/bytes.ts";
 import { checkpointFor } from "../kv/state-hash.ts";
-import { FIRST_KEY, type Key } from "../kv/key.ts";
+import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import { membersOf } from "../raft/membership.ts";

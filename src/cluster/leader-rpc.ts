@@ -1,5 +1,5 @@
 /** A leader's answers to other nodes, which forward the requests of their clients to it. */
-import { checkForwarded } from "../kv/command.ts";
+import { checkForwarded } from "../kv/commands/command.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
 import type { Refusal } from "../raft/message.ts";

@@ -3,7 +3,7 @@
  * newest that all of them can read. The leader asks them for both, and writes them to the log, so
  * that all nodes refuse the same writes.
  */
-import { encodeCommand, type PlainCommand, type Quota } from "../kv/command.ts";
+import { encodeCommand, type PlainCommand, type Quota } from "../kv/commands/command.ts";
 import { type ClusterIds, FORMAT, FORMAT_3 } from "../kv/format.ts";
 import { mayHaveFirstRelease, NO_QUOTA } from "../kv/quota.ts";
 import type { KvStore } from "../kv/store.ts";

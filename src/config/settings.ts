@@ -1,7 +1,7 @@
 /** The settings of a node. Each is a flag, an environment variable, and a key of the file. */
 import { resolve } from "node:path";
 import { z } from "zod";
-import { VALUE_BYTES_MAX } from "../kv/key.ts";
+import { VALUE_BYTES_MAX } from "../kv/mvcc/key.ts";
 import {
   allowedHosts,
   allowedOrigins,

@@ -10,8 +10,8 @@
 import type { UsersRecord } from "../kv/auth/codec.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf, bcryptIn, LOCKED } from "../kv/auth/password-hash.ts";
 import { type Permission, RIGHTS, type Role, type User } from "../kv/auth/users.ts";
-import { IMPORTED_NUMBER_MAX } from "../kv/import.ts";
-import type { Key } from "../kv/key.ts";
+import { IMPORTED_NUMBER_MAX } from "../kv/commands/import.ts";
+import type { Key } from "../kv/mvcc/key.ts";
 import { FIXED } from "../kv/rules.ts";
 import { ByteReader, byteString, bytesOf, MalformedError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";

@@ -10,10 +10,10 @@
  * ```
  */
 import { type Lease, Leases } from "../kv/leases.ts";
-import { leaseCodec } from "../kv/result.ts";
-import { encodeSnapshot, type FrozenFields, type KeysView } from "../kv/snapshot.ts";
+import { leaseCodec } from "../kv/commands/result.ts";
+import { encodeSnapshot, type FrozenFields, type KeysView } from "../kv/snapshot/writer.ts";
 import { KvStore } from "../kv/store.ts";
-import type { LeaseId } from "../kv/version.ts";
+import type { LeaseId } from "../kv/mvcc/version.ts";
 import { ByteReader, ByteWriter, NewerError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
 import { type NewRecords, recordOf } from "./bolt-writer.ts";

@@ -2,9 +2,9 @@
  * The keys of an etcd database and their history. Values stay in the file: the memory that this
  * takes depends on the number and the length of the keys.
  */
-import { KEY_BYTES_MAX, type Key } from "../kv/key.ts";
-import { BTree, compareKeys } from "../kv/tree.ts";
-import type { LeaseId } from "../kv/version.ts";
+import { KEY_BYTES_MAX, type Key } from "../kv/mvcc/key.ts";
+import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
+import type { LeaseId } from "../kv/mvcc/version.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { BoltReader, BoltRecord, ByteSource } from "./bolt-reader.ts";
 import { type Obstacles, quoted } from "./obstacles.ts";

@@ -4,7 +4,7 @@
  * The database has all entries up to its consistent index. etcd 3.4 saves that index only together
  * with a change, so even after a clean stop the log may go on with entries that changed nothing.
  */
-import type { Key } from "../kv/key.ts";
+import type { Key } from "../kv/mvcc/key.ts";
 import { ByteReader, MalformedError, type Uint64 } from "../lib/bytes.ts";
 import type { EtcdDatabase } from "./database.ts";
 import type { Steps } from "./key-scan.ts";

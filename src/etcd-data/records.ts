@@ -10,10 +10,10 @@
  * A record without a key marks a revision at which nothing was changed, as
  * `etcdutl snapshot restore --bump-revision` writes it.
  */
-import { IMPORTED_NUMBER_MAX } from "../kv/import.ts";
-import type { Key } from "../kv/key.ts";
+import { IMPORTED_NUMBER_MAX } from "../kv/commands/import.ts";
+import type { Key } from "../kv/mvcc/key.ts";
 import type { Lease } from "../kv/leases.ts";
-import { isLive, type LeaseId, type Version, valueOf } from "../kv/version.ts";
+import { isLive, type LeaseId, type Version, valueOf } from "../kv/mvcc/version.ts";
 import { ByteReader, MalformedError, type Uint64 } from "../lib/bytes.ts";
 import type { BoltRecord } from "./bolt-reader.ts";
 import { type NewRecord, recordOf } from "./bolt-writer.ts";

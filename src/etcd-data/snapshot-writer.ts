@@ -5,10 +5,10 @@
  * on restores it.
  */
 import { createHash } from "node:crypto";
-import type { Key } from "../kv/key.ts";
-import type { FrozenStore, KeysView } from "../kv/snapshot.ts";
-import { BTree, compareKeys } from "../kv/tree.ts";
-import { hasOwnOrigin, isLive, type Version } from "../kv/version.ts";
+import type { Key } from "../kv/mvcc/key.ts";
+import type { FrozenStore, KeysView } from "../kv/snapshot/writer.ts";
+import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
+import { hasOwnOrigin, isLive, type Version } from "../kv/mvcc/version.ts";
 import { bytesOf } from "../lib/bytes.ts";
 import { authDataOf, authRecordsOf, roleRecordOf, userRecordOf } from "./auth-records.ts";
 import { type NewRecord, type NewRecords, recordOf, writeBolt } from "./bolt-writer.ts";

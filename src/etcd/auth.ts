@@ -16,7 +16,7 @@ import {
 import { Code, RpcError } from "../grpc/status.ts";
 import { failure } from "./errors.ts";
 import { type FieldWriter, listResponse } from "./encoding.ts";
-import { FIRST_KEY } from "../kv/key.ts";
+import { FIRST_KEY } from "../kv/mvcc/key.ts";
 
 /** Stands for all keys that follow. */
 const OPEN_END = Uint8Array.of(0);

@@ -1,7 +1,7 @@
 /** The service Election of etcd. */
-import { keyOf } from "../kv/key.ts";
-import type { Operation } from "../kv/operation.ts";
-import { prefixRange } from "../kv/query.ts";
+import { keyOf } from "../kv/mvcc/key.ts";
+import type { Operation } from "../kv/commands/operation.ts";
+import { prefixRange } from "../kv/mvcc/query.ts";
 import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
 import { removalOf } from "../service/locks/layout.ts";

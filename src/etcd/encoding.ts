@@ -3,7 +3,7 @@
  * while the response is sent, so a list costs no memory besides its references.
  */
 import { ByteWriter, type Uint64 } from "../lib/bytes.ts";
-import { bytesOfStored, type KeyValue, type LiveVersion, type Stored } from "../kv/version.ts";
+import { bytesOfStored, type KeyValue, type LiveVersion, type Stored } from "../kv/mvcc/version.ts";
 import { PIECE_BYTES, SMALL_BYTES, WINDOW_BYTES } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 

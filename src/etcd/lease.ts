@@ -1,7 +1,7 @@
 /** The service Lease. */
 import { randomInt } from "node:crypto";
-import type { Key } from "../kv/key.ts";
-import type { LeaseId } from "../kv/version.ts";
+import type { Key } from "../kv/mvcc/key.ts";
+import type { LeaseId } from "../kv/mvcc/version.ts";
 import { must } from "../lib/assert.ts";
 import type { Call } from "../request/call.ts";
 import type { Backend } from "./backend.ts";

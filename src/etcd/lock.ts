@@ -1,5 +1,5 @@
 /** The service Lock of etcd. Those of Quorate's own API are others. */
-import { keyOf } from "../kv/key.ts";
+import { keyOf } from "../kv/mvcc/key.ts";
 import { removalOf } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";

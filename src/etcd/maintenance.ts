@@ -2,7 +2,7 @@
 import { quoted } from "../etcd-data/obstacles.ts";
 import { etcdSnapshot } from "../etcd-data/snapshot-writer.ts";
 import { lacksBcrypt } from "../kv/auth/password-hash.ts";
-import type { FrozenStore } from "../kv/snapshot.ts";
+import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import { alarmTexts, serveAlarm } from "./alarms.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";

@@ -1,9 +1,9 @@
 /** Turns messages of etcd into what the service knows, and back. */
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { type Uint64, uint64Of } from "../lib/bytes.ts";
-import { type Key, keyOf } from "../kv/key.ts";
-import { type LeaseChoice, NO_LEASE, type ValueChoice } from "../kv/operation.ts";
-import { type KeyRange, type Order, type Query, queryOver } from "../kv/query.ts";
+import { type Key, keyOf } from "../kv/mvcc/key.ts";
+import { type LeaseChoice, NO_LEASE, type ValueChoice } from "../kv/commands/operation.ts";
+import { type KeyRange, type Order, type Query, queryOver } from "../kv/mvcc/query.ts";
 import {
   type DeleteRangeRequest,
   type PutRequest,

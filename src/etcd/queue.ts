@@ -2,12 +2,12 @@
  * The queue of keys behind locks and elections of etcd: each key has the id of a lease in its name,
  * and the oldest one holds. Clients of etcd that make these keys themselves are in the same queue.
  */
-import type { Key } from "../kv/key.ts";
-import { keyOf } from "../kv/key.ts";
-import { prefixRange } from "../kv/query.ts";
+import type { Key } from "../kv/mvcc/key.ts";
+import { keyOf } from "../kv/mvcc/key.ts";
+import { prefixRange } from "../kv/mvcc/query.ts";
 import { oldestQuery } from "../service/locks/queues.ts";
 import type { Entry } from "./encoding.ts";
-import type { LeaseId } from "../kv/version.ts";
+import type { LeaseId } from "../kv/mvcc/version.ts";
 import type { Watch } from "../watch/hub.ts";
 import type { Selection } from "../watch/selection.ts";
 import type { WatchFailure } from "../watch/watcher.ts";

@@ -1,5 +1,5 @@
 /** Encodes the results of ranges, deletes and transactions. */
-import type { OperationResult, TxnResult } from "../kv/result.ts";
+import type { OperationResult, TxnResult } from "../kv/commands/result.ts";
 import {
   type Encoding,
   type Entry,

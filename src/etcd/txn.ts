@@ -1,8 +1,13 @@
 /** Transactions: etcd's rules for what a client may send. */
-import { type Compare, type CompareTarget, numberCompare, type Relation } from "../kv/compare.ts";
-import { validateTxn, WRITTEN_TWICE } from "../kv/txn-shape.ts";
-import { getOf, type Operation, type Txn } from "../kv/operation.ts";
-import type { KeyRange } from "../kv/query.ts";
+import {
+  type Compare,
+  type CompareTarget,
+  numberCompare,
+  type Relation,
+} from "../kv/commands/compare.ts";
+import { validateTxn, WRITTEN_TWICE } from "../kv/commands/txn-shape.ts";
+import { getOf, type Operation, type Txn } from "../kv/commands/operation.ts";
+import type { KeyRange } from "../kv/mvcc/query.ts";
 import { deleteOf, keyRangeOf, leaseIdOf, putOf, queryOf } from "./messages.ts";
 import {
   type Compare as CompareMessage,

@@ -1,8 +1,8 @@
 /** The service Watch: many watches on one stream. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
-import { BOUND_BYTES_MAX } from "../kv/key.ts";
-import { isLive } from "../kv/version.ts";
+import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
+import { isLive } from "../kv/mvcc/version.ts";
 import { UNCOUNTED_BYTES } from "../request/limits.ts";
 import { bytesOfEvent, type Fragment } from "../watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";

@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
-import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/key.ts";
+import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/mvcc/key.ts";
 import { excessOf } from "../lib/json-outline.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";

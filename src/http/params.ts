@@ -1,6 +1,6 @@
 /** Schemas of parameters and fields, and the parameters that many routes share. */
 import { z } from "zod";
-import { keyOf } from "../kv/key.ts";
+import { keyOf } from "../kv/mvcc/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
 import { parseBoolean, parseDuration } from "../lib/parse.ts";
 import { LIST_ENTRIES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";

@@ -1,8 +1,8 @@
 /** Sends responses, with headers about the node and about the key. */
 import type { ServerResponse } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
-import type { Done } from "../kv/result.ts";
-import type { Metadata } from "../kv/version.ts";
+import type { Done } from "../kv/commands/result.ts";
+import type { Metadata } from "../kv/mvcc/version.ts";
 import { NotLeaderError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Expiry, Reading, WithExpiry } from "../service/reads.ts";

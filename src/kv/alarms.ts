@@ -8,7 +8,7 @@
  * ```
  */
 import { byteCodecs, checked, merged } from "../lib/codec.ts";
-import type { Alarm, AlarmChange, Quota } from "./command-types.ts";
+import type { Alarm, AlarmChange, Quota } from "./commands/command-types.ts";
 import { FIXED } from "./rules.ts";
 
 /**

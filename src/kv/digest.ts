@@ -8,7 +8,7 @@
  */
 import { type ByteReader, type ByteWriter, bytesOf, type Uint64 } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
-import type { Page } from "./range.ts";
+import type { Page } from "./mvcc/range.ts";
 
 const C1 = 0x239b961b;
 const C2 = 0xab0e9789;

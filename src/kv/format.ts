@@ -5,7 +5,7 @@
  * that. The number also selects the rules by which commands are applied: see rules.ts.
  */
 import { type ByteReader, ByteWriter } from "../lib/bytes.ts";
-import type { LeaseId } from "./version.ts";
+import type { LeaseId } from "./mvcc/version.ts";
 
 /**
  * The newest format that this version reads and writes. The first new part after a release needs

@@ -10,9 +10,9 @@ import {
   type KvResult,
   type OperationResult,
   type TxnResult,
-} from "./result.ts";
+} from "./commands/result.ts";
 import { FIXED, type Rules } from "./rules.ts";
-import { BTree } from "./tree.ts";
+import { BTree } from "./mvcc/tree.ts";
 
 /** Immutable. */
 export interface CachedResponse {

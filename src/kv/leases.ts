@@ -4,10 +4,10 @@
  */
 import { assert, must } from "../lib/assert.ts";
 import { compareUint64 } from "../lib/bytes.ts";
-import { FIRST_KEY, type Key } from "./key.ts";
+import { FIRST_KEY, type Key } from "./mvcc/key.ts";
 import { FIXED } from "./rules.ts";
-import { BTree, compareKeys } from "./tree.ts";
-import type { LeaseId, Version } from "./version.ts";
+import { BTree, compareKeys } from "./mvcc/tree.ts";
+import type { LeaseId, Version } from "./mvcc/version.ts";
 
 /** Immutable: a renewal makes another object. */
 export interface Lease {

@@ -9,15 +9,15 @@
 import { hasAlarm, type RaisedAlarm } from "./alarms.ts";
 import { addedByChange } from "./auth/change.ts";
 import type { Users } from "./auth/users.ts";
-import type { Keys } from "./changes.ts";
-import type { Command, Put, Quota } from "./command.ts";
+import type { Keys } from "./commands/changes.ts";
+import type { Command, Put, Quota } from "./commands/command.ts";
 import type { ClusterIds } from "./format.ts";
-import { addedByImport } from "./import.ts";
-import type { Keyspace } from "./keyspace.ts";
-import { NO_LEASE, type Operation } from "./operation.ts";
+import { addedByImport } from "./commands/import.ts";
+import type { Keyspace } from "./mvcc/keyspace.ts";
+import { NO_LEASE, type Operation } from "./commands/operation.ts";
 import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
 import { FIXED, type Rules, rulesOfFormat } from "./rules.ts";
-import { VERSION_BYTES } from "./version.ts";
+import { VERSION_BYTES } from "./mvcc/version.ts";
 
 /** All that commands change. */
 export interface State extends Keys {

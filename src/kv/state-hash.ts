@@ -1,7 +1,7 @@
 /** A running hash over all commands and their results: states that differ have different hashes. */
 import { ByteWriter } from "../lib/bytes.ts";
 import { Digest, textOf } from "./digest.ts";
-import { encodeResult, type KvResult } from "./result.ts";
+import { encodeResult, type KvResult } from "./commands/result.ts";
 
 /** What a snapshot keeps of the hash. */
 export interface HashState {

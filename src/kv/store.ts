@@ -3,18 +3,18 @@ import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import { activeAlarms } from "./alarms.ts";
-import { answer, type RangeResult, select, type Selection } from "./answer.ts";
+import { answer, type RangeResult, select, type Selection } from "./mvcc/answer.ts";
 import { recordsOf } from "./auth/codec.ts";
 import { refusalOfCommand } from "./auth/needs.ts";
 import { type Author, Users } from "./auth/users.ts";
-import { applyCommand } from "./apply.ts";
+import { applyCommand } from "./commands/apply.ts";
 import { StateHash } from "./state-hash.ts";
-import { type Command, decodeCommand, decodeType, type Quota } from "./command.ts";
-import type { Change } from "./deleted-range.ts";
+import { type Command, decodeCommand, decodeType, type Quota } from "./commands/command.ts";
+import type { Change } from "./mvcc/deleted-range.ts";
 import { Digest } from "./digest.ts";
-import { keptResult } from "./kept-result.ts";
-import type { Key } from "./key.ts";
-import { Keyspace, type RevisionProblem } from "./keyspace.ts";
+import { keptResult } from "./commands/kept-result.ts";
+import type { Key } from "./mvcc/key.ts";
+import { Keyspace, type RevisionProblem } from "./mvcc/keyspace.ts";
 import { Leases } from "./leases.ts";
 import {
   countRange,
@@ -26,7 +26,7 @@ import {
   readQuery,
   type IncrementalRead,
   unchangedUntil,
-} from "./range.ts";
+} from "./mvcc/range.ts";
 import {
   hasPlenty,
   hasRoom,
@@ -37,17 +37,17 @@ import {
   usedBytes,
 } from "./quota.ts";
 import { IdempotencyTable } from "./idempotency.ts";
-import { type KvResult, resultBytes } from "./result.ts";
-import { encodeSnapshot, type FrozenStore } from "./snapshot.ts";
-import { SnapshotReader } from "./snapshot-reader.ts";
-import type { Txn } from "./operation.ts";
-import { type KeyRange, type PageQuery, type Query, spanOf } from "./query.ts";
-import { type Retention, Timeline } from "./retention.ts";
+import { type KvResult, resultBytes } from "./commands/result.ts";
+import { encodeSnapshot, type FrozenStore } from "./snapshot/writer.ts";
+import { SnapshotReader } from "./snapshot/reader.ts";
+import type { Txn } from "./commands/operation.ts";
+import { type KeyRange, type PageQuery, type Query, spanOf } from "./mvcc/query.ts";
+import { type Retention, Timeline } from "./mvcc/retention.ts";
 import { FIXED } from "./rules.ts";
-import { TxnReader } from "./txn-reader.ts";
-import { type KeyValue, keyValueOf } from "./version.ts";
+import { TxnReader } from "./commands/txn-reader.ts";
+import { type KeyValue, keyValueOf } from "./mvcc/version.ts";
 
-export type { KvRefusal, KvResult } from "./result.ts";
+export type { KvRefusal, KvResult } from "./commands/result.ts";
 
 export type StoreChange = "applied" | "restored" | "users";
 

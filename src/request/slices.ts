@@ -1,5 +1,5 @@
 /** Runs the long work of a call in slices, within the call's memory and time. */
-import type { IncrementalRead } from "../kv/range.ts";
+import type { IncrementalRead } from "../kv/mvcc/range.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { Call } from "./call.ts";
 import { ServiceError } from "./errors.ts";

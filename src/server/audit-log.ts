@@ -2,8 +2,8 @@
 import { fstatSync, openSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { describeKeys } from "../http/routes/describe.ts";
-import { BOUND_BYTES_MAX } from "../kv/key.ts";
-import type { KeyRange } from "../kv/query.ts";
+import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
+import type { KeyRange } from "../kv/mvcc/query.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { Action, AuditLog, AuditRecord } from "../service/audit.ts";
 import { textOfName } from "../service/auth/names.ts";

@@ -3,7 +3,7 @@
  * users or changes of their rights: those in the log since its snapshot, and those that were made
  * while the node was down. A stale read would ask no other node.
  */
-import { decodeType } from "../kv/command.ts";
+import { decodeType } from "../kv/commands/command.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { OpenNode } from "../node/open-node.ts";
 import type { Gate } from "../service/gate.ts";

@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { decodeType } from "../kv/command.ts";
+import { decodeType } from "../kv/commands/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import { replaceFile, RESERVE } from "../storage/disk.ts";
 import type { Parts } from "./assemble.ts";

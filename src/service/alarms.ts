@@ -2,7 +2,7 @@
 import type { Freshness } from "../cluster/read-barrier.ts";
 import { WARNING_SHARE } from "../cluster/space.ts";
 import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../kv/alarms.ts";
-import { encodeCommand } from "../kv/command.ts";
+import { encodeCommand } from "../kv/commands/command.ts";
 import { FORMAT_3 } from "../kv/format.ts";
 import { FIXED } from "../kv/rules.ts";
 import type { KvStore } from "../kv/store.ts";

@@ -1,13 +1,13 @@
 /** The record of who did what. It has keys and names, and never values, passwords or tokens. */
 import type { AuthChange } from "../kv/auth/change.ts";
 import type { Permission } from "../kv/auth/users.ts";
-import type { PlainCommand } from "../kv/command.ts";
-import type { ImportedChange } from "../kv/import.ts";
-import type { Operation, Txn } from "../kv/operation.ts";
-import type { KeyRange } from "../kv/query.ts";
-import type { OperationResult, TxnResult } from "../kv/result.ts";
+import type { PlainCommand } from "../kv/commands/command.ts";
+import type { ImportedChange } from "../kv/commands/import.ts";
+import type { Operation, Txn } from "../kv/commands/operation.ts";
+import type { KeyRange } from "../kv/mvcc/query.ts";
+import type { OperationResult, TxnResult } from "../kv/commands/result.ts";
 import type { KvResult } from "../kv/store.ts";
-import type { LeaseId } from "../kv/version.ts";
+import type { LeaseId } from "../kv/mvcc/version.ts";
 import { unreachable } from "../lib/assert.ts";
 import { tokenId } from "./auth/names.ts";
 import type { ErrorCode } from "../request/errors.ts";

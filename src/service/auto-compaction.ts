@@ -2,8 +2,8 @@
  * Compacts the history on etcd's schedules. Unlike the retention in compaction.ts, it never drops
  * history early because of its size: the history counts towards the quota instead.
  */
-import { encodeCommand } from "../kv/command.ts";
-import { Timeline } from "../kv/retention.ts";
+import { encodeCommand } from "../kv/commands/command.ts";
+import { Timeline } from "../kv/mvcc/retention.ts";
 import type { CompactionDeps } from "./compaction.ts";
 
 export interface CompactionPolicy {

@@ -1,6 +1,6 @@
 /** Backups, which are streamed to a client, and snapshots that a client requests. */
-import { FIRST_KEY } from "../kv/key.ts";
-import type { FrozenStore } from "../kv/snapshot.ts";
+import { FIRST_KEY } from "../kv/mvcc/key.ts";
+import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import { Shares } from "../lib/shares.ts";
 import type { RaftNode } from "../node/node.ts";

@@ -2,8 +2,8 @@
  * Compacts the history: the leader proposes it when the history is old or large enough, and every
  * node then frees the memory in small steps.
  */
-import { encodeCommand } from "../kv/command.ts";
-import type { Retention } from "../kv/retention.ts";
+import { encodeCommand } from "../kv/commands/command.ts";
+import type { Retention } from "../kv/mvcc/retention.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Scheduler } from "../lib/scheduler.ts";

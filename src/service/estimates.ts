@@ -1,7 +1,7 @@
 /** Estimates the size of a result, so that its memory is reserved first. */
-import type { PlainCommand } from "../kv/command.ts";
-import type { Operation } from "../kv/operation.ts";
-import type { KeyRange } from "../kv/query.ts";
+import type { PlainCommand } from "../kv/commands/command.ts";
+import type { Operation } from "../kv/commands/operation.ts";
+import type { KeyRange } from "../kv/mvcc/query.ts";
 import type { KvStore } from "../kv/store.ts";
 import { FORMAT } from "../kv/format.ts";
 import { rulesOfFormat } from "../kv/rules.ts";

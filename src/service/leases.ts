@@ -1,10 +1,10 @@
 /** Renews the leases of clients, and ends those that have expired. */
 import { must } from "../lib/assert.ts";
 import { lingersUntil } from "../kv/alarms.ts";
-import { encodeCommand, LEASES_MAX } from "../kv/command.ts";
+import { encodeCommand, LEASES_MAX } from "../kv/commands/command.ts";
 import type { Lease } from "../kv/leases.ts";
 import type { KvStore } from "../kv/store.ts";
-import type { LeaseId } from "../kv/version.ts";
+import type { LeaseId } from "../kv/mvcc/version.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import { ServiceError } from "../request/errors.ts";

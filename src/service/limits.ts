@@ -1,5 +1,5 @@
 /** The limits of the service. */
-import type { Retention } from "../kv/retention.ts";
+import type { Retention } from "../kv/mvcc/retention.ts";
 import type { WatchLimits } from "../watch/limits.ts";
 import type { WriteLimits } from "./writes.ts";
 

@@ -1,8 +1,8 @@
 /** One hash of all keys at a revision, to compare nodes. */
 import { createHash } from "node:crypto";
 import { ByteWriter } from "../lib/bytes.ts";
-import type { Page } from "../kv/range.ts";
-import { keyValue } from "../kv/result.ts";
+import type { Page } from "../kv/mvcc/range.ts";
+import { keyValue } from "../kv/commands/result.ts";
 
 /** The first byte that is hashed. It changes with the encoding of the keys. */
 const FORMAT = 1;

@@ -1,16 +1,16 @@
 /** Reads of this node's state. Each read sees the state at one revision. */
 import { uint64Of } from "../lib/bytes.ts";
-import type { Selection } from "../kv/answer.ts";
-import { FIRST_KEY, type Key } from "../kv/key.ts";
+import type { Selection } from "../kv/mvcc/answer.ts";
+import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
 import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import type { Need } from "../kv/auth/users.ts";
 import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
-import type { Txn } from "../kv/operation.ts";
-import type { PageQuery, Query } from "../kv/query.ts";
-import type { IncrementalRead, Page } from "../kv/range.ts";
-import { type Done, resultBytes } from "../kv/result.ts";
+import type { Txn } from "../kv/commands/operation.ts";
+import type { PageQuery, Query } from "../kv/mvcc/query.ts";
+import type { IncrementalRead, Page } from "../kv/mvcc/range.ts";
+import { type Done, resultBytes } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
-import type { KeyValue, LeaseId, Metadata } from "../kv/version.ts";
+import type { KeyValue, LeaseId, Metadata } from "../kv/mvcc/version.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import { type Call, type ReadCall, userOf } from "../request/call.ts";

@@ -1,7 +1,7 @@
 /** Turns refusals of the store and of watches into errors that say what to do. */
-import type { KvRefusal, Refused } from "../kv/result.ts";
+import type { KvRefusal, Refused } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
-import type { Metadata } from "../kv/version.ts";
+import type { Metadata } from "../kv/mvcc/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
 import { textOfName } from "./auth/names.ts";
 import { ServiceError } from "../request/errors.ts";

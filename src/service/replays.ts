@@ -3,9 +3,9 @@
  * CRC-32C, so a client can make up another one that gets its result. All versions must apply a log
  * alike, which is why the store cannot refuse that itself.
  */
-import type { PlainCommand } from "../kv/command.ts";
-import type { Txn } from "../kv/operation.ts";
-import type { Done, KvResult, TxnResult } from "../kv/result.ts";
+import type { PlainCommand } from "../kv/commands/command.ts";
+import type { Txn } from "../kv/commands/operation.ts";
+import type { Done, KvResult, TxnResult } from "../kv/commands/result.ts";
 
 /** The result, or a conflict if it is a replay that this command cannot have had. */
 export function checkedReplay(command: PlainCommand, result: KvResult): KvResult {

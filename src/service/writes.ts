@@ -4,12 +4,17 @@
  * whether it may have been applied: "not applied" is only said if that is certain, now and later.
  */
 import { hasAlarm } from "../kv/alarms.ts";
-import { decodeCommand, encodeValid, type Once, type PlainCommand } from "../kv/command.ts";
+import {
+  decodeCommand,
+  encodeValid,
+  type Once,
+  type PlainCommand,
+} from "../kv/commands/command.ts";
 import { formatOf } from "../kv/format.ts";
-import { withOldTtl } from "../kv/old-ttl.ts";
+import { withOldTtl } from "../kv/commands/old-ttl.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
-import { validateCommand } from "../kv/validate.ts";
+import { validateCommand } from "../kv/commands/validate.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { Outcome } from "../node/waiters.ts";
 import { memberOf } from "../raft/membership.ts";

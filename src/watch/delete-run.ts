@@ -1,8 +1,8 @@
 /** The delete events of a range that was deleted by one command. */
 import { must } from "../lib/assert.ts";
-import type { DeletedRange } from "../kv/deleted-range.ts";
-import { FIRST_KEY } from "../kv/key.ts";
-import { spanOf } from "../kv/query.ts";
+import type { DeletedRange } from "../kv/mvcc/deleted-range.ts";
+import { FIRST_KEY } from "../kv/mvcc/key.ts";
+import { spanOf } from "../kv/mvcc/query.ts";
 import { eventOf, type Selection, type WatchEvent } from "./selection.ts";
 
 /** Makes its events when they are sent: a million at once would take a second, and much memory. */

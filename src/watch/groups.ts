@@ -1,7 +1,7 @@
 /** An index from keys to the groups of watchers that select them. */
 import { assert, must } from "../lib/assert.ts";
-import { type Change, DeletedRange } from "../kv/deleted-range.ts";
-import { spanOf } from "../kv/query.ts";
+import { type Change, DeletedRange } from "../kv/mvcc/deleted-range.ts";
+import { spanOf } from "../kv/mvcc/query.ts";
 import { DeleteRun, type EventRun } from "./delete-run.ts";
 import { type RangeEntry, RangeIndex } from "./range-index.ts";
 import { eventOf, nameOf, type Selection } from "./selection.ts";

@@ -1,6 +1,6 @@
 /** An interval tree: finds the ranges that contain a key, without a look at the others. */
-import type { Key } from "../kv/key.ts";
-import type { Span } from "../kv/query.ts";
+import type { Key } from "../kv/mvcc/key.ts";
+import type { Span } from "../kv/mvcc/query.ts";
 
 /** After all keys, whose characters are bytes. */
 const BEHIND_ALL = "\u0100" as Key;

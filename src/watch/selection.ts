@@ -1,6 +1,6 @@
 /** Which changes a watcher selects, and the events that they become. */
-import type { KeyRange } from "../kv/query.ts";
-import { isLive, type LiveVersion, type Version } from "../kv/version.ts";
+import type { KeyRange } from "../kv/mvcc/query.ts";
+import { isLive, type LiveVersion, type Version } from "../kv/mvcc/version.ts";
 
 /** `expire`: the key was deleted because its lease expired. */
 export type EventKind = "put" | "delete" | "expire";

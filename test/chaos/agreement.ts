@@ -1,6 +1,6 @@
 /** What all nodes must agree on once nothing happens any more. */
 import { request } from "undici";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 
 /** A node, wherever it runs. */
 export interface Served {

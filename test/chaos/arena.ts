@@ -1,6 +1,6 @@
 /** A cluster made for chaos: real processes, proxies between them, and disks of their own. */
 import { join } from "node:path";
-import { Cluster } from "../integration/cluster.ts";
+import { Cluster } from "../support/cluster.ts";
 import { ChaosNode } from "./chaos-node.ts";
 import { Volume, volumesMissing } from "./volume.ts";
 

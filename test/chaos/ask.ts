@@ -1,6 +1,6 @@
 /** Requests of any kind, and strictly what their answers say of the outcome. */
 import { type Agent, request } from "undici";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import { UnexpectedAnswer } from "./exchange.ts";
 
 /** What a client asks for. */

@@ -3,10 +3,10 @@
  * the same state, and whether clients were told the truth about every write.
  */
 import { unreachable } from "../../src/lib/assert.ts";
-import { singly } from "../../src/kv/deleted-range.ts";
-import { keyOf } from "../../src/kv/key.ts";
+import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { bytesOfStored, type Stored, type Version } from "../../src/kv/version.ts";
+import { bytesOfStored, type Stored, type Version } from "../../src/kv/mvcc/version.ts";
 import { openNodeDisk } from "../../src/storage/node-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks } from "../../src/storage/snapshot-files.ts";

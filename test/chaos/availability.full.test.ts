@@ -1,8 +1,8 @@
 /** Clients are served again when a node fails, and no election is held without need. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { Cluster, type Member } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
-import { Writers } from "../integration/writers.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 const KILLS = 10;
 const PAUSES = 4;

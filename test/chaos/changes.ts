@@ -1,5 +1,5 @@
 /** Every change of a store, as watches should tell it. */
-import { singly } from "../../src/kv/deleted-range.ts";
+import { singly } from "../../src/kv/mvcc/deleted-range.ts";
 import type { KvStore } from "../../src/kv/store.ts";
 import { changeOf } from "../watch/change-of.ts";
 import type { Change } from "../watch/validate.ts";

@@ -9,9 +9,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Member, Settings } from "../integration/cluster.ts";
-import type { Exit, NodeProcess } from "../integration/node-process.ts";
-import { until } from "../integration/until.ts";
+import type { Member, Settings } from "../support/cluster.ts";
+import type { Exit, NodeProcess } from "../support/node-process.ts";
+import { until } from "../support/until.ts";
 import { Volume } from "./volume.ts";
 
 /** What a node says when its disk lets it down. */

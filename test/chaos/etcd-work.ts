@@ -11,7 +11,7 @@ import {
   type WatchResponse,
 } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import type { Change, Message, Told } from "../watch/validate.ts";
 import type { Ground } from "./ask.ts";
 import {

@@ -1,7 +1,7 @@
 /** What nemeses act on: the nodes, the network between them, and time. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Prng } from "../prng.ts";
-import type { PeerProxy } from "../integration/peer-proxy.ts";
+import type { Prng } from "../support/prng.ts";
+import type { PeerProxy } from "../support/peer-proxy.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import { Claims } from "./claims.ts";
 import type { Replayer } from "./replayer.ts";

@@ -1,5 +1,5 @@
 /** Keys of limited lifetime: the cost of checking grows with the history of a single key. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 
 /** After so many operations a key is left alone, … */
 const OPERATIONS_MAX = 200;

@@ -1,7 +1,7 @@
 /** Many clients over all nodes at once, and the history of what they were told. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import { type Ending, exchange, type Wish } from "./exchange.ts";
 import { Keys, type LoadedKey } from "./keys.ts";
 import { Recorder } from "./recorder.ts";

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { PeerProxy } from "../integration/peer-proxy.ts";
-import { until } from "../integration/until.ts";
+import { PeerProxy } from "../support/peer-proxy.ts";
+import { until } from "../support/until.ts";
 
 const GREETING = "POST / HTTP/1.1\r\nquorate-from: n1\r\n\r\n";
 

@@ -1,8 +1,8 @@
 /** One node or three on disks of their own, whose power is cut; and what a start must not say. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { Cluster } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 import { ChaosNode } from "./chaos-node.ts";
 import { Volume } from "./volume.ts";
 

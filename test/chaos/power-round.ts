@@ -2,7 +2,7 @@
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { quiet } from "./agreement.ts";
 import { lies, recover, truthOf } from "./audit.ts";
 import type { ChaosNode } from "./chaos-node.ts";

@@ -1,8 +1,8 @@
 /** Clients that write without pause until the power fails, and afterwards look for their writes. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
-import { Prng } from "../prng.ts";
-import { until } from "../integration/until.ts";
+import { Prng } from "../support/prng.ts";
+import { until } from "../support/until.ts";
 import { type Ending, exchange, type Wish } from "./exchange.ts";
 import { PowerLedger } from "./power-ledger.ts";
 import { Recorder } from "./recorder.ts";

@@ -1,8 +1,8 @@
 /** Records the requests between nodes and sends them again: at once, seconds or minutes later. */
 import { connect } from "node:net";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
-import type { PeerProxy } from "../integration/peer-proxy.ts";
+import type { PeerProxy } from "../support/peer-proxy.ts";
 import { type RawRequest, RequestSplitter } from "./http-requests.ts";
 
 /**

@@ -1,6 +1,6 @@
 /** One run of chaos: a storm over a cluster under load, and then every check there is. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { differences, quiet, type Standing } from "./agreement.ts";
 import { Arena } from "./arena.ts";
 import { lies, recover, settled, type Truth, truthOf } from "./audit.ts";

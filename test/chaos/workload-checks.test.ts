@@ -1,7 +1,7 @@
 /** Every validator of the workloads has seen what is right, and each thing that can be wrong. */
 import { Agent } from "undici";
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { Change } from "../watch/validate.ts";
 import { outcomeOf, withoutAnswer } from "./ask.ts";
 import { type Bank, bankProblems, type Reading, type Transfer } from "./bank-checks.ts";

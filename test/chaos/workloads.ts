@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import { BankWork } from "./bank-work.ts";
 import type { OnDisk } from "./changes.ts";
 import { CountWork } from "./count-work.ts";

@@ -1,7 +1,7 @@
 /** The checker, against histories whose truth is known and against the bare definition. */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
-import { sized } from "../sized.ts";
+import { Prng } from "../support/prng.ts";
+import { sized } from "../support/sized.ts";
 import { isLinearizable } from "./brute-force.ts";
 import { generate } from "./generate.ts";
 import type { Operation } from "./history.ts";

@@ -1,5 +1,5 @@
 /** Histories whose truth is known: clients of a store that is linearizable by construction. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { AnyOperation } from "./history.ts";
 import { TrueStore } from "./true-store.ts";
 import { drawWish, type Wish } from "./wishes.ts";

@@ -1,7 +1,7 @@
 /** Tests of the checker with generated histories, both true and falsified. */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
-import { sized } from "../sized.ts";
+import { Prng } from "../support/prng.ts";
+import { sized } from "../support/sized.ts";
 import { isLinearizable } from "./brute-force.ts";
 import { generate } from "./generate.ts";
 import type { AnyOperation } from "./history.ts";

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { generate } from "./generate.ts";
 import { type AnyOperation, type Item, lineOf, type TxnOperation } from "./history.ts";
 import { checkHistory } from "./linearizable.ts";

@@ -1,5 +1,5 @@
 /** A correct history of any length, as a chaos run records it. */
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { generate } from "./generate.ts";
 
 export function longHistory(operations: number): ReturnType<typeof generate> {

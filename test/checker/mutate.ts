@@ -1,5 +1,5 @@
 /** Lies about single keys: what a broken store might have answered instead. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, Operation, Out } from "./history.ts";
 
 /** Null where the history has no place for such a lie. */

@@ -1,5 +1,5 @@
 /** What the clients of generated histories ask for. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type {
   Compare,
   ExpireOperation,

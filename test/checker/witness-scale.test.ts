@@ -1,6 +1,6 @@
 /** The check by witness is about linear, so it can judge the history of a long chaos run. */
 import { expect, test } from "vitest";
-import { workOf } from "../work-done.ts";
+import { workOf } from "../support/work-done.ts";
 import { longHistory } from "./long-history.ts";
 import { checkWitness } from "./witness.ts";
 

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { sampled } from "../sized.ts";
+import { sampled } from "../support/sized.ts";
 import { PROGRAM, quorate } from "./run.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorate-completion-"));

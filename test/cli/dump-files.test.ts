@@ -6,7 +6,7 @@ import { keysOfConsul } from "../../src/cli/dumps/consul.ts";
 import type { DumpReader, Found } from "../../src/cli/dumps/found.ts";
 import { keysOfLines } from "../../src/cli/dumps/json-lines.ts";
 import { keysOfRedis } from "../../src/cli/dumps/redis.ts";
-import { SAVED_AS } from "../saved-as.ts";
+import { SAVED_AS } from "../support/saved-as.ts";
 
 /** Valkey 9: a string, and a hash with a field that expires. */
 const VALKEY = `

@@ -3,8 +3,8 @@ import { Buffer } from "node:buffer";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { temporaryFolder } from "../server/offline/data-dirs.ts";
-import { call } from "../integration/client.ts";
+import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { call } from "../support/client.ts";
 import { documents, printed } from "./run.ts";
 import { Site } from "./site.ts";
 

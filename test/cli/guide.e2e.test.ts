@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { EXIT } from "../../src/cli/exit.ts";
 import { AS_TERMINAL, PROGRAM } from "./run.ts";
 import { Site } from "./site.ts";

@@ -4,10 +4,10 @@ import { createServer, request as httpRequest } from "node:http";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { deadUrls } from "../client/faces.ts";
 import { bytes, type Clients, clientsOf, keysAt } from "../etcd-data/members.ts";
-import { call } from "../integration/client.ts";
-import { Cluster } from "../integration/cluster.ts";
-import { freePorts } from "../integration/ports.ts";
-import { until } from "../integration/until.ts";
+import { call } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 import { quorate, Running } from "./run.ts";
 
 let old: Cluster;

@@ -1,7 +1,7 @@
 /** Runs the command line in the test's own process, which takes milliseconds. */
 import { PassThrough, Readable } from "node:stream";
 import { runCommandLine } from "../../src/cli/program.ts";
-import { cleanEnv } from "../integration/node-process.ts";
+import { cleanEnv } from "../support/node-process.ts";
 import type { Given, Result } from "./run.ts";
 
 let previous: Promise<unknown> = Promise.resolve();

@@ -5,9 +5,9 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { call } from "../integration/client.ts";
-import { until } from "../integration/until.ts";
-import { temporaryFolder } from "../server/offline/data-dirs.ts";
+import { call } from "../support/client.ts";
+import { until } from "../support/until.ts";
+import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { type Given, PROGRAM, printed, Running } from "./run.ts";
 import { Site } from "./site.ts";
 

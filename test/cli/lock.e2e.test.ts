@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 import { lockAndRun } from "../../src/cli/lock-command.ts";
 import { Output } from "../../src/cli/output.ts";
 import { QuorateClient } from "../../src/client/index.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { documents, PROGRAM, printed } from "./run.ts";
 import { Site } from "./site.ts";
 

@@ -1,7 +1,7 @@
 /** `quorate member …` and `quorate leader` against real nodes. */
 import { expect, onTestFinished, test } from "vitest";
 import { deadUrls } from "../client/faces.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { documents, printed, type Result } from "./run.ts";
 import { Site } from "./site.ts";
 

@@ -3,8 +3,8 @@ import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { cleanEnv, PROGRAM } from "../integration/node-process.ts";
-import { until } from "../integration/until.ts";
+import { cleanEnv, PROGRAM } from "../support/node-process.ts";
+import { until } from "../support/until.ts";
 
 export { PROGRAM };
 export const AS_TERMINAL = join(import.meta.dirname, "as-terminal.ts");

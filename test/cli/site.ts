@@ -1,7 +1,7 @@
 /** What the tests of the commands have in common: a real cluster, and commands that are told it. */
 import { onTestFinished } from "vitest";
-import { Cluster, type ClusterOptions } from "../integration/cluster.ts";
-import { PATIENT, steadyCluster } from "../integration/steady.ts";
+import { Cluster, type ClusterOptions } from "../support/cluster.ts";
+import { PATIENT, steadyCluster } from "../support/steady.ts";
 import { inProcess } from "./in-process.ts";
 import { type Given, quorate, type Result, Running } from "./run.ts";
 

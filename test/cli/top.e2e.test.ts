@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { Output } from "../../src/cli/output.ts";
 import { type Overview, printOverview } from "../../src/cli/top-screen.ts";
-import { Cluster } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 import { printed, quorate, Running } from "./run.ts";
 
 let cluster: Cluster;

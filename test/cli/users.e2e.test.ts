@@ -1,6 +1,6 @@
 /** `quorate auth`, `user`, `role` and `token` against a real node: from open to closed and back. */
 import { expect, onTestFinished, test } from "vitest";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { documents, printed } from "./run.ts";
 import { Site } from "./site.ts";
 

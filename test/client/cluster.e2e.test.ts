@@ -1,9 +1,9 @@
 /** Members and leadership by the client, on real nodes. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import type { Cluster } from "../integration/cluster.ts";
-import { steadyCluster } from "../integration/steady.ts";
-import { until } from "../integration/until.ts";
+import type { Cluster } from "../support/cluster.ts";
+import { steadyCluster } from "../support/steady.ts";
+import { until } from "../support/until.ts";
 import { clientOf, deadUrls, failureOf, PATIENT, urlsOf } from "./faces.ts";
 
 let site: { cluster: Cluster; client: QuorateClient };

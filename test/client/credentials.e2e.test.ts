@@ -5,8 +5,8 @@ import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { beforeAll, expect, onTestFinished, test } from "vitest";
-import { Certificates, type Identity } from "../integration/certificates.ts";
-import { temporaryDirectory } from "../integration/cluster.ts";
+import { Certificates, type Identity } from "../support/certificates.ts";
+import { temporaryDirectory } from "../support/cluster.ts";
 import { clientOf } from "./faces.ts";
 
 let identity: Identity;

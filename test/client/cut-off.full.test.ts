@@ -1,6 +1,6 @@
 /** A node that is cut off from the others, as those see it who watch through it (K9). */
 import { expect, onTestFinished, test } from "vitest";
-import { Cluster } from "../integration/cluster.ts";
+import { Cluster } from "../support/cluster.ts";
 import { begun, clientOf, take } from "./faces.ts";
 
 test("a watch leaves a node that is cut off, and misses nothing", async () => {

@@ -1,8 +1,8 @@
 /** Elections through the client: one process leads, and others know who. */
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import type { Leader } from "../../src/client/index.ts";
-import { until } from "../integration/until.ts";
-import { sized } from "../sized.ts";
+import { until } from "../support/until.ts";
+import { sized } from "../support/sized.ts";
 import {
   abortOf,
   behindProxy,

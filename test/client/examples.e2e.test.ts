@@ -6,9 +6,9 @@ import { join } from "node:path";
 import type { Readable } from "node:stream";
 import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { clusterAndClient, urlsOf } from "./faces.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 const HOOK = pathToFileURL(join(import.meta.dirname, "package-from-source.ts")).href;

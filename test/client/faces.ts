@@ -7,9 +7,9 @@ import {
   QuorateError,
   type WatchEvent,
 } from "../../src/client/index.ts";
-import { Cluster, type ClusterOptions, type Member } from "../integration/cluster.ts";
-import { PeerProxy } from "../integration/peer-proxy.ts";
-import { freePorts } from "../integration/ports.ts";
+import { Cluster, type ClusterOptions, type Member } from "../support/cluster.ts";
+import { PeerProxy } from "../support/peer-proxy.ts";
+import { freePorts } from "../support/ports.ts";
 
 /** A timeout that outlasts stalls and elections, so that no slow write is sent twice. */
 export const PATIENT = { timeoutMs: 30_000 } as const;

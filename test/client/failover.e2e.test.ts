@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { REPEAT_MAX_MS } from "../../src/client/caller.ts";
 import { QuorateError } from "../../src/client/index.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import {
   behindProxy,
   clientOf,

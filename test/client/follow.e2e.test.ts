@@ -1,7 +1,7 @@
 /** Keys that the client keeps at hand while they change. */
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
-import { until } from "../integration/until.ts";
-import { sized } from "../sized.ts";
+import { until } from "../support/until.ts";
+import { sized } from "../support/sized.ts";
 import { behindProxy, clientOf, clusterAndClient, failureOf } from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;

@@ -1,7 +1,7 @@
 /** Leases and locks through the client (section 6 of the HTTP API; reliability: X7, X8). */
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import type { Lock, QuorateClient } from "../../src/client/index.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import {
   abortOf,
   behindProxy,

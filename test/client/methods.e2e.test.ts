@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { type Entry, QuorateClient } from "../../src/client/index.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import { clusterAndClient, deadUrls, failureOf, urlsOf } from "./faces.ts";
 
 let site: Awaited<ReturnType<typeof clusterAndClient>>;

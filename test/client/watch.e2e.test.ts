@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
-import { until } from "../integration/until.ts";
-import { sized } from "../sized.ts";
+import { until } from "../support/until.ts";
+import { sized } from "../support/sized.ts";
 import {
   begun,
   clientOf,

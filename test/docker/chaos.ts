@@ -1,13 +1,13 @@
 /** Containers killed, paused and unplugged under load, judged as any other history. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { quiet } from "../chaos/agreement.ts";
 import { judge } from "../chaos/judge.ts";
 import { Load } from "../chaos/load.ts";
 import { ProcessorShare } from "../chaos/machine.ts";
 import { Workloads } from "../chaos/workloads.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import type { DockerCluster, DockerNode } from "./docker-cluster.ts";
 
 const SECONDS = 40;

@@ -1,8 +1,8 @@
 /** The image, as three containers: killed, cut off, replaced. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { eventually } from "../eventually.ts";
-import { stallsOf } from "../integration/steady.ts";
-import { until } from "../integration/until.ts";
+import { eventually } from "../support/eventually.ts";
+import { stallsOf } from "../support/steady.ts";
+import { until } from "../support/until.ts";
 import { DockerCluster, type DockerNode } from "./docker-cluster.ts";
 import { engineMissing } from "./engine.ts";
 

@@ -1,6 +1,6 @@
 /** The image under faults and load, with other settings, with compose, and as members change. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { documents } from "../cli/run.ts";
 import { endureChaos } from "./chaos.ts";
 import { DockerCluster, type DockerNode, IMAGE } from "./docker-cluster.ts";

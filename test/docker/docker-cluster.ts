@@ -10,9 +10,9 @@ import {
   type StartedTestContainer,
   Wait,
 } from "testcontainers";
-import { call } from "../integration/client.ts";
-import { freePorts } from "../integration/ports.ts";
-import { until } from "../integration/until.ts";
+import { call } from "../support/client.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 
 type Container = ReturnType<ContainerRuntimeClient["container"]["getById"]>;
 type Dockerode = ContainerRuntimeClient["container"]["dockerode"];

@@ -9,8 +9,8 @@ import { GenericContainer, type StartedTestContainer } from "testcontainers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { buildDebian } from "../../dev/release/debian.ts";
 import { type Architecture, buildExecutable } from "../../dev/release/executable.ts";
-import { freePorts } from "../integration/ports.ts";
-import { until } from "../integration/until.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 import { engineMissing } from "./engine.ts";
 
 const IMAGE = "quorate-systemd:test";

@@ -6,9 +6,9 @@ import type { ByteSource } from "../../src/etcd-data/bolt-reader.ts";
 import { readSnapshot } from "../../src/etcd-data/files.ts";
 import type { Steps } from "../../src/etcd-data/key-scan.ts";
 import { etcdSnapshot } from "../../src/etcd-data/snapshot-writer.ts";
-import { singly } from "../../src/kv/deleted-range.ts";
+import { singly } from "../../src/kv/mvcc/deleted-range.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { isLive, valueOf } from "../../src/kv/version.ts";
+import { isLive, valueOf } from "../../src/kv/mvcc/version.ts";
 import { byteString } from "../../src/lib/bytes.ts";
 import { lineOf } from "./members.ts";
 

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
-import { freePorts } from "../integration/ports.ts";
-import { until } from "../integration/until.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 
 export const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 export const bytes = (text: string) => Buffer.from(text, "latin1");

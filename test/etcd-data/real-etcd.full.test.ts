@@ -4,7 +4,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { PROGRAM, quorate } from "../cli/run.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { bytes, fill, historyOf, keysAt, LEASE, Members, snapshotOf } from "./members.ts";
 
 const ETCD = ["etcd", "--bcrypt-cost=4"];

@@ -8,14 +8,14 @@ import { readSnapshot } from "../../src/etcd-data/files.ts";
 import { encodeFields } from "../../src/etcd-data/protobuf.ts";
 import { revisionString, uint64String } from "../../src/etcd-data/records.ts";
 import { etcdSnapshot } from "../../src/etcd-data/snapshot-writer.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
 import { isPassword } from "../../src/service/auth/node-secrets.ts";
 import { apply, compact, del, put } from "../kv/fixtures.ts";
-import { contentsOf, temporaryFolder } from "../server/offline/data-dirs.ts";
+import { contentsOf, temporaryFolder } from "../bootstrap/data-dirs.ts";
 import {
   finish,
   fixtureOf,

@@ -1,6 +1,6 @@
 /** Runs the encoding of a response to its end. */
 import type { Encoding } from "../../src/etcd/encoding.ts";
-import { complete } from "../../src/kv/range.ts";
+import { complete } from "../../src/kv/mvcc/range.ts";
 
 export function piecesOfEncoding(encoding: Encoding): Uint8Array[] {
   const body = complete(encoding);

@@ -7,9 +7,9 @@ import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Lock } from "../../src/etcd/proto/lock_pb.ts";
 import { must } from "../../src/lib/assert.ts";
-import { call } from "../integration/client.ts";
-import { Cluster } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
+import { call } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 import { play } from "./play.ts";
 import { RpcClient } from "./rpc-client.ts";
 

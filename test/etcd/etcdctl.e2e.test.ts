@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { Cluster } from "../integration/cluster.ts";
-import { startSteady } from "../integration/steady.ts";
+import { Cluster } from "../support/cluster.ts";
+import { startSteady } from "../support/steady.ts";
 
 const isMissing = spawnSync("etcdctl", ["version"]).error !== undefined;
 

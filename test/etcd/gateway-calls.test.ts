@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { ObjectSplitter } from "../../src/etcd/json-requests.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import { keyFor, putOf, within } from "../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
 

@@ -1,7 +1,7 @@
 /** Asks a node for its health by gRPC over TLS. */
 import { once } from "node:events";
 import { connect } from "node:http2";
-import type { Identity } from "../integration/certificates.ts";
+import type { Identity } from "../support/certificates.ts";
 
 /** Resolves to the gRPC status. Rejects where the node ends the connection instead. */
 export async function healthBy(identity: Identity, port: number | undefined): Promise<unknown> {

@@ -15,7 +15,7 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import { FrameReader, frameOf } from "../grpc/frames.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 
 /** How a call ended, by its trailers. */
 export interface Status {

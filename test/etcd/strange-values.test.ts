@@ -6,7 +6,7 @@ import { create, type DescMessage, ScalarType, toJsonString } from "@bufbuild/pr
 import { expect, onTestFinished, test } from "vitest";
 import { GATEWAY_PATHS } from "../../src/etcd/gateway.ts";
 import { answerOrWait, ROUNDS, SEED } from "../fuzz/strange.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { startEtcdSite } from "./etcd-site.ts";
 import { RpcStream } from "./rpc-client.ts";
 

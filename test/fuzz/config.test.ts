@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
 import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
-import { configWith } from "../server/configuration.ts";
-import { sized } from "../sized.ts";
+import { configWith } from "../config/configuration.ts";
+import { sized } from "../support/sized.ts";
 
 const flags = [...settingsByFlag.keys()];
 const sound = [

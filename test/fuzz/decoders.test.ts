@@ -5,14 +5,14 @@
 import { describe, expect, test } from "vitest";
 import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { decodeEntry, makeEntry } from "../../src/raft/entry.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
 import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
 import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { etcdTargets } from "./etcd-targets.ts";
 import { http2Targets } from "./http2-targets.ts";
 import { Mutator } from "./mutator.ts";

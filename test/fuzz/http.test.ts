@@ -5,12 +5,12 @@
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { STATUS_CODES } from "../../src/http/errors.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
-import { closed } from "../eventually.ts";
+import { closed } from "../support/eventually.ts";
 import { Site } from "../http/site.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { Mutator } from "./mutator.ts";
 import { type RandomRequest, randomRequest, rawRequest } from "./requests.ts";
 import { assertPrototypesAreClean, HeapWatch } from "./runner.ts";

@@ -2,7 +2,7 @@
  * Damage of every kind that networks, disks and hostile peers do to bytes, from a seed: one seed
  * is one sequence of inputs.
  */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 
 /** What lengths, counts and numbers are replaced by, as 32 bits. */
 const WORDS = [0, 1, 2, 0x7f, 0x80, 0xff, 0x100, 0xffff, 0x1_0000, 0x7fff_ffff, 0x8000_0000];

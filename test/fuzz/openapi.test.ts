@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { answerOrWait, ROUNDS, SEED } from "./strange.ts";
 
 /** A schema, a parameter or a reference to one. */

@@ -5,14 +5,14 @@
 import { connect } from "node:net";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { assert } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { identityHeaders } from "../../src/transport/identity.ts";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import { MEDIA_TYPE, STREAM_PATH } from "../../src/transport/protocol.ts";
-import { closed } from "../eventually.ts";
+import { closed } from "../support/eventually.ts";
 import { n1, n2 } from "../transport/arbitrary.ts";
 import { identityOf, Lab, type RunningServer } from "../transport/peers.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { Mutator } from "./mutator.ts";
 import { peerTargets } from "./peer-targets.ts";
 import { assertPrototypesAreClean, HeapWatch } from "./runner.ts";

@@ -1,5 +1,5 @@
 /** HTTP requests: valid ones, put together at random from what matters to this server, damaged. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { Mutator } from "./mutator.ts";
 
 export interface RandomRequest {

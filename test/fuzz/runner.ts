@@ -4,8 +4,8 @@
  */
 import { assert } from "../../src/lib/assert.ts";
 import { processorMs } from "../../src/process/event-loop-monitor.ts";
-import { collect } from "../memory-in-use.ts";
-import { Prng } from "../prng.ts";
+import { collect } from "../support/memory-in-use.ts";
+import { Prng } from "../support/prng.ts";
 import { Mutator } from "./mutator.ts";
 import type { Target } from "./target.ts";
 

@@ -6,10 +6,10 @@ import {
   decodeCommand,
   encodeCommand,
   type PlainCommand,
-} from "../../src/kv/command.ts";
-import { ABSENT, type Condition, EXISTS } from "../../src/kv/compare.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
-import type { Operation } from "../../src/kv/operation.ts";
+} from "../../src/kv/commands/command.ts";
+import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import type { Operation } from "../../src/kv/commands/operation.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { IncomingSnapshot } from "../../src/node/incoming.ts";
 import { makeEntry } from "../../src/raft/entry.ts";

@@ -2,7 +2,7 @@
 import type { Writable } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import type { EtcdSite } from "../etcd/etcd-site.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { within } from "../service/lab.ts";
 
 export const ROUNDS = Number(process.env["STRANGE_ROUNDS"] ?? 4);

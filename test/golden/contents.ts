@@ -1,6 +1,6 @@
 /** What a golden cluster holds, as any node of it tells: the same in every later version. */
 import { z } from "zod";
-import { call } from "../integration/client.ts";
+import { call } from "../support/client.ts";
 
 /** A request with an `Idempotency-Key`, which is answered again as it was the first time. */
 export const REPEATED = { key: "golden-visit", path: "/v1/kv/visits/increment", by: 5 } as const;

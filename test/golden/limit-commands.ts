@@ -2,9 +2,9 @@
  * Logs that reach the limits which no small data directory can, or which a node checks before a
  * command reaches its log. They are generated, and each release has recorded how it applies them.
  */
-import { type Command, encodeCommand } from "../../src/kv/command.ts";
-import { EXISTS } from "../../src/kv/compare.ts";
-import type { Operation, Txn } from "../../src/kv/operation.ts";
+import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
+import { EXISTS } from "../../src/kv/commands/compare.ts";
+import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
 import type { KvStore } from "../../src/kv/store.ts";
 import { key, put } from "../kv/fixtures.ts";
 

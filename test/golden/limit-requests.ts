@@ -1,6 +1,6 @@
 /** Requests that take a release to each limit of its state machine, and just beyond it. */
-import { call } from "../integration/client.ts";
-import { until } from "../integration/until.ts";
+import { call } from "../support/client.ts";
+import { until } from "../support/until.ts";
 
 const MIB = 1024 * 1024;
 /** What a key counts besides its name and value, when it is read and when it is stored. */

@@ -9,7 +9,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import type { KvStore } from "../../src/kv/store.ts";
 import { must } from "../../src/lib/assert.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { logsOf, outcomeOf } from "./limit-commands.ts";
 import { commonLimits, quotaLimits, Requests } from "./limit-requests.ts";
 import { fileOf, type Recorded, RELEASES } from "./releases.ts";

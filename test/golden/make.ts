@@ -7,8 +7,8 @@
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
-import { call } from "../integration/client.ts";
-import { until } from "../integration/until.ts";
+import { call } from "../support/client.ts";
+import { until } from "../support/until.ts";
 import { expectedOf, REPEATED } from "./contents.ts";
 import { clientUrl, FOUNDERS, GoldenNodes, type GoldenName, KEPT, peerUrl } from "./nodes.ts";
 

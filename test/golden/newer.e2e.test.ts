@@ -9,8 +9,8 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { AssertionError, must } from "../../src/lib/assert.ts";
 import { ByteWriter, bytesOf, NewerError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { Prng } from "../prng.ts";
-import { decodeCommand } from "../../src/kv/command.ts";
+import { Prng } from "../support/prng.ts";
+import { decodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import {
   type NodeIdentity,
@@ -38,10 +38,10 @@ import { SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { DamageError, StorageError } from "../../src/storage/storage-error.ts";
 import { decodeMessages, encodeMessages } from "../../src/transport/codec.ts";
 import { checkAddress, identityHeaders } from "../../src/transport/identity.ts";
-import { serve } from "../integration/cluster.ts";
-import { freePorts } from "../integration/ports.ts";
+import { serve } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
 import { appendOf, n1, n2 } from "../transport/arbitrary.ts";
-import { configWith } from "../server/configuration.ts";
+import { configWith } from "../config/configuration.ts";
 
 const UPGRADE = /^[\x20-\x7e]+ is from a newer version of Quorate: upgrade this node$/;
 const COMMAND_OF_THE_FUTURE = Uint8Array.of(1, 99);

@@ -1,9 +1,9 @@
 /** The nodes that the golden data directories belong to: where they are, and running them. */
 import { join } from "node:path";
-import { type Settings, serve } from "../integration/cluster.ts";
-import { call } from "../integration/client.ts";
-import type { NodeProcess } from "../integration/node-process.ts";
-import { until } from "../integration/until.ts";
+import { type Settings, serve } from "../support/cluster.ts";
+import { call } from "../support/client.ts";
+import type { NodeProcess } from "../support/node-process.ts";
+import { until } from "../support/until.ts";
 
 /**
  * A configuration in the log says where its members are, so their ports are fixed: below those

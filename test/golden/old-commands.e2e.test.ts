@@ -5,8 +5,8 @@
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, expect, test } from "vitest";
-import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
-import { EXISTS } from "../../src/kv/compare.ts";
+import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
+import { EXISTS } from "../../src/kv/commands/compare.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { commandOf, someLeases, someName, someValueChoice } from "../kv/commands.ts";
 import { chunksOf, key, sums } from "../kv/fixtures.ts";

@@ -7,9 +7,9 @@ import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { KV, Lease, Maintenance, RangeRequestSchema } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { Mutator } from "../fuzz/mutator.ts";
-import { Cluster } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
-import { Prng } from "../prng.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Prng } from "../support/prng.ts";
 import { callHeaders, Flag, RawConnection, Type } from "./raw-http2.ts";
 import { type methodOf, RpcClient } from "../etcd/rpc-client.ts";
 

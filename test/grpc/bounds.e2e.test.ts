@@ -7,8 +7,8 @@ import { frameOf } from "./frames.ts";
 import { KV, Maintenance, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { clientMemoryBytes } from "../../src/config/sizing.ts";
-import { Cluster, type Member } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 import { callHeaders, Flag, type Frame, headerBlock, RawConnection, Type } from "./raw-http2.ts";
 import { type methodOf, RpcClient } from "../etcd/rpc-client.ts";
 

@@ -1,7 +1,7 @@
 /** HTTP/2 frame by frame, for what no client library would send. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 
 export const Type = {
   data: 0,

@@ -10,7 +10,7 @@ import { GrpcServer } from "../../src/grpc/server.ts";
 import { clientLimit } from "../../src/net/connection-limits.ts";
 import { Listener } from "../../src/net/listener.ts";
 import { Gate } from "../../src/service/gate.ts";
-import { until } from "../integration/until.ts";
+import { until } from "../support/until.ts";
 import { callHeaders, Flag, type Frame, RawConnection, Type } from "./raw-http2.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { rpcMethodsOf } from "../../src/etcd/call.ts";

@@ -1,7 +1,7 @@
 /** Bad input in bodies: every route that takes one (http-api.md, sections 1, 2 and 7). */
 import { afterAll, beforeAll, describe, test } from "vitest";
 import type { Code } from "../../src/http/errors.ts";
-import { sampled } from "../sized.ts";
+import { sampled } from "../support/sized.ts";
 import { type Refusal, Refusals } from "./refusals.ts";
 import type { Question } from "./site.ts";
 

@@ -1,6 +1,6 @@
 /** Bad input in the query: every parameter of every route (http-api.md, sections 1, 2 and 7). */
 import { afterAll, beforeAll, describe, test } from "vitest";
-import { sampled } from "../sized.ts";
+import { sampled } from "../support/sized.ts";
 import { Refusals, WRONG } from "./refusals.ts";
 import type { Question } from "./site.ts";
 

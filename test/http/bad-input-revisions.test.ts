@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { cursorFor } from "../../src/http/routes/cursor.ts";
-import type { Key } from "../../src/kv/key.ts";
-import { queryOver } from "../../src/kv/query.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
+import type { Key } from "../../src/kv/mvcc/key.ts";
+import { queryOver } from "../../src/kv/mvcc/query.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { Question } from "./site.ts";
 

@@ -8,10 +8,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { must } from "../../src/lib/assert.ts";
-import { freePorts } from "../integration/ports.ts";
+import { freePorts } from "../support/ports.ts";
 import type { Lab } from "../service/lab.ts";
 import { Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const GUIDE = join(import.meta.dirname, "..", "..", "docs", "CONFIGURATION.md");
 const guide = readFileSync(GUIDE, "utf8");

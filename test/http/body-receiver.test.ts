@@ -4,7 +4,7 @@ import { PassThrough } from "node:stream";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { bodyReceiver } from "../../src/http/body-receiver.ts";
 import { openRequest, testLayer } from "../request/layer.ts";
-import { memoryInUse } from "../memory-in-use.ts";
+import { memoryInUse } from "../support/memory-in-use.ts";
 
 const LIMIT = 1024 * 1024;
 

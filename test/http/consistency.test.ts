@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { Lab, type LabNode, within } from "../service/lab.ts";
 import { errorIn, failureIn, type Question, type Reply, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 let lab: Lab;
 let leader: LabNode;

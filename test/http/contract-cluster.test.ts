@@ -1,10 +1,10 @@
 /** Rules of the HTTP API about nodes that do not lead, and about clusters without a leader. */
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { keyOf } from "../../src/kv/key.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { errorIn, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 let lab: Lab;
 let follower: LabNode;

@@ -2,8 +2,8 @@
 import { once } from "node:events";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { cancelled, runRequest } from "../../src/request/scope.ts";
-import { eventually } from "../eventually.ts";
-import { memoryInUse } from "../memory-in-use.ts";
+import { eventually } from "../support/eventually.ts";
+import { memoryInUse } from "../support/memory-in-use.ts";
 import { parseRaw, type RawConnection, Site } from "./site.ts";
 
 const MIB = 1024 * 1024;

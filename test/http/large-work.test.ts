@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
 import { JSON_OUTSIDE_BYTES_MAX } from "../../src/lib/json-outline.ts";
 import type { Lab } from "../service/lab.ts";
-import { sampled, sized } from "../sized.ts";
+import { sampled, sized } from "../support/sized.ts";
 import { failureIn, Site } from "./site.ts";
 import { PIECE_BYTES } from "../../src/request/limits.ts";
 

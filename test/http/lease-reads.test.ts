@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { failureIn, type Reply, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** Less than the election timeout of the lab. */
 const LEASE_MS = 200;

@@ -1,14 +1,14 @@
 /** `GET /v1/kv`: lists of keys (section 2), and HEAD. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
-import { queryOver } from "../../src/kv/query.ts";
+import { queryOver } from "../../src/kv/mvcc/query.ts";
 import { cursorFor } from "../../src/http/routes/cursor.ts";
 import { LIST_BYTES_MAX } from "../../src/http/limits.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
 import { bytes, keyFor, Lab, type LabNode, stale, within } from "../service/lab.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { errorIn, failureIn, type Reply, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 interface Body {
   readonly items: readonly (Readonly<Record<string, unknown>> & { readonly key: string })[];

@@ -4,7 +4,7 @@ import type { z } from "zod";
 import { OPERATIONS } from "../../dev/openapi/document.ts";
 import { REQUEST_HEADERS, type RequestHeader } from "../../src/http/headers.ts";
 import type { Lab } from "../service/lab.ts";
-import { sampled } from "../sized.ts";
+import { sampled } from "../support/sized.ts";
 import { described, operation } from "./openapi-check.ts";
 import { errorIn, type Question, Site } from "./site.ts";
 

@@ -10,7 +10,7 @@ import { Shares } from "../../src/lib/shares.ts";
 import { fromPathOf } from "../../src/http/request.ts";
 import type { Lab } from "../service/lab.ts";
 import { parseRaw, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const GET = "GET /keys/k/ HTTP/1.1\r\nhost: x\r\n";
 const PUT = "PUT /keys/k/ HTTP/1.1\r\nhost: x\r\ncontent-type: application/json\r\n";

@@ -1,9 +1,9 @@
 /** What clients have from before a restore, or from another cluster: it never fits by chance. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { Refusals } from "./refusals.ts";
 import type { Question } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** What a backup of this revision would not have: the cluster has gone on, and then back. */
 const LOST = 5;

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Lab, type LabNode } from "../service/lab.ts";
 import { failureIn, type Question, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 let site: Site;
 let lab: Lab;

@@ -1,6 +1,6 @@
 /** Requests that are well-formed, but that no good client sends: the node goes on (B8). */
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
-import { encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
+import { encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { keyFor, type Lab, putOf, within } from "../service/lab.ts";
 import { failureIn, type Question, Site } from "./site.ts";

@@ -3,11 +3,11 @@ import { once } from "node:events";
 import { type IncomingMessage, request as httpRequest } from "node:http";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { compact } from "../kv/fixtures.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import type { Lab, LabNode } from "../service/lab.ts";
 import { type Message, SseReader } from "../watch/validate.ts";
 import { failureIn, Site } from "./site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const SSE = { accept: "text/event-stream" };
 let site: Site;

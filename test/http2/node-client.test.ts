@@ -4,8 +4,8 @@ import { type ClientHttp2Session, connect, constants, type Settings } from "node
 import { Duplex } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { expect, test } from "vitest";
-import { eventually } from "../eventually.ts";
-import { Prng } from "../prng.ts";
+import { eventually } from "../support/eventually.ts";
+import { Prng } from "../support/prng.ts";
 import { Echo } from "./echo.ts";
 
 const SEED = process.env["PROPERTY_SEED"] ?? "1";

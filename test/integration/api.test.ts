@@ -1,13 +1,13 @@
 /** Three processes as their clients see them: any node will do, and all say the same. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { sized } from "../sized.ts";
-import { call, get, keyUrl, put } from "./client.ts";
-import { Cluster, ELECTION_MAX_MS, serve } from "./cluster.ts";
-import { freePorts } from "./ports.ts";
-import { PATIENT, stallsOf, startSteady } from "./steady.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { sized } from "../support/sized.ts";
+import { call, get, keyUrl, put } from "../support/client.ts";
+import { Cluster, ELECTION_MAX_MS, serve } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { PATIENT, stallsOf, startSteady } from "../support/steady.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 let cluster: Cluster;
 beforeAll(async () => {

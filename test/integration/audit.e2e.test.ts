@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
 import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { basic, call, put } from "./client.ts";
-import { Cluster, type Settings, temporaryDirectory } from "./cluster.ts";
-import { until } from "./until.ts";
+import { basic, call, put } from "../support/client.ts";
+import { Cluster, type Settings, temporaryDirectory } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 const clusters: Cluster[] = [];
 

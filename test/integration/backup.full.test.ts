@@ -5,10 +5,10 @@ import { afterEach, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
 import { printed, quorate } from "../cli/run.ts";
 import { contentOf } from "../service/frozen.ts";
-import { call, get, put } from "./client.ts";
-import { Cluster, ELECTION_MS, type Member, serve } from "./cluster.ts";
+import { call, get, put } from "../support/client.ts";
+import { Cluster, ELECTION_MS, type Member, serve } from "../support/cluster.ts";
 import { KnownWriters } from "./known-writers.ts";
-import { until } from "./until.ts";
+import { until } from "../support/until.ts";
 
 const LOSS = "--i-accept-data-loss";
 const clusters: Cluster[] = [];

@@ -6,10 +6,10 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
-import { call, keyUrl } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { until } from "./until.ts";
+import { Prng } from "../support/prng.ts";
+import { call, keyUrl } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 import { WanderingWriters } from "./wandering-writers.ts";
 
 const KILLS = Number(process.env["KILLS"] ?? 5);

@@ -1,8 +1,8 @@
 /** A cluster is wiped and created again at the same addresses. */
 import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import { call, get, put } from "./client.ts";
-import { Cluster } from "./cluster.ts";
+import { call, get, put } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
 
 test("it has another id on all members, a late watch resets, and a node can join", async () => {
   const cluster = await Cluster.start({ size: 2 });

@@ -2,10 +2,10 @@
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { get, put } from "./client.ts";
-import { Cluster, ELECTION_MAX_MS, type Member } from "./cluster.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { get, put } from "../support/client.ts";
+import { Cluster, ELECTION_MAX_MS, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 const MIB = 1024 * 1024;
 

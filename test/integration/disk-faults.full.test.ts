@@ -1,9 +1,9 @@
 /** The disk of one node fails or hangs under load, at the system call (E14, W3). */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { Cluster, ELECTION_MS, type Member } from "./cluster.ts";
+import { Cluster, ELECTION_MS, type Member } from "../support/cluster.ts";
 import { canInject, FaultInjector } from "./fault-injector.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 /** Longer than any condition is waited for, so it cannot become true by the end of the hang. */
 const HANG_MS = 120_000;

@@ -2,9 +2,9 @@
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { call, get, keyUrl, put } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { until } from "./until.ts";
+import { call, get, keyUrl, put } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 const VALUE = "flipped-value";
 const VERSION = "flipped-version";

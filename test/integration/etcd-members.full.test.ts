@@ -2,10 +2,10 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { temporaryDirectory } from "./cluster.ts";
-import { NodeProcess } from "./node-process.ts";
-import { freePorts } from "./ports.ts";
-import { until } from "./until.ts";
+import { temporaryDirectory } from "../support/cluster.ts";
+import { NodeProcess } from "../support/node-process.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 
 async function seats(count: number) {
   const folder = temporaryDirectory();

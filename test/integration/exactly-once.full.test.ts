@@ -1,10 +1,10 @@
 /** Requests that are sent again after nobody knew what became of them (X1, X2, X4). */
 import { readdirSync } from "node:fs";
 import { afterEach, expect, test } from "vitest";
-import { call } from "./client.ts";
-import { Cluster, type ClusterOptions, type Member } from "./cluster.ts";
-import { settled } from "./retry.ts";
-import { until } from "./until.ts";
+import { call } from "../support/client.ts";
+import { Cluster, type ClusterOptions, type Member } from "../support/cluster.ts";
+import { settled } from "../support/retry.ts";
+import { until } from "../support/until.ts";
 
 const COUNTER = "/v1/kv/counter";
 const TASKS = 3;

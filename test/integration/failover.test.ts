@@ -1,9 +1,9 @@
 /** The leader is killed while clients write: another node takes over, and nothing is lost. */
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
-import { sized } from "../sized.ts";
-import { Cluster } from "./cluster.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { sized } from "../support/sized.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 let cluster: Cluster;
 beforeEach(async () => {

@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { until } from "./until.ts";
+import { until } from "../support/until.ts";
 
 /** Whether this machine has strace, and lets it look into another process. */
 export function canInject(): boolean {

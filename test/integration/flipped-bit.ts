@@ -3,7 +3,7 @@
  * of the keys `flipped-…`, as flipped bits or a bug would. No command has told it to.
  */
 import { bytesOf } from "../../src/lib/bytes.ts";
-import { keyOf } from "../../src/kv/key.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { patch } from "../kv/patch.ts";
 

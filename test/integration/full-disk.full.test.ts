@@ -1,9 +1,9 @@
 /** The disks of all nodes fill: nothing is lost, and a delete makes room. */
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from "vitest";
-import { call, keyUrl, put } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { canMount, SmallDisk } from "./small-disk.ts";
-import { until } from "./until.ts";
+import { call, keyUrl, put } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { canMount, SmallDisk } from "../support/small-disk.ts";
+import { until } from "../support/until.ts";
 
 const MIB = 1024 * 1024;
 const DISK_MIB = 60;

@@ -10,9 +10,9 @@ import { Election } from "../../src/etcd/proto/election_pb.ts";
 import { Auth, Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { basic, call, type CallOptions } from "./client.ts";
-import { Cluster } from "./cluster.ts";
-import { until } from "./until.ts";
+import { basic, call, type CallOptions } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 const ROOT = basic("root", "of root");
 const NOBODY = basic("nobody", "of nobody");

@@ -3,10 +3,10 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, onTestFinished, test } from "vitest";
 import { clientOf } from "../client/faces.ts";
-import { call, keyUrl } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { freePorts } from "./ports.ts";
-import { until } from "./until.ts";
+import { call, keyUrl } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 
 async function alone(): Promise<{ cluster: Cluster; n1: Member }> {
   const cluster = await Cluster.start({ size: 1 });

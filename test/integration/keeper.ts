@@ -1,6 +1,6 @@
 /** A client that keeps a lease alive, and knows when it did so last. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { settled } from "./retry.ts";
+import { settled } from "../support/retry.ts";
 
 interface Node {
   readonly url: string;

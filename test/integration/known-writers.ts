@@ -1,7 +1,7 @@
 /** Clients that write without pause, and know every change that they made, at which revision. */
 import type { Change, Told } from "../watch/validate.ts";
-import { settled } from "./retry.ts";
-import { until } from "./until.ts";
+import { settled } from "../support/retry.ts";
+import { until } from "../support/until.ts";
 
 interface Node {
   readonly url: string;

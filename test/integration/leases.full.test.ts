@@ -1,11 +1,11 @@
 /** Keys that end by themselves, over leaders that die and sleep, and dates that jump. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { call } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
+import { call } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
 import { Keeper } from "./keeper.ts";
-import { settled } from "./retry.ts";
-import { until } from "./until.ts";
-import { WatchClient } from "./watch-client.ts";
+import { settled } from "../support/retry.ts";
+import { until } from "../support/until.ts";
+import { WatchClient } from "../support/watch-client.ts";
 
 const CHANGES_MAX = 5;
 

@@ -1,9 +1,9 @@
 /** Locks whose holders pause, and whose nodes die (http-api.md, section 2, X7). */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { call, type Reply } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { settled } from "./retry.ts";
-import { until } from "./until.ts";
+import { call, type Reply } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { settled } from "../support/retry.ts";
+import { until } from "../support/until.ts";
 
 const URL = "/v1/locks/job";
 const GUARDED = "/v1/kv/guarded";

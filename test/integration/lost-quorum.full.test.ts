@@ -1,8 +1,8 @@
 /** A majority is killed while clients write, and nothing is lost when it restarts. */
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
-import { Cluster, ELECTION_MAX_MS } from "./cluster.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { Cluster, ELECTION_MAX_MS } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 let cluster: Cluster;
 beforeEach(async () => {

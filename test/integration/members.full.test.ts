@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Cluster as ClusterApi } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { call, get, keyUrl, put } from "./client.ts";
-import { Cluster, type ClusterOptions, ELECTION_MS, type Member } from "./cluster.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { call, get, keyUrl, put } from "../support/client.ts";
+import { Cluster, type ClusterOptions, ELECTION_MS, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 async function start(options: ClusterOptions = {}): Promise<Cluster> {
   const cluster = await Cluster.start(options);

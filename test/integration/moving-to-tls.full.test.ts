@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
-import { Certificates } from "./certificates.ts";
-import { call } from "./client.ts";
-import { Cluster, type Member, type Settings } from "./cluster.ts";
-import { until } from "./until.ts";
+import { Certificates } from "../support/certificates.ts";
+import { call } from "../support/client.ts";
+import { Cluster, type Member, type Settings } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 let cluster: Cluster;
 let certificates: Certificates;

@@ -1,10 +1,10 @@
 /** Members come back at other addresses: one, some or all, and nothing is lost. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { call, get, put } from "./client.ts";
-import { Cluster, ELECTION_MS, Member, type Settings } from "./cluster.ts";
-import { freePorts } from "./ports.ts";
-import { until } from "./until.ts";
-import { Writers } from "./writers.ts";
+import { call, get, put } from "../support/client.ts";
+import { Cluster, ELECTION_MS, Member, type Settings } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
+import { Writers } from "../support/writers.ts";
 
 /** One cluster for all tests, which move it on and on. */
 let cluster: Cluster;

@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { AuthRoleListRequestSchema, Auth, KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { create } from "@bufbuild/protobuf";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { call } from "./client.ts";
-import { Cluster } from "./cluster.ts";
+import { call } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
 
 const SECRET = "canary-51c0";
 const base64 = (text: string) => Buffer.from(text).toString("base64");

@@ -1,10 +1,10 @@
 /** Nodes that cannot hear each other: who may go on, and what happens when they meet again. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { eventually } from "../eventually.ts";
-import { call, get, keyUrl, put } from "./client.ts";
-import { Cluster } from "./cluster.ts";
-import { startSteady } from "./steady.ts";
-import { until } from "./until.ts";
+import { eventually } from "../support/eventually.ts";
+import { call, get, keyUrl, put } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { startSteady } from "../support/steady.ts";
+import { until } from "../support/until.ts";
 
 let cluster: Cluster;
 beforeEach(async () => {

@@ -10,8 +10,8 @@ import { addGateway, GATEWAY_PATHS, type GatewayOptions } from "../../src/etcd/g
 import { must } from "../../src/lib/assert.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
-import { basic } from "./client.ts";
-import { Cluster } from "./cluster.ts";
+import { basic } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
 import {
   httpRows,
   LEASE,

@@ -1,6 +1,6 @@
 /** An entry that no node can apply: the log names it, and `quorate recover` goes back before it. */
 import { expect, onTestFinished, test } from "vitest";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { must } from "../../src/lib/assert.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
 import { asIndex } from "../../src/raft/types.ts";
@@ -8,8 +8,8 @@ import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { quorate } from "../cli/run.ts";
 import { put } from "../kv/fixtures.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { until } from "./until.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 /** A put that ends too early, and a valid one after it. */
 const COMMANDS = [Uint8Array.of(1, 1), encodeCommand(put("later", "v"))];

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { Site } from "../http/site.ts";
-import { installPython, programIn } from "./python.ts";
+import { installPython, programIn } from "../support/python.ts";
 
 const GENERATOR = "openapi-python-client==0.29.1";
 const PROGRAM = `

@@ -1,7 +1,7 @@
 /** Under load every node of a cluster is replaced by another, and no client notices (M9). */
 import { expect, onTestFinished, test } from "vitest";
-import { call } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
+import { call } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
 import { names, Regrowth } from "./regrowth.ts";
 
 async function hashesOf(members: readonly Member[], revision: unknown): Promise<unknown[]> {

@@ -1,7 +1,7 @@
 /** Replaces every node of a cluster under load: for a test, and for a benchmark. */
-import { call, keyUrl } from "./client.ts";
-import type { Cluster, Member } from "./cluster.ts";
-import { until } from "./until.ts";
+import { call, keyUrl } from "../support/client.ts";
+import type { Cluster, Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 import { WanderingWriters } from "./wandering-writers.ts";
 
 const WRITERS = 64;

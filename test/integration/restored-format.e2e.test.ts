@@ -4,12 +4,12 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
-import { contentsOf } from "../server/offline/data-dirs.ts";
+import { contentsOf } from "../bootstrap/data-dirs.ts";
 import { bytesOfBackup } from "../service/frozen.ts";
 import { Lab, linearizable, within } from "../service/lab.ts";
-import { call } from "./client.ts";
-import { Cluster } from "./cluster.ts";
-import { until } from "./until.ts";
+import { call } from "../support/client.ts";
+import { Cluster } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 test("it is written in format 2, and raised at once although a member is missing", async () => {
   await using cluster = await Cluster.start({ stopped: true });

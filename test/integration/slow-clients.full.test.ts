@@ -7,10 +7,10 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { clientServerLimits } from "../../src/http/limits.ts";
 import { clientMemoryBytes } from "../../src/config/sizing.ts";
 import { watchLimits } from "../../src/watch/limits.ts";
-import { call, put } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { until } from "./until.ts";
-import { WatchClient } from "./watch-client.ts";
+import { call, put } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { WatchClient } from "../support/watch-client.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

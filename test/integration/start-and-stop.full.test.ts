@@ -1,10 +1,10 @@
 /** How the nodes of a cluster start and stop. */
 import { expect, onTestFinished, test } from "vitest";
-import { call, keyUrl, put } from "./client.ts";
-import { Cluster, type ClusterOptions, type Member, serve } from "./cluster.ts";
-import { freePorts } from "./ports.ts";
-import { startSteady } from "./steady.ts";
-import { until } from "./until.ts";
+import { call, keyUrl, put } from "../support/client.ts";
+import { Cluster, type ClusterOptions, type Member, serve } from "../support/cluster.ts";
+import { freePorts } from "../support/ports.ts";
+import { startSteady } from "../support/steady.ts";
+import { until } from "../support/until.ts";
 
 /** It ends with the test. */
 async function clusterOfThree(options: ClusterOptions = {}): Promise<Cluster> {

@@ -4,11 +4,11 @@ import { once } from "node:events";
 import { mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { call, keyUrl, put } from "./client.ts";
-import { Cluster, type Member, temporaryDirectory } from "./cluster.ts";
-import { PROGRAM } from "./node-process.ts";
-import { freePorts } from "./ports.ts";
-import { until } from "./until.ts";
+import { call, keyUrl, put } from "../support/client.ts";
+import { Cluster, type Member, temporaryDirectory } from "../support/cluster.ts";
+import { PROGRAM } from "../support/node-process.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 
 const folder = temporaryDirectory();
 const started: ChildProcess[] = [];

@@ -7,11 +7,11 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { inProcess } from "../cli/in-process.ts";
 import { quorate } from "../cli/run.ts";
 import { healthBy } from "../etcd/health.ts";
-import { Certificates } from "./certificates.ts";
-import { serve, type Settings, temporaryDirectory } from "./cluster.ts";
-import type { NodeProcess } from "./node-process.ts";
-import { freePorts } from "./ports.ts";
-import { until } from "./until.ts";
+import { Certificates } from "../support/certificates.ts";
+import { serve, type Settings, temporaryDirectory } from "../support/cluster.ts";
+import type { NodeProcess } from "../support/node-process.ts";
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
 
 const folder = temporaryDirectory();
 const nodes: NodeProcess[] = [];

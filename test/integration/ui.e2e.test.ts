@@ -4,11 +4,11 @@ import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { POD } from "../ui/pod.ts";
-import { browserPath, launchBrowser } from "./browser.ts";
-import { basic, call, get, put } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
+import { browserPath, launchBrowser } from "../support/browser.ts";
+import { basic, call, get, put } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
 import { ConsolePage } from "./console-page.ts";
-import { PROGRAM } from "./node-process.ts";
+import { PROGRAM } from "../support/node-process.ts";
 
 describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "the console", () => {
   let browser: Browser;

@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Agent, request } from "undici";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
-import { Certificates, type Identity } from "./certificates.ts";
-import { Cluster, type Member, serve } from "./cluster.ts";
-import { until } from "./until.ts";
+import { Certificates, type Identity } from "../support/certificates.ts";
+import { Cluster, type Member, serve } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
 
 let cluster: Cluster;
 let node: Member;

@@ -4,11 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { QuorateClient } from "../../src/client/client.ts";
 import { unpackOldVersion } from "../golden/old-version.ts";
-import { sized } from "../sized.ts";
-import { call, keyUrl } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { PROGRAM } from "./node-process.ts";
-import { until } from "./until.ts";
+import { sized } from "../support/sized.ts";
+import { call, keyUrl } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { PROGRAM } from "../support/node-process.ts";
+import { until } from "../support/until.ts";
 
 const WRITERS = 4;
 /** Between the writes of each, which leaves the CPU to nodes that start. */

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { QuorateClient } from "../../src/client/index.ts";
 import { percentile } from "../../bench/median.ts";
-import { call } from "./client.ts";
+import { call } from "../support/client.ts";
 
 interface Node {
   readonly name: string;

@@ -1,12 +1,12 @@
 /** Watches over deaths of nodes, snapshots and compaction (http-api.md, section 5; K1 to K6). */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { problemsOf } from "../watch/validate.ts";
-import { call, type Reply } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
+import { call, type Reply } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
 import { KnownWriters } from "./known-writers.ts";
-import { settled } from "./retry.ts";
-import { until } from "./until.ts";
-import { WatchClient } from "./watch-client.ts";
+import { settled } from "../support/retry.ts";
+import { until } from "../support/until.ts";
+import { WatchClient } from "../support/watch-client.ts";
 
 const WRITERS = 4;
 const MIB = 1024 * 1024;

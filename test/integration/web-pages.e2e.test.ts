@@ -2,10 +2,10 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { browserPath, FOREIGN_HOST, launchBrowser, PAGE, servePage } from "./browser.ts";
-import { call, put } from "./client.ts";
-import { Cluster, type Member } from "./cluster.ts";
-import { startSteady } from "./steady.ts";
+import { browserPath, FOREIGN_HOST, launchBrowser, PAGE, servePage } from "../support/browser.ts";
+import { call, put } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { startSteady } from "../support/steady.ts";
 
 describe.skipIf(browserPath === null)(browserPath === null ? "no Chromium" : "a page", () => {
   let browser: Browser;

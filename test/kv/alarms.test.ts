@@ -1,7 +1,7 @@
 /** Alarms in the replicated state. */
 import { expect, test } from "vitest";
 import { activeAlarms } from "../../src/kv/alarms.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 
 const put = {

@@ -4,9 +4,14 @@ import { beforeEach, describe, expect, test } from "vitest";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
 import { KeyRanges, spansOf } from "../../src/kv/auth/key-ranges.ts";
 import type { Author, Permission } from "../../src/kv/auth/users.ts";
-import { type Command, encodeCommand, type Once, type PlainCommand } from "../../src/kv/command.ts";
-import type { Operation, Txn } from "../../src/kv/operation.ts";
-import { isIn, type KeyRange } from "../../src/kv/query.ts";
+import {
+  type Command,
+  encodeCommand,
+  type Once,
+  type PlainCommand,
+} from "../../src/kv/commands/command.ts";
+import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
+import { isIn, type KeyRange } from "../../src/kv/mvcc/query.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { apply, chunksOf, key, restored } from "./fixtures.ts";

@@ -1,11 +1,11 @@
 /** Arbitrary commands of the kinds that are about more than one key: for tests of properties. */
 import fc from "fast-check";
 import { bytesOf } from "../../src/lib/bytes.ts";
-import type { Command, PlainCommand } from "../../src/kv/command.ts";
+import type { Command, PlainCommand } from "../../src/kv/commands/command.ts";
 import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
-import type { LeaseChoice, Operation, Txn } from "../../src/kv/operation.ts";
-import type { Query } from "../../src/kv/query.ts";
-import { validateTxn } from "../../src/kv/txn-shape.ts";
+import type { LeaseChoice, Operation, Txn } from "../../src/kv/commands/operation.ts";
+import type { Query } from "../../src/kv/mvcc/query.ts";
+import { validateTxn } from "../../src/kv/commands/txn-shape.ts";
 import { key } from "./fixtures.ts";
 
 /** Few names and ids, so that commands meet. */

@@ -6,7 +6,7 @@ import { checkpointFor, CHECKPOINT_INTERVAL, CHECKPOINTS_MAX } from "../../src/k
 import { decodeDigest, Digest, encodeDigest } from "../../src/kv/digest.ts";
 import { digestOfPage } from "../../src/kv/digest.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import type { Version } from "../../src/kv/version.ts";
+import type { Version } from "../../src/kv/mvcc/version.ts";
 import { apply, chunksOf, compact, del, key, pageQuery, put, restored } from "./fixtures.ts";
 import { patch } from "./patch.ts";
 

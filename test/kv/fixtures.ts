@@ -2,14 +2,14 @@
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { itemOf, type RangeResult } from "../../src/kv/answer.ts";
-import { type Command, encodeCommand } from "../../src/kv/command.ts";
-import type { Condition } from "../../src/kv/compare.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
-import { type PageQuery, prefixRange, type Query } from "../../src/kv/query.ts";
-import type { IncrementalRead } from "../../src/kv/range.ts";
+import { itemOf, type RangeResult } from "../../src/kv/mvcc/answer.ts";
+import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
+import type { Condition } from "../../src/kv/commands/compare.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { type PageQuery, prefixRange, type Query } from "../../src/kv/mvcc/query.ts";
+import type { IncrementalRead } from "../../src/kv/mvcc/range.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
-import type { KeyValue } from "../../src/kv/version.ts";
+import type { KeyValue } from "../../src/kv/mvcc/version.ts";
 
 export function key(text: string): Key {
   return keyOf(bytesOf(text));

@@ -1,12 +1,16 @@
 /** What is remembered of commands that carry an idempotency key, and for how long (X1, X2). */
 import { describe, expect, test } from "vitest";
 import { byteString, ByteWriter } from "../../src/lib/bytes.ts";
-import { applyCommand } from "../../src/kv/apply.ts";
-import { type Command, IDEMPOTENCY_KEY_MAX, type PlainCommand } from "../../src/kv/command.ts";
+import { applyCommand } from "../../src/kv/commands/apply.ts";
+import {
+  type Command,
+  IDEMPOTENCY_KEY_MAX,
+  type PlainCommand,
+} from "../../src/kv/commands/command.ts";
 import { Users } from "../../src/kv/auth/users.ts";
-import { Keyspace } from "../../src/kv/keyspace.ts";
+import { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
 import { Leases } from "../../src/kv/leases.ts";
-import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
+import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { RESPONSE_BYTES_MAX, withoutValues } from "../../src/kv/idempotency.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
@@ -19,9 +23,9 @@ import {
   TABLE_SIZE_SOFT,
   RESPONSE_TTL_MS,
 } from "../../src/kv/idempotency.ts";
-import { encodeResult, type KvResult } from "../../src/kv/result.ts";
+import { encodeResult, type KvResult } from "../../src/kv/commands/result.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import type { Metadata } from "../../src/kv/version.ts";
+import type { Metadata } from "../../src/kv/mvcc/version.ts";
 import { apply, chunksOf, key, put, restored, sums } from "./fixtures.ts";
 
 const RULES = rulesOfFormat(FORMAT);

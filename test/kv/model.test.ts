@@ -1,10 +1,10 @@
 /** Random commands against the naive model: every answer, every revision that can be read. */
-import { ABSENT, EXISTS } from "../../src/kv/compare.ts";
+import { ABSENT, EXISTS } from "../../src/kv/commands/compare.ts";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
-import { Prng } from "../prng.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { Prng } from "../support/prng.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
 import { allAt, chunksOf, del, drain, key, put, restored, shown, sums } from "./fixtures.ts";
 import { Model, type ModelCommand } from "./model.ts";

@@ -1,9 +1,9 @@
 /** The store as simple as it can be: a list of changes, read through from the start every time. */
 import { byteString } from "../../src/lib/bytes.ts";
-import type { Delete, PlainCommand, Put } from "../../src/kv/command.ts";
-import type { Condition } from "../../src/kv/compare.ts";
+import type { Delete, PlainCommand, Put } from "../../src/kv/commands/command.ts";
+import type { Condition } from "../../src/kv/commands/compare.ts";
 import type { KvRefusal, KvResult } from "../../src/kv/store.ts";
-import { VERSION_BYTES } from "../../src/kv/version.ts";
+import { VERSION_BYTES } from "../../src/kv/mvcc/version.ts";
 
 interface ModelChange {
   readonly revision: number;

@@ -1,7 +1,7 @@
 /** What a flipped bit or a bug does to a state in memory, and no command ever does. */
-import type { Keyspace } from "../../src/kv/keyspace.ts";
+import type { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
 import type { KvStore } from "../../src/kv/store.ts";
-import type { Version } from "../../src/kv/version.ts";
+import type { Version } from "../../src/kv/mvcc/version.ts";
 import { key } from "./fixtures.ts";
 
 /** Changes what memory holds of a key, which must be there. */

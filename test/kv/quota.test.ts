@@ -1,11 +1,11 @@
 /** Where the state holds as much as it may, what adds is refused, and all else goes on. */
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
-import type { LeaseChoice, Operation } from "../../src/kv/operation.ts";
+import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
+import type { LeaseChoice, Operation } from "../../src/kv/commands/operation.ts";
 import { RESPONSE_MIN_MS } from "../../src/kv/idempotency.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { collect } from "../memory-in-use.ts";
+import { collect } from "../support/memory-in-use.ts";
 import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
 
 const MIB = 1024 * 1024;

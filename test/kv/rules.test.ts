@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Command, decodeCommand, encodeCommand } from "../../src/kv/command.ts";
+import { type Command, decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
 import { FORMAT, formatOf } from "../../src/kv/format.ts";
 import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";

@@ -1,6 +1,6 @@
 /** No step of the store grows with the amount of data. `make bench` times the same steps. */
 import { expect, test } from "vitest";
-import { workOf } from "../work-done.ts";
+import { workOf } from "../support/work-done.ts";
 import { manyKeys, manyKeysOnOneLease, manyLeases, type Meter } from "./large-stores.ts";
 
 /** Enough to fill a chunk of a snapshot and a batch of leases. */

@@ -1,8 +1,8 @@
 /** The rules of revisions, one by one: what changes them, what they mean, what cannot be read. */
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../src/lib/assert.ts";
-import type { Command } from "../../src/kv/command.ts";
-import { ABSENT, type Condition, EXISTS } from "../../src/kv/compare.ts";
+import type { Command } from "../../src/kv/commands/command.ts";
+import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts";
 import { type KvRefusal, KvStore } from "../../src/kv/store.ts";
 import { allAt, apply, ask, chunksOf, compact, del, key, put, shown } from "./fixtures.ts";
 import { patch } from "./patch.ts";

@@ -5,13 +5,13 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byteString } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
-import { singly } from "../../src/kv/deleted-range.ts";
-import type { Key } from "../../src/kv/key.ts";
+import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
+import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import type { Key } from "../../src/kv/mvcc/key.ts";
 import { RESPONSE_TTL_MS } from "../../src/kv/idempotency.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import type { LeaseId } from "../../src/kv/version.ts";
-import { sized } from "../sized.ts";
+import type { LeaseId } from "../../src/kv/mvcc/version.ts";
+import { sized } from "../support/sized.ts";
 import { commandOf, someLeases, someName, someQuery } from "./commands.ts";
 import {
   allAt,

@@ -3,11 +3,16 @@
  * before a transaction. It shares no code with the store but the names of things.
  */
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand, type PlainCommand, type Put } from "../../src/kv/command.ts";
-import type { Compare } from "../../src/kv/compare.ts";
-import type { Operation, Txn } from "../../src/kv/operation.ts";
-import type { KeyRange, Query } from "../../src/kv/query.ts";
-import type { LeaseId } from "../../src/kv/version.ts";
+import {
+  type Command,
+  encodeCommand,
+  type PlainCommand,
+  type Put,
+} from "../../src/kv/commands/command.ts";
+import type { Compare } from "../../src/kv/commands/compare.ts";
+import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
+import type { KeyRange, Query } from "../../src/kv/mvcc/query.ts";
+import type { LeaseId } from "../../src/kv/mvcc/version.ts";
 import { valueOf } from "./model.ts";
 
 /** A key as results show it, its value as text. */

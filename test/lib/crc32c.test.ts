@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { createReducer, REDUCED_BYTES_MAX } from "../../src/lib/crc32c-reducer.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 
 const random = new Prng("crc32c");
 const noise = Uint8Array.from({ length: 3 * REDUCED_BYTES_MAX }, () => random.below(256));

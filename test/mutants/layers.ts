@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { z } from "zod";
 import { type CommandResult, run } from "./command.ts";
 import { filesOf, type Mutation } from "./mutation.ts";
-import { reachOf } from "../reach.ts";
+import { reachOf } from "../support/reach.ts";
 
 /** In the order of what they cost. */
 export const LAYERS = ["script", "unit", "storage", "simulator", "integration"] as const;

@@ -11,10 +11,10 @@ import { clientLimit } from "../../src/net/connection-limits.ts";
 import { type Http2Options, Http2Server } from "../../src/net/http2-server.ts";
 import { Listener } from "../../src/net/listener.ts";
 import type { TlsOptions } from "../../src/net/tls.ts";
-import { closed, eventually } from "../eventually.ts";
+import { closed, eventually } from "../support/eventually.ts";
 import { Site } from "../http/site.ts";
 import { OK } from "../http2/wire.ts";
-import { collect } from "../memory-in-use.ts";
+import { collect } from "../support/memory-in-use.ts";
 import { keyFor, type Lab, type LabNode } from "../service/lab.ts";
 import { selfSignedTls } from "./tls-options.ts";
 

@@ -1,7 +1,7 @@
 /** A snapshot from another node counts only when it is whole, checked and durable (S1, S8). */
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { type ChunkAnswer, Snapshots } from "../../src/node/snapshots.ts";
 import { becomeLeader } from "../../src/raft/leader.ts";
 import { configurationOf } from "../../src/raft/membership.ts";

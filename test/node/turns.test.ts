@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Guard } from "../../src/lib/guard.ts";
-import { Prng } from "../prng.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { Prng } from "../support/prng.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
 import { openNode, type OpenNode } from "../../src/node/open-node.ts";

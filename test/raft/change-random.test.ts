@@ -1,6 +1,6 @@
 /** Changes of the members at random, and every pair of configurations of a few members (I10). */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import {
   configurationAfter,
   firstStep,

@@ -1,6 +1,6 @@
 /** Cluster time (X8): it goes on while a leader leads, and not while its process stands still. */
 import { expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";

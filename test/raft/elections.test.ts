@@ -3,7 +3,7 @@
  * what scripts cannot pin.
  */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { RaftOptions } from "../../src/raft/options.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message, Ready } from "../../src/raft/message.ts";

@@ -1,7 +1,7 @@
 /** The one encoding of entries: what goes in comes out, and what is damaged does not. */
 import { describe, expect, test } from "vitest";
 import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import {
   decodeEntry,
   ENTRY_HEADER_BYTES,

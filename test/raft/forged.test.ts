@@ -1,6 +1,6 @@
 /** No message ends a node, whoever makes it up: an assertion is for bugs of one's own. */
 import { expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
 import type { Body, Message } from "../../src/raft/message.ts";

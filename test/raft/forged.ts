@@ -1,5 +1,5 @@
 /** Messages that are well formed, and made up by somebody who wants to do harm. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import { type EntryKind, makeEntry } from "../../src/raft/entry.ts";
 import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
 import type { Body, Message } from "../../src/raft/message.ts";

@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { Core } from "../../src/raft/core.ts";
 import { Recovering } from "../../src/raft/recovering.ts";
 import { captureState, checkBasic, checkDelta } from "./invariants.ts";

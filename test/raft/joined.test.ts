@@ -4,7 +4,7 @@
  * as it does not know what the earlier one had promised (M8).
  */
 import { expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
 import type { Body, Message } from "../../src/raft/message.ts";

@@ -1,5 +1,5 @@
 /** The leader n1, whose followers answer when a test says so. */
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message, Ready } from "../../src/raft/message.ts";
 import { Raft } from "../../src/raft/raft.ts";

@@ -1,6 +1,6 @@
 /** The log in memory, against a plain array that does the same in the simplest way. */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import type { Saved } from "../../src/raft/options.ts";

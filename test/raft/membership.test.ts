@@ -1,7 +1,7 @@
 /** Configurations: their bytes, and which of them holds from which index on (M5, M6). */
 import { describe, expect, test } from "vitest";
 import { ByteWriter, MalformedError } from "../../src/lib/bytes.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
 import {
   configurationOf,

@@ -1,6 +1,6 @@
 /** What a leader believes of one follower (L4, L5, L12): a state machine of three modes. */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { Progress } from "../../src/raft/progress.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex } from "../../src/raft/types.ts";

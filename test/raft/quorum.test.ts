@@ -3,7 +3,7 @@
  * more. I10: two halves of a change decide together, whichever is called which.
  */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { majority, quorumReached, tally, type VoteResult } from "../../src/raft/quorum.ts";
 import type { VoterSets, NodeId } from "../../src/raft/types.ts";
 

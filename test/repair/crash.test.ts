@@ -6,7 +6,7 @@
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import { type NodeIdentity, readIdentity } from "../../src/node/identity.ts";
 import { openOrRepair, recoverIdentity, type Repaired } from "../../src/node/repair.ts";

@@ -5,7 +5,7 @@
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { flippedBitsHeal, heals, whole } from "./healing.ts";
 
 test("there are some segments and two snapshots to be damaged", () => {

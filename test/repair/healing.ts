@@ -1,7 +1,7 @@
 /** Damages the disk of one node, and checks that the node recovers with the help of its peers. */
 import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { nothingIsDamaged } from "./verify.ts";
 import { type Acknowledged, type Files, usualCluster, World } from "./world.ts";
 

@@ -5,11 +5,11 @@
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Random } from "../../src/lib/random.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { DamageError } from "../../src/storage/storage-error.ts";
 import { openRig } from "../storage/fixtures.ts";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { nothingIsDamaged } from "./verify.ts";
 import { filesOf, World } from "./world.ts";
 

@@ -1,9 +1,9 @@
 /** Three nodes on disks that can be copied and damaged, in a world that is otherwise at peace. */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
-import { Prng } from "../prng.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
-import { keyOf } from "../../src/kv/key.ts";
+import { Prng } from "../support/prng.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { EventQueue } from "../sim/events.ts";
 import { SimNetwork } from "../sim/network.ts";

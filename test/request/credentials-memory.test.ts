@@ -1,7 +1,7 @@
 /** What an open gRPC call keeps of its headers. */
 import { expect, onTestFinished, test } from "vitest";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 test.for(["token", "authorization"])("a large %s counts while its call is open", async (name) => {
   const etcd = await startEtcdSite();

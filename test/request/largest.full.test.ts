@@ -1,6 +1,6 @@
 /** A seeded part of `npm run largest`. */
 import { expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { runLargest } from "./largest.ts";
 import { allTargets } from "./targets.ts";
 

@@ -10,9 +10,9 @@ import { connect as connectTcp } from "node:net";
 import { text as readAll } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { clientServerLimits, JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
-import { Cluster, type Member } from "../integration/cluster.ts";
-import { until } from "../integration/until.ts";
-import { Prng } from "../prng.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { until } from "../support/until.ts";
+import { Prng } from "../support/prng.ts";
 import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
 
 const MIB = 1024 * 1024;

@@ -2,7 +2,7 @@
 import { must } from "../../src/lib/assert.ts";
 import { expect, test } from "vitest";
 import type { SimNode } from "../sim/sim-node.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
 const TWO_ELECTIONS_MS = 2 * ELECTION_TIMEOUT_MS;

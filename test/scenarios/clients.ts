@@ -1,9 +1,9 @@
 /** Clients of the store in a simulated cluster, and the history of what they were told. */
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
-import { encodeCommand } from "../../src/kv/command.ts";
-import type { Condition } from "../../src/kv/compare.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
+import type { Condition } from "../../src/kv/commands/compare.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
 import type { Operation, Out } from "../checker/history.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 import type { Cluster, Told } from "./harness.ts";

@@ -9,9 +9,9 @@
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
-import { Prng } from "../prng.ts";
-import { decodeCommand, encodeCommand } from "../../src/kv/command.ts";
-import { keyOf } from "../../src/kv/key.ts";
+import { Prng } from "../support/prng.ts";
+import { decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import type { Outcome } from "../../src/node/waiters.ts";
 import type { Entry } from "../../src/raft/entry.ts";

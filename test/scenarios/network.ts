@@ -1,5 +1,5 @@
 /** The simulated network with the faults of the MIT labs, and with counters of what it carries. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { Transport } from "../../src/node/ports.ts";
 import type { Message } from "../../src/raft/message.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";

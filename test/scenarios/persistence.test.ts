@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { SimNode } from "../sim/sim-node.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
 const SEEDS = sized(["a"], ["a", "b", "c"]);

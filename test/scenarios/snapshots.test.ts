@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { must } from "../../src/lib/assert.ts";
 import type { ChunkAnswer } from "../../src/node/snapshots.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { Cluster } from "./harness.ts";
 
 const SNAPSHOT_ENTRIES = 10;

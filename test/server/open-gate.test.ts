@@ -1,11 +1,11 @@
 /** When a node that starts lets clients in, who may be users that it does not know yet. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { encodeCommand, type Command } from "../../src/kv/command.ts";
+import { encodeCommand, type Command } from "../../src/kv/commands/command.ts";
 import { openGate } from "../../src/server/open-gate.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const ELECTION_MS = 500;
 const LONG_MS = 100 * ELECTION_MS;

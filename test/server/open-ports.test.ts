@@ -3,11 +3,11 @@ import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { type Command, encodeCommand } from "../../src/kv/command.ts";
+import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { checkOpenPorts, INSECURE_FILE } from "../../src/server/open-ports.ts";
-import { configWith } from "./configuration.ts";
+import { configWith } from "../config/configuration.ts";
 
 const NO_TLS = "--client-listen 10.0.0.1 has no TLS";
 

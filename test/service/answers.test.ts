@@ -1,10 +1,10 @@
 /** What a node answers to others: once, from its own knowledge, and never through a third. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { acceptForward, acceptRead } from "../../src/cluster/leader-rpc.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 let lab: Lab;
 let leader: LabNode;

@@ -1,6 +1,6 @@
 /** Compaction on etcd's schedules, with a real store and a simulated clock. */
 import { expect, test } from "vitest";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { type CompactionPolicy, startAutoCompaction } from "../../src/service/auto-compaction.ts";
 import { putOf } from "./lab.ts";

@@ -1,12 +1,12 @@
 /** Forgetting, by real nodes. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
+import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { startCompaction } from "../../src/service/compaction.ts";
 import { ManualClock } from "../watch/world.ts";
 import { keyFor, Lab, within } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const TIMEOUT_MS = 10_000;
 /** More than all commands together free by themselves. */

@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
-import { keyOf } from "../../src/kv/key.ts";
-import type { Command } from "../../src/kv/command.ts";
-import type { Page, IncrementalRead } from "../../src/kv/range.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
+import type { Command } from "../../src/kv/commands/command.ts";
+import type { Page, IncrementalRead } from "../../src/kv/mvcc/range.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
 import { apply, chunksOf, compact, del, put, restored } from "../kv/fixtures.ts";

@@ -1,11 +1,11 @@
 /** Writes of a node that the cluster removes: each ends at once, with what is certain (X3, M8). */
 import { afterEach, expect, test, vi } from "vitest";
-import { encodeCommand } from "../../src/kv/command.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { acceptForward } from "../../src/cluster/leader-rpc.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** Longer than a test may take, so only the departure can end a request. */
 const PATIENT_MS = 3_600_000;

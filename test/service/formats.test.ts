@@ -1,11 +1,11 @@
 /** What clients may write while some members run an older version, and what never fits. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { decodeCommand, encodeCommand, type PlainCommand } from "../../src/kv/command.ts";
+import { decodeCommand, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import { TTL_LEASE_ID_MIN } from "../../src/kv/leases.ts";
 import type { ServiceError } from "../../src/request/errors.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const LARGEST_ID = 2n ** 64n - 1n;
 const NOT_READY = { code: "NOT_READY", outcome: "not_applied", retryable: true };

@@ -4,10 +4,10 @@ import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
+import { Prng } from "../support/prng.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
 import { FORMAT } from "../../src/kv/format.ts";
-import type { Quota } from "../../src/kv/command.ts";
+import type { Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
@@ -28,7 +28,7 @@ import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import type { StorageError } from "../../src/storage/storage-error.ts";
 import type { ForwardReply, MemberQuestion } from "../../src/transport/call-schemas.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** Long enough for a busy machine: a test that wants an election cuts somebody off. */
 const ELECTION_MS = 300;

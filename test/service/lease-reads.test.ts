@@ -1,7 +1,7 @@
 /** Reads that a leader answers by its lease (§6.4.1 of the thesis; R6, R10). */
 import { afterEach, expect, test } from "vitest";
 import { keyFor, Lab, linearizable } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** Shorter than the election timeout of the lab, by much more than clocks differ. */
 const LEASE_MS = 200;

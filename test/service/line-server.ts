@@ -5,7 +5,7 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { createInterface } from "node:readline";
-import { keyOf } from "../../src/kv/key.ts";
+import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { type Call, callWithin } from "../../src/request/call.ts";
 import { NotLeaderError, ServiceError } from "../../src/request/errors.ts";
 import type { Gate } from "../../src/service/gate.ts";

@@ -1,11 +1,11 @@
 /** Who waits for a lock is woken by its queue, and by nothing else (http-api.md, section 2). */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { HeldLock } from "../../src/service/locks/locks.ts";
-import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
+import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { LockQueues } from "../../src/service/locks/queues.ts";
 import { QUEUE_MAX } from "../../src/service/locks/layout.ts";
 import { keyFor, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** Longer than any test takes. */
 const LONG_MS = 300_000;

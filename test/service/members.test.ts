@@ -6,7 +6,7 @@ import { memberOf } from "../../src/raft/membership.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import { failure, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 /** Much longer than anything takes here. */
 const PATIENT_MS = 15_000;

@@ -1,12 +1,12 @@
 /** The overview of the cluster, which every node can give. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { encodeCommand, type Quota } from "../../src/kv/command.ts";
+import { encodeCommand, type Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { Overview, Overviews } from "../../src/cluster/overview.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { must } from "../../src/lib/assert.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import { Lab, type LabNode, putOf, within } from "./lab.ts";
 import { overviewsOf } from "./overviews.ts";
 

@@ -1,6 +1,6 @@
 /** The leader sets the quota to what the members can hold. */
 import { describe, expect, test } from "vitest";
-import { encodeCommand, type Quota } from "../../src/kv/command.ts";
+import { encodeCommand, type Quota } from "../../src/kv/commands/command.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { KvStore } from "../../src/kv/store.ts";

@@ -2,14 +2,14 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Author } from "../../src/kv/auth/users.ts";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
-import { prefixEnd } from "../../src/kv/key.ts";
+import { prefixEnd } from "../../src/kv/mvcc/key.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { Call, ReadCall } from "../../src/request/call.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { openRequest, testLayer } from "../request/layer.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import { failure, keyFor, Lab, type LabNode, linearizable, putOf, stale, within } from "./lab.ts";
 
 let lab: Lab;

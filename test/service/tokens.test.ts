@@ -1,6 +1,6 @@
 /** Tokens end in time on every node, also while nobody writes. */
 import { afterEach, expect, test, vi } from "vitest";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import { Lab, within } from "./lab.ts";
 
 let lab: Lab;

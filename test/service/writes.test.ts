@@ -1,8 +1,8 @@
 /** Writes through any node, and what is said of those that fail (X3). */
-import { ABSENT } from "../../src/kv/compare.ts";
+import { ABSENT } from "../../src/kv/commands/compare.ts";
 import { afterEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { PlainCommand } from "../../src/kv/command.ts";
+import type { PlainCommand } from "../../src/kv/commands/command.ts";
 import type { ServiceError } from "../../src/request/errors.ts";
 import {
   bytes,
@@ -15,7 +15,7 @@ import {
   putOf,
   within,
 } from "./lab.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 
 const CLUSTER = ["n1", "n2", "n3"];
 let lab: Lab;

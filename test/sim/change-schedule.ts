@@ -1,5 +1,5 @@
 /** When somebody asks for other members, or for another leader: drawn like what goes wrong. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { SwarmOptions } from "./options.ts";
 import {
   type Aftermath,

@@ -1,5 +1,5 @@
 /** Clients of all nodes, and the history of what they asked and were told. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, ExpireOperation } from "../checker/history.ts";
 import { callWithin } from "../../src/request/call.ts";
 import { isKnownToEtcd, requestByEtcd } from "./etcd-requests.ts";

@@ -1,7 +1,7 @@
 /** A whole simulated cluster: one seed, one history. First trouble, then peace and progress. */
 import { setImmediate as othersHaveRun } from "node:timers/promises";
 import { assert, must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { checkHistory } from "../checker/linearizable.ts";
 import { checkWitness } from "../checker/witness.ts";

@@ -1,5 +1,5 @@
 /** When the operations of a simulated disk end: late, after it has hung, or by a failure. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { Complete, Schedule } from "./disk.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";

@@ -28,7 +28,7 @@ import {
 } from "../../src/etcd/proto/etcd_pb.ts";
 import { asRpcError } from "../../src/etcd/errors.ts";
 import { Code } from "../../src/grpc/status.ts";
-import { keyOf, prefixEnd } from "../../src/kv/key.ts";
+import { keyOf, prefixEnd } from "../../src/kv/mvcc/key.ts";
 import { bytesOfKey } from "../../src/etcd/messages.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
 import { must } from "../../src/lib/assert.ts";

@@ -1,5 +1,5 @@
 /** Somebody asks a node for far more at once than it takes. What it refuses must not be done. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { Clients } from "./clients.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNode } from "./sim-node.ts";

@@ -3,7 +3,7 @@
  * that it is one, and starts only then. One that was removed goes on for a while, and is then shut
  * down; its name is free for another (M8).
  */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { MemberChange } from "../../src/raft/change.ts";
 import { memberOf } from "../../src/raft/membership.ts";
 import type { Configuration } from "../../src/raft/types.ts";

@@ -2,7 +2,7 @@
  * A stranger that reaches all nodes and speaks as any of them. It knows their names and the format
  * of messages, and makes up the rest.
  */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
 import type { Sender } from "../../src/transport/identity.ts";
 import { forgedMessage, forgedNumber } from "../raft/forged.ts";

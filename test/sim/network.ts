@@ -8,7 +8,7 @@ import type { ChunkAnswer } from "../../src/node/snapshots.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
 import type { Sender } from "../../src/transport/identity.ts";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimOptions } from "./options.ts";
 import type { Sometimes } from "./sometimes.ts";

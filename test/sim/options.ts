@@ -1,5 +1,5 @@
 /** What one simulated run is like: every seed draws its own. Limits are tiny, so they matter. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 
 export const ELECTION_MS = 300;
 const HEARTBEAT_MS = 50;

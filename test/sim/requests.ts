@@ -1,14 +1,14 @@
 /** One request of a client to the service of a node, and what its answer says. */
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
-import type { PlainCommand } from "../../src/kv/command.ts";
-import { keyOf, prefixEnd } from "../../src/kv/key.ts";
-import type { Compare } from "../../src/kv/compare.ts";
-import { NO_LEASE, type Operation, type Txn } from "../../src/kv/operation.ts";
-import { queryOver } from "../../src/kv/query.ts";
-import type { OperationResult } from "../../src/kv/result.ts";
-import { isReadOnly } from "../../src/kv/txn.ts";
-import type { KeyValue } from "../../src/kv/version.ts";
+import type { PlainCommand } from "../../src/kv/commands/command.ts";
+import { keyOf, prefixEnd } from "../../src/kv/mvcc/key.ts";
+import type { Compare } from "../../src/kv/commands/compare.ts";
+import { NO_LEASE, type Operation, type Txn } from "../../src/kv/commands/operation.ts";
+import { queryOver } from "../../src/kv/mvcc/query.ts";
+import type { OperationResult } from "../../src/kv/commands/result.ts";
+import { isReadOnly } from "../../src/kv/commands/txn.ts";
+import type { KeyValue } from "../../src/kv/mvcc/version.ts";
 import type { Call } from "../../src/request/call.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import type { KvService } from "../../src/service/kv-service.ts";

@@ -1,5 +1,5 @@
 /** How much the members of a simulated cluster can hold: in some runs, for a while, too little. */
-import type { Quota } from "../../src/kv/command.ts";
+import type { Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import type { SwarmOptions } from "./options.ts";
 

@@ -2,7 +2,7 @@
  * What goes wrong in a run, as data: drawn from the seed before it begins, so that a part of it can
  * be left out and the rest stays as it was.
  */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { SwarmOptions } from "./options.ts";
 
 /** What becomes of a node that dies. */

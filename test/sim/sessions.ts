@@ -4,12 +4,12 @@
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
-import type { Prng } from "../prng.ts";
-import type { PlainCommand } from "../../src/kv/command.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
-import type { Done } from "../../src/kv/result.ts";
+import type { Prng } from "../support/prng.ts";
+import type { PlainCommand } from "../../src/kv/commands/command.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import type { Done } from "../../src/kv/commands/result.ts";
 import { type Call, callWithin } from "../../src/request/call.ts";
-import type { LeaseId } from "../../src/kv/version.ts";
+import type { LeaseId } from "../../src/kv/mvcc/version.ts";
 import { ServiceError } from "../../src/request/errors.ts";
 import type { KvService } from "../../src/service/kv-service.ts";
 import type { EventQueue } from "./events.ts";

@@ -1,6 +1,6 @@
 /** The clock of a simulated machine: fast or slow, and stopped while the machine or process is. */
 import type { Millis, Runtime } from "../../src/lib/clock.ts";
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type { EventQueue } from "./events.ts";
 
 export class SimClock {

@@ -3,7 +3,7 @@
  * clock. A machine that has left for good can be followed by another one of the same name.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
 import { type NodeIdentity, writeIdentity } from "../../src/node/identity.ts";

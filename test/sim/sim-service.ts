@@ -5,7 +5,7 @@
  * simulation lets all of them run before the next event: one seed stays one history.
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import type { Quota } from "../../src/kv/command.ts";
+import type { Quota } from "../../src/kv/commands/command.ts";
 import { FORMAT } from "../../src/kv/format.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import type { Clock, Millis } from "../../src/lib/clock.ts";

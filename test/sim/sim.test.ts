@@ -2,7 +2,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { type Scenario, scenarioOf } from "./cluster.ts";
 import { EventQueue } from "./events.ts";
 import { minimize } from "./minimize.ts";

@@ -3,10 +3,10 @@
  * against: every change, noted by whichever node has applied it first (K1 to K6).
  */
 import { assert, must } from "../../src/lib/assert.ts";
-import type { Prng } from "../prng.ts";
-import { singly } from "../../src/kv/deleted-range.ts";
-import { type Key, keyOf } from "../../src/kv/key.ts";
-import { isIn, prefixRange } from "../../src/kv/query.ts";
+import type { Prng } from "../support/prng.ts";
+import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
+import { isIn, prefixRange } from "../../src/kv/mvcc/query.ts";
 import { EVENT_KINDS, type Selection } from "../../src/watch/selection.ts";
 import { changeOf } from "../watch/change-of.ts";
 import { type Change, problemsOf, resumeAt } from "../watch/validate.ts";

@@ -1,5 +1,5 @@
 /** What the clients of a simulation ask for: plain requests, and those of the whole API. */
-import type { Prng } from "../prng.ts";
+import type { Prng } from "../support/prng.ts";
 import type {
   Compare,
   Operation,

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
 import { RaftLog } from "../../src/raft/log.ts";
 import { encodeConfiguration, configurationOf } from "../../src/raft/membership.ts";

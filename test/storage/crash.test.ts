@@ -1,6 +1,6 @@
 /** The script of crashes.ts. Its first half already has every kind of step. */
 import { expect, test } from "vitest";
-import { IS_THOROUGH, sized } from "../sized.ts";
+import { IS_THOROUGH, sized } from "../support/sized.ts";
 import { crashEverywhere } from "./crashes.ts";
 
 test("every crash, at every step, in every state of the disk", () => {

@@ -11,7 +11,7 @@ import { recoverLog } from "../../src/storage/recovery.ts";
 import { SECTOR_BYTES } from "../../src/storage/sector.ts";
 import { segmentName } from "../../src/storage/segment.ts";
 import type { SimDisk } from "../sim/disk.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import {
   entries,
   entry,

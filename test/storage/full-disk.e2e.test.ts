@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { type Done, RESERVE } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
-import { eventually } from "../eventually.ts";
-import { temporaryDirectory } from "../integration/cluster.ts";
-import { canMount, SmallDisk } from "../integration/small-disk.ts";
+import { eventually } from "../support/eventually.ts";
+import { temporaryDirectory } from "../support/cluster.ts";
+import { canMount, SmallDisk } from "../support/small-disk.ts";
 
 const KIB = 1024;
 const RESERVE_BYTES = 64 * KIB;

@@ -23,7 +23,7 @@ import type { Done } from "../../src/storage/disk.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import { lockDirectory } from "../../src/storage/node-lock.ts";
 import { openStorage } from "../../src/storage/open.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { entries, hardState, text, write } from "./fixtures.ts";
 
 const writer = join(import.meta.dirname, "writer-process.ts");

@@ -5,8 +5,8 @@ import { MalformedError } from "../../src/lib/bytes.ts";
 import { MsgpackReader } from "../../src/transport/msgpack.ts";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import * as wire from "../../src/transport/wire.ts";
-import { Prng } from "../prng.ts";
-import { sized } from "../sized.ts";
+import { Prng } from "../support/prng.ts";
+import { sized } from "../support/sized.ts";
 import { n1, n2, resealed } from "./arbitrary.ts";
 import { CALL_EXAMPLES } from "./call-examples.ts";
 

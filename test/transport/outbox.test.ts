@@ -1,6 +1,6 @@
 /** What waits for a peer is bounded, and what gives way is what can best be spared. */
 import { describe, expect, test } from "vitest";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { Index, Term } from "../../src/raft/types.ts";
 import { Backoff } from "../../src/transport/backoff.ts";

@@ -5,7 +5,7 @@ import type { FastifyInstance } from "fastify";
 import { vi } from "vitest";
 import type { Random } from "../../src/lib/random.ts";
 import type { Listener } from "../../src/net/listener.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
 import {
@@ -23,9 +23,9 @@ import {
 import type { PeerHandlers } from "../../src/transport/peer-calls.ts";
 import type { RequestLayer } from "../../src/request/scope.ts";
 import { testLayer } from "../request/layer.ts";
-import { freePorts } from "../integration/ports.ts";
+import { freePorts } from "../support/ports.ts";
 import { n1, n2 } from "./arbitrary.ts";
-import { eventually } from "../eventually.ts";
+import { eventually } from "../support/eventually.ts";
 import { REPORT } from "./report-example.ts";
 
 /** A timeout that must not expire, however long the machine stalls. */

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { JSON_BODY_BYTES_MAX } from "../../src/http/limits.ts";
 import { keyFromPath } from "../../src/http/request.ts";
 import { txnBody, txnFrom } from "../../src/http/routes/txn-body.ts";
-import { TXN_LENGTH_MAX } from "../../src/kv/operation.ts";
+import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { bytesOfText, escaped, hexDump, labelOf, unescaped } from "../../src/ui/bytes.js";
 import { curlOf } from "../../src/ui/curl.js";
 import * as drafts from "../../src/ui/draft.js";

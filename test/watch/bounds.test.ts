@@ -1,11 +1,11 @@
 /** How much is encoded, held and read at a time, whatever the keys and values are (K8). */
 import { describe, expect, test, vi } from "vitest";
 import { encodeEvents } from "../../src/http/routes/sse.ts";
-import { prefixRange } from "../../src/kv/query.ts";
+import { prefixRange } from "../../src/kv/mvcc/query.ts";
 import type { Fragment } from "../../src/watch/batch.ts";
 import { watchLimits } from "../../src/watch/limits.ts";
 import { apply, key } from "../kv/fixtures.ts";
-import { memoryInUse } from "../memory-in-use.ts";
+import { memoryInUse } from "../support/memory-in-use.ts";
 import { type Asked, Client, World } from "./world.ts";
 
 const SOME_MS = 1_000;

@@ -1,6 +1,6 @@
 /** The changes of a store, as watches should tell them. Keys and values must be ASCII. */
 import { byteString } from "../../src/lib/bytes.ts";
-import { isLive, keyValueOf, type Version } from "../../src/kv/version.ts";
+import { isLive, keyValueOf, type Version } from "../../src/kv/mvcc/version.ts";
 import type { Change, Told } from "./validate.ts";
 
 export function changeOf(version: Version): Change {

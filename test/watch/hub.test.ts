@@ -1,7 +1,7 @@
 /** The hub of watches: what it tells whom, when, and what it never does (K1 to K8). */
 import { describe, expect, test } from "vitest";
 import { apply, key } from "../kv/fixtures.ts";
-import { prefixRange } from "../../src/kv/query.ts";
+import { prefixRange } from "../../src/kv/mvcc/query.ts";
 import type { EventKind } from "../../src/watch/selection.ts";
 import { type Asked, Client, World } from "./world.ts";
 

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { RangeIndex } from "../../src/watch/range-index.ts";
 import { key } from "../kv/fixtures.ts";
-import { workOf } from "../work-done.ts";
+import { workOf } from "../support/work-done.ts";
 
 const someKey = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), maxLength: 3 }).map(key);
 const span = fc.record({ start: someKey, end: fc.option(someKey) });

@@ -1,9 +1,9 @@
 /** Random writes, watches and slow clients: nobody misses an event, or gets one twice. */
 import { expect, test } from "vitest";
 import { key } from "../kv/fixtures.ts";
-import { prefixRange } from "../../src/kv/query.ts";
+import { prefixRange } from "../../src/kv/mvcc/query.ts";
 import type { EventKind } from "../../src/watch/selection.ts";
-import { sized } from "../sized.ts";
+import { sized } from "../support/sized.ts";
 import { type Asked, everything, prng, World } from "./world.ts";
 
 /** Whatever happens, in any order. */

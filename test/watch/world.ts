@@ -1,11 +1,11 @@
 /** A store whose every change is written down, clients that are as slow as they like, and time. */
 import type { Millis } from "../../src/lib/clock.ts";
-import { Prng } from "../prng.ts";
+import { Prng } from "../support/prng.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
-import { type Command, encodeCommand } from "../../src/kv/command.ts";
-import { keyAfter } from "../../src/kv/key.ts";
-import type { Operation } from "../../src/kv/operation.ts";
-import { isIn, prefixRange } from "../../src/kv/query.ts";
+import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
+import { keyAfter } from "../../src/kv/mvcc/key.ts";
+import type { Operation } from "../../src/kv/commands/operation.ts";
+import { isIn, prefixRange } from "../../src/kv/mvcc/query.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { encodeBookmark, encodeEvents, encodeFailure } from "../../src/http/routes/sse.ts";

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import type { Plugin } from "vite";
 import { defineConfig, type MarkdownRenderer } from "vitepress";
-import { isPage, pageLink, pageOf, sectionsOf } from "../../../dev/pages.ts";
+import { isPage, pageLink, pageOf, sectionsOf } from "../../../dev/docs/pages.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 

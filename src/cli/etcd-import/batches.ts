@@ -1,7 +1,7 @@
 /** Sends changes to the cluster in order: many revisions in one request, and each one whole. */
 import type { KeyRecord } from "../../etcd-data/records.ts";
-import { IMPORT_PARTS_MAX } from "../../kv/import.ts";
-import { keyAfter } from "../../kv/key.ts";
+import { IMPORT_PARTS_MAX } from "../../kv/commands/import.ts";
+import { keyAfter } from "../../kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import { type HeldLeases, leaseJson } from "./leases.ts";
 import type { Target } from "./target.ts";

@@ -5,7 +5,7 @@
 import { createClient } from "@connectrpc/connect";
 import type { LeaseRecord } from "../../etcd-data/records.ts";
 import { Lease } from "../../etcd/proto/etcd_pb.ts";
-import type { LeaseId } from "../../kv/version.ts";
+import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { uint64Of } from "../../lib/bytes.ts";
 import type { Source } from "./source.ts";
 import type { Target } from "./target.ts";

@@ -14,7 +14,7 @@ import { checkSize } from "../../etcd-data/key-scan.ts";
 import { Obstacles, quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
 import { Auth, type Event, Event_EventType, type WatchResponse } from "../../etcd/proto/etcd_pb.ts";
-import { type Key, keyOf } from "../../kv/key.ts";
+import { type Key, keyOf } from "../../kv/mvcc/key.ts";
 import { MalformedError, uint64Of } from "../../lib/bytes.ts";
 import { CommandError, EXIT, interruptible } from "../exit.ts";
 import { Output } from "../output.ts";

@@ -2,8 +2,8 @@
 import { hash } from "node:crypto";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
 import type { KeyRecord } from "../../etcd-data/records.ts";
-import type { Key } from "../../kv/key.ts";
-import type { Origin } from "../../kv/version.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import type { Origin } from "../../kv/mvcc/version.ts";
 import type { Target } from "./target.ts";
 
 interface Present {

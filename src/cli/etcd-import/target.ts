@@ -7,8 +7,8 @@ import type { Identity } from "../../client/endpoint.ts";
 import { isTransient, QuorateError } from "../../client/error.ts";
 import { listAll, listPage } from "../../client/lists.ts";
 import { Users } from "../../client/users.ts";
-import type { Key } from "../../kv/key.ts";
-import type { KeyValue } from "../../kv/version.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { gatewayOf } from "../etcd-gateway.ts";
 import { AccessError } from "./access-error.ts";
 

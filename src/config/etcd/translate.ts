@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { nodeIdFor } from "../../cluster/member-names.ts";
-import { VALUE_BYTES_MAX } from "../../kv/key.ts";
-import { TXN_LENGTH_MAX } from "../../kv/operation.ts";
+import { VALUE_BYTES_MAX } from "../../kv/mvcc/key.ts";
+import { TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
 import { readTextFile, variableText } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { type Config, ConfigError, configFrom, type Given, invalidValue } from "../config.ts";

@@ -10,9 +10,9 @@
  */
 import { ByteReader, ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { isKeySize, type Key, keyOf } from "../../kv/key.ts";
-import { type PageQuery, spanOf } from "../../kv/query.ts";
-import { scanOf } from "../../kv/range.ts";
+import { isKeySize, type Key, keyOf } from "../../kv/mvcc/key.ts";
+import { type PageQuery, spanOf } from "../../kv/mvcc/query.ts";
+import { scanOf } from "../../kv/mvcc/range.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { ServiceError } from "../../request/errors.ts";
 import { invalid } from "../request.ts";

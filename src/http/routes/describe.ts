@@ -1,6 +1,6 @@
 /** Describes keys and values in JSON: as text, or as base64 if they are not text. */
 import { isUtf8 } from "node:buffer";
-import type { Key } from "../../kv/key.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import type { Expiry } from "../../service/reads.ts";
 import {
@@ -9,7 +9,7 @@ import {
   type LeaseId,
   type Metadata,
   type Stored,
-} from "../../kv/version.ts";
+} from "../../kv/mvcc/version.ts";
 
 /** A key with its metadata, and with its value unless the request wanted only keys. */
 export function describe(item: Metadata & { readonly key: Key; readonly value: Stored | null }) {

@@ -2,9 +2,9 @@
 import { z } from "zod";
 import { BCRYPT_COST_MAX, bcryptCostOf, LOCKED } from "../../kv/auth/password-hash.ts";
 import { RIGHTS } from "../../kv/auth/users.ts";
-import { IMPORT_PARTS_MAX, type ImportedChange } from "../../kv/import.ts";
-import { type Key, keyOf } from "../../kv/key.ts";
-import type { KeyRange } from "../../kv/query.ts";
+import { IMPORT_PARTS_MAX, type ImportedChange } from "../../kv/commands/import.ts";
+import { type Key, keyOf } from "../../kv/mvcc/key.ts";
+import type { KeyRange } from "../../kv/mvcc/query.ts";
 import { importUsers } from "../../service/auth/import-users.ts";
 import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
 import { leaseId } from "../params.ts";

@@ -1,10 +1,10 @@
 /** Single keys at `/keys/{key}/`: bodies are exactly `{"value":"…"}`, and headers say the rest. */
 import { isUtf8 } from "node:buffer";
 import { z } from "zod";
-import type { PlainCommand } from "../../kv/command.ts";
-import type { Key } from "../../kv/key.ts";
-import { type LeaseChoice, NO_LEASE } from "../../kv/operation.ts";
-import type { LeaseId } from "../../kv/version.ts";
+import type { PlainCommand } from "../../kv/commands/command.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import { type LeaseChoice, NO_LEASE } from "../../kv/commands/operation.ts";
+import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { bufferOf } from "../../lib/node-text.ts";
 import { ServiceError } from "../../request/errors.ts";
 import { textValue } from "../body.ts";

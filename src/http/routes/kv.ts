@@ -1,6 +1,6 @@
 /** Single keys at `/v1/kv/{key}`, with their metadata in the body. */
 import { z } from "zod";
-import type { Done } from "../../kv/result.ts";
+import type { Done } from "../../kv/commands/result.ts";
 import { valueFrom } from "../body.ts";
 import type { Headers } from "../errors.ts";
 import { jsonOf } from "../json-pieces.ts";

@@ -1,7 +1,7 @@
 /** Leases: keys that live as long as a client renews them. */
 import { z } from "zod";
 import type { Lease } from "../../kv/leases.ts";
-import type { LeaseId } from "../../kv/version.ts";
+import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { must } from "../../lib/assert.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { LeaseReading } from "../../service/reads.ts";

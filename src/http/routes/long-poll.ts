@@ -1,8 +1,8 @@
 /** Long polls: reads that wait until there is something that the client does not know. */
 import type { FastifyRequest } from "fastify";
-import type { Key } from "../../kv/key.ts";
-import type { KeyRange } from "../../kv/query.ts";
-import type { KeyValue, Metadata } from "../../kv/version.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import type { KeyRange } from "../../kv/mvcc/query.ts";
+import type { KeyValue, Metadata } from "../../kv/mvcc/version.ts";
 import { type Call, callWithin, type ReadCall, readCallWith } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";

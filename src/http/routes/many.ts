@@ -1,7 +1,7 @@
 /** Reads of many keys at one revision: parts of ranges in bytewise order, counts, single keys. */
 import { z } from "zod";
-import { FIRST_KEY, type Key, prefixEnd } from "../../kv/key.ts";
-import { type PageQuery, prefixRange } from "../../kv/query.ts";
+import { FIRST_KEY, type Key, prefixEnd } from "../../kv/mvcc/key.ts";
+import { type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Reading } from "../../service/reads.ts";
 import type { ReadCall } from "../../request/call.ts";

@@ -1,6 +1,6 @@
 /** Sends the events of a watch as Server-Sent Events. */
 import type { ServerResponse } from "node:http";
-import type { KeyValue } from "../../kv/version.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
 import type { Fragment } from "../../watch/batch.ts";
 import type { Watch } from "../../watch/hub.ts";
 import type { Sink, WatchFailure } from "../../watch/watcher.ts";

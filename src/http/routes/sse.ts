@@ -1,5 +1,5 @@
 /** The events of a watch as text: Server-Sent Events. */
-import { type KeyValue, keyValueOf } from "../../kv/version.ts";
+import { type KeyValue, keyValueOf } from "../../kv/mvcc/version.ts";
 import type { Encoder } from "../../watch/batch.ts";
 import type { WatchEvent } from "../../watch/selection.ts";
 import type { WatchFailure } from "../../watch/watcher.ts";

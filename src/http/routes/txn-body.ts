@@ -1,9 +1,9 @@
 /** The JSON of transactions: its schemas, and how it becomes operations. */
 import { z } from "zod";
-import type { Compare } from "../../kv/compare.ts";
-import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/operation.ts";
-import { type KeyRange, prefixRange } from "../../kv/query.ts";
-import { validateTxn } from "../../kv/txn-shape.ts";
+import type { Compare } from "../../kv/commands/compare.ts";
+import { type Operation, type Txn, TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
+import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
+import { validateTxn } from "../../kv/commands/txn-shape.ts";
 import { keyFrom, prefixFrom, valueFrom } from "../body.ts";
 import { leaseId, ttlOrKeep } from "../params.ts";
 import { invalid } from "../request.ts";

@@ -1,5 +1,5 @@
 /** Describes the results of operations in JSON. */
-import type { OperationResult } from "../../kv/result.ts";
+import type { OperationResult } from "../../kv/commands/result.ts";
 import { unreachable } from "../../lib/assert.ts";
 import { describe, describeMetadata } from "./describe.ts";
 import { LazyArray } from "../json-pieces.ts";

@@ -1,7 +1,7 @@
 /** Transactions, and the deletion of many keys, which is a transaction too. */
 import { z } from "zod";
-import type { Operation } from "../../kv/operation.ts";
-import { type Done, resultBytes, type OperationResult } from "../../kv/result.ts";
+import type { Operation } from "../../kv/commands/operation.ts";
+import { type Done, resultBytes, type OperationResult } from "../../kv/commands/result.ts";
 import { must } from "../../lib/assert.ts";
 import type { Call } from "../../request/call.ts";
 import type { KvService } from "../../service/kv-service.ts";

@@ -2,8 +2,8 @@
 import type { FastifyRequest } from "fastify";
 import { z } from "zod";
 import type { Permission, Role, User } from "../../kv/auth/users.ts";
-import { prefixEnd } from "../../kv/key.ts";
-import { type KeyRange, prefixRange } from "../../kv/query.ts";
+import { prefixEnd } from "../../kv/mvcc/key.ts";
+import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
 import { credentialsIn } from "../../service/auth/credentials.ts";
 import { byteName, textOfName } from "../../service/auth/names.ts";
 import type { TokenView } from "../../service/auth/users.ts";

@@ -1,8 +1,8 @@
 /** `/v1/watch`, and watches of single keys where a client accepts events. */
 import { z } from "zod";
-import { type Key, keyAfter } from "../../kv/key.ts";
-import { type KeyRange, type PageQuery, prefixRange } from "../../kv/query.ts";
-import type { KeyValue } from "../../kv/version.ts";
+import { type Key, keyAfter } from "../../kv/mvcc/key.ts";
+import { type KeyRange, type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { parseList } from "../../lib/parse.ts";
 import { callWithin, type ReadCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";

@@ -1,5 +1,5 @@
 /** Changes of users, roles and tokens. `needs.ts` has checked the rights of the author before. */
-import type { KeyRange } from "../query.ts";
+import type { KeyRange } from "../mvcc/query.ts";
 import { FIXED } from "../rules.ts";
 import { lacksBcrypt, withBcrypt } from "./password-hash.ts";
 import { bytesOfToken, type NewToken } from "./tokens.ts";

@@ -5,7 +5,7 @@
 import type { ByteReader } from "../../lib/bytes.ts";
 import { byteCodecs, type Codec, merged } from "../../lib/codec.ts";
 import type { CommandWriter } from "../format.ts";
-import { decodeRange, encodeRange, type KeyRange } from "../query.ts";
+import { decodeRange, encodeRange, type KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";
 import type { Token } from "./tokens.ts";
 import { RIGHTS, type Role, type User, type Users } from "./users.ts";

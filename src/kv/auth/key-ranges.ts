@@ -1,7 +1,7 @@
 /** The keys that a user may read, or write: the union of the ranges of several roles. */
-import { FIRST_KEY, type Key } from "../key.ts";
-import { type KeyRange, type Span, spanOf } from "../query.ts";
-import { compareKeys } from "../tree.ts";
+import { FIRST_KEY, type Key } from "../mvcc/key.ts";
+import { type KeyRange, type Span, spanOf } from "../mvcc/query.ts";
+import { compareKeys } from "../mvcc/tree.ts";
 
 /** In order, without two that touch. */
 export type Spans = readonly Span[];

@@ -1,11 +1,11 @@
 /** Which rights a command needs: all must be there, before any of it is done or answered. */
 import { unreachable } from "../../lib/assert.ts";
-import type { Once, PlainCommand } from "../command.ts";
-import { type Key, keyAfter } from "../key.ts";
-import { type Operation, type Txn, txnsIn } from "../operation.ts";
+import type { Once, PlainCommand } from "../commands/command.ts";
+import { type Key, keyAfter } from "../mvcc/key.ts";
+import { type Operation, type Txn, txnsIn } from "../commands/operation.ts";
 import type { State } from "../quota.ts";
-import type { LeaseId } from "../version.ts";
-import type { KeyRange } from "../query.ts";
+import type { LeaseId } from "../mvcc/version.ts";
+import type { KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";
 import { type AccessRefusal, type Author, type Need, ROOT, type Users } from "./users.ts";
 

@@ -1,6 +1,6 @@
 /** Tokens, by which clients prove who they are. Only their hashes are known here. */
 import { FIXED } from "../rules.ts";
-import { BTree } from "../tree.ts";
+import { BTree } from "../mvcc/tree.ts";
 
 export interface Token {
   /** SHA-256 of the token, as a byte string. */

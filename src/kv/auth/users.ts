@@ -5,8 +5,8 @@
  * Names are byte strings, as keys are. Passwords and tokens are here as hashes only.
  */
 import { must } from "../../lib/assert.ts";
-import type { Key } from "../key.ts";
-import type { KeyRange } from "../query.ts";
+import type { Key } from "../mvcc/key.ts";
+import type { KeyRange } from "../mvcc/query.ts";
 import { KeyRanges, type Spans, spansOf } from "./key-ranges.ts";
 import { FIXED } from "../rules.ts";
 import { Tokens } from "./tokens.ts";

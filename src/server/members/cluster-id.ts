@@ -4,7 +4,7 @@
  * addresses. A cluster that is created again at the same addresses has the same one. So the first
  * leader draws another id for clients, and writes it into the log.
  */
-import { decodeCommand, decodeType } from "../../kv/command.ts";
+import { decodeCommand, decodeType } from "../../kv/commands/command.ts";
 import { type ClusterIds, FORMAT, formatOf } from "../../kv/format.ts";
 import type { Parts } from "../assemble.ts";
 import { pendingCommands } from "../pending-commands.ts";

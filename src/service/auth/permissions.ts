@@ -3,7 +3,7 @@
  * here. What goes through the log is judged there again, by the state of that moment.
  */
 import type { Need } from "../../kv/auth/users.ts";
-import type { PlainCommand } from "../../kv/command.ts";
+import type { PlainCommand } from "../../kv/commands/command.ts";
 import type { KvResult, KvStore } from "../../kv/store.ts";
 import { type AuditLog, type Action, actionsOf } from "../audit.ts";
 import { type Call, userOf } from "../../request/call.ts";

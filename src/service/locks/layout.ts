@@ -1,13 +1,13 @@
 /** The keys of Quorate's own locks, and the commands that change them. */
 import { must } from "../../lib/assert.ts";
-import { isKeySize, type Key, keyOf, prefixEnd } from "../../kv/key.ts";
+import { isKeySize, type Key, keyOf, prefixEnd } from "../../kv/mvcc/key.ts";
 import type { KvStore } from "../../kv/store.ts";
-import type { PlainCommand } from "../../kv/command.ts";
-import type { Compare } from "../../kv/compare.ts";
-import { prefixRange } from "../../kv/query.ts";
-import type { LeaseChoice, Operation } from "../../kv/operation.ts";
-import type { Done } from "../../kv/result.ts";
-import type { KeyValue } from "../../kv/version.ts";
+import type { PlainCommand } from "../../kv/commands/command.ts";
+import type { Compare } from "../../kv/commands/compare.ts";
+import { prefixRange } from "../../kv/mvcc/query.ts";
+import type { LeaseChoice, Operation } from "../../kv/commands/operation.ts";
+import type { Done } from "../../kv/commands/result.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { ServiceError } from "../../request/errors.ts";
 import { type LockQueue, QUEUE_KEYS_MAX, queueAt } from "./queues.ts";
 

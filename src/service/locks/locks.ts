@@ -4,14 +4,14 @@
  * fair, and a holder that has crashed loses the lock when its key expires. The create revision of
  * the key is a fencing token: each holder has a greater one than the holders before.
  */
-import type { Once, PlainCommand } from "../../kv/command.ts";
-import type { Key } from "../../kv/key.ts";
-import type { Compare } from "../../kv/compare.ts";
-import type { LeaseChoice, Operation } from "../../kv/operation.ts";
-import { prefixRange } from "../../kv/query.ts";
-import type { Done, KvResult } from "../../kv/result.ts";
+import type { Once, PlainCommand } from "../../kv/commands/command.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import type { Compare } from "../../kv/commands/compare.ts";
+import type { LeaseChoice, Operation } from "../../kv/commands/operation.ts";
+import { prefixRange } from "../../kv/mvcc/query.ts";
+import type { Done, KvResult } from "../../kv/commands/result.ts";
 import type { KvStore } from "../../kv/store.ts";
-import type { KeyValue } from "../../kv/version.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Actor, Permissions } from "../auth/permissions.ts";
 import type { Call } from "../../request/call.ts";

@@ -2,13 +2,13 @@
 import type { Mutation } from "../mutation.ts";
 
 const chain = "src/kv/state-hash.ts";
-const compare = "src/kv/compare.ts";
+const compare = "src/kv/commands/compare.ts";
 const errors = "src/request/errors.ts";
 const forward = "src/cluster/leader-calls.ts";
-const keyspace = "src/kv/keyspace.ts";
-const kvSnapshot = "src/kv/snapshot.ts";
+const keyspace = "src/kv/mvcc/keyspace.ts";
+const kvSnapshot = "src/kv/snapshot/writer.ts";
 const node = "src/node/node.ts";
-const snapshotReader = "src/kv/snapshot-reader.ts";
+const snapshotReader = "src/kv/snapshot/reader.ts";
 const waiters = "src/node/waiters.ts";
 const writes = "src/service/writes.ts";
 

@@ -93,7 +93,7 @@ export const etcd: readonly Mutation[] = [
     breaks: "A transaction that compares too long a key ends the node.",
     edits: [
       {
-        file: "src/kv/validate.ts",
+        file: "src/kv/commands/validate.ts",
         from: "first(compares, (each) => ofKey(each) ?? (",
         to: "first(compares, (each) => (",
       },

@@ -218,7 +218,7 @@ export const members: readonly Mutation[] = [
         to: "this.epoch = Math.min(epoch, this.epoch ?? epoch);",
       },
     ],
-    tests: ["test/server/members/peers.test.ts"],
+    tests: ["test/cluster/peers.test.ts"],
   },
   {
     id: "M11-new-address-is-not-tried",
@@ -230,7 +230,7 @@ export const members: readonly Mutation[] = [
         to: "void [tried, others];",
       },
     ],
-    tests: ["test/server/members/peers.test.ts"],
+    tests: ["test/cluster/peers.test.ts"],
   },
   {
     id: "M11-old-list-hides-the-new-address",
@@ -242,7 +242,7 @@ export const members: readonly Mutation[] = [
         to: "    peer.sent = peerUrl",
       },
     ],
-    tests: ["test/server/members/peers.test.ts"],
+    tests: ["test/cluster/peers.test.ts"],
   },
   {
     id: "M8-earlier-life-goes-on",

@@ -1,8 +1,8 @@
 /** Planted bugs: ranges of many keys that are deleted as one change. */
 import type { Mutation } from "../mutation.ts";
 
-const newest = "src/kv/key-index.ts";
-const tests = ["test/kv/whole-model.test.ts", "test/kv/deleted-range.test.ts"];
+const newest = "src/kv/mvcc/key-index.ts";
+const tests = ["test/kv/whole-model.test.ts", "test/kv/mvcc/deleted-range.test.ts"];
 
 export const ranges: readonly Mutation[] = [
   {
@@ -10,24 +10,24 @@ export const ranges: readonly Mutation[] = [
     breaks: "Keys before all that were there are not found, and a list of them never ends.",
     edits: [
       {
-        file: "src/kv/version-tree.ts",
+        file: "src/kv/mvcc/version-tree.ts",
         from: "    if (at === 0) node.keys[0] = FIRST_KEY;\n",
         to: "",
       },
     ],
-    tests: ["test/kv/version-tree.test.ts"],
+    tests: ["test/kv/mvcc/version-tree.test.ts"],
   },
   {
     id: "D6-key-has-a-node",
     breaks: "Keys that come in reverse order take a node each, far more memory than is counted.",
     edits: [
       {
-        file: "src/kv/version-tree.ts",
+        file: "src/kv/mvcc/version-tree.ts",
         from: "if (isNearEnd && next && next.keys.length < ENTRIES_MAX / 2)",
         to: "if (isNearEnd && next && node.keys.length < 0)",
       },
     ],
-    tests: ["test/kv/version-tree.test.ts"],
+    tests: ["test/kv/mvcc/version-tree.test.ts"],
   },
   {
     id: "D6-newer-range-counts",
@@ -70,7 +70,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "A restored node takes keys for one range between which there were others.",
     edits: [
       {
-        file: "src/kv/deletion-run.ts",
+        file: "src/kv/mvcc/deletion-run.ts",
         from: "if (next.done !== true && next.value.key === key) {",
         to: "if (next.done !== true && next.value.key <= key) {",
       },
@@ -82,7 +82,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "Keys that were deleted in a large range still hang on their leases.",
     edits: [
       {
-        file: "src/kv/changes.ts",
+        file: "src/kv/commands/changes.ts",
         from: "  leases.detachLater(deleted.leased());\n  return count;",
         to: "  return count;",
       },
@@ -131,7 +131,7 @@ export const ranges: readonly Mutation[] = [
     breaks: "With a lease of many keys, those between them end that hang on another lease.",
     edits: [
       {
-        file: "src/kv/version-tree.ts",
+        file: "src/kv/mvcc/version-tree.ts",
         from: "version.lease === lease) {",
         to: "version.lease !== undefined) {",
       },

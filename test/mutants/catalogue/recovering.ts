@@ -222,7 +222,7 @@ export const recoveringNodes: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/server/members/admission.test.ts"],
+    tests: ["test/cluster/admission.test.ts"],
   },
   {
     id: "M13-copy-in-use-forgets",
@@ -284,7 +284,7 @@ export const recoveringNodes: readonly Mutation[] = [
         to: '  if (since === null && member) return "yes";\n  if (wasRemoved(committed',
       },
     ],
-    tests: ["test/server/members/admission.test.ts"],
+    tests: ["test/cluster/admission.test.ts"],
   },
   {
     id: "M8-rescued-as-before",
@@ -296,7 +296,7 @@ export const recoveringNodes: readonly Mutation[] = [
         to: "const member = { id, peerUrl, incarnation, epoch: asIndex(0), isJoining: false };",
       },
     ],
-    tests: ["test/server/offline/recover.test.ts", "test/integration/backup.full.test.ts"],
+    tests: ["test/bootstrap/recover.test.ts", "test/integration/backup.full.test.ts"],
   },
   {
     id: "M12-alone-by-the-same-name",
@@ -308,6 +308,6 @@ export const recoveringNodes: readonly Mutation[] = [
         to: "",
       },
     ],
-    tests: ["test/server/members/first-start.test.ts"],
+    tests: ["test/bootstrap/first-start.test.ts"],
   },
 ];

@@ -1,7 +1,7 @@
 /** Planted bugs: clients know more than a state that was put back. */
 import type { Mutation } from "../mutation.ts";
 
-const apply = "src/kv/apply.ts";
+const apply = "src/kv/commands/apply.ts";
 
 const tests = ["test/http/restored.test.ts", "test/watch/hub.test.ts"];
 
@@ -16,7 +16,7 @@ export const restores: readonly Mutation[] = [
         to: "const revision = 0;",
       },
     ],
-    tests: ["test/server/offline/restore.e2e.test.ts"],
+    tests: ["test/bootstrap/restore.e2e.test.ts"],
   },
   {
     id: "K5-old-place-fits",
@@ -71,7 +71,7 @@ export const restores: readonly Mutation[] = [
     breaks: "A node that starts from a snapshot does not know of the restore any more.",
     edits: [
       {
-        file: "src/kv/snapshot-reader.ts",
+        file: "src/kv/snapshot/reader.ts",
         from: "    this.keyspace.bumpRevision = bumpRevision;\n",
         to: "",
       },

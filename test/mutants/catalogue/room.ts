@@ -15,7 +15,7 @@ export const room: readonly Mutation[] = [
         to: "if (snapshot === undefined) {",
       },
     ],
-    tests: ["test/server/offline/restore.e2e.test.ts"],
+    tests: ["test/bootstrap/restore.e2e.test.ts"],
   },
   {
     id: "Q1-quota-beyond-memory",
@@ -27,7 +27,7 @@ export const room: readonly Mutation[] = [
         to: "bytes > 0) return null;",
       },
     ],
-    tests: ["test/server/limits.test.ts"],
+    tests: ["test/config/sizing.test.ts"],
   },
   {
     id: "Q1-full-is-not-full",
@@ -88,7 +88,7 @@ export const room: readonly Mutation[] = [
     breaks: "All that one change has deleted stays in memory, and counts as nothing.",
     edits: [
       {
-        file: "src/kv/history.ts",
+        file: "src/kv/mvcc/history.ts",
         from: "return revisionAt(block, at) + 1;",
         to: "return revisionAt(block, at);",
       },
@@ -113,7 +113,7 @@ export const room: readonly Mutation[] = [
       "A node that was restored from a snapshot has no quota, and accepts what others refuse.",
     edits: [
       {
-        file: "src/kv/snapshot-reader.ts",
+        file: "src/kv/snapshot/reader.ts",
         from: "this.quota = decodeQuota(source);",
         to: "decodeQuota(source);",
       },
@@ -140,7 +140,7 @@ export const room: readonly Mutation[] = [
     breaks: "The name of a key with a lease is in memory twice, and counts once.",
     edits: [
       {
-        file: "src/kv/changes.ts",
+        file: "src/kv/commands/changes.ts",
         from: "leases.attach(attachedTo, version.key);",
         to: "leases.attach(attachedTo, key);",
       },

@@ -1,13 +1,13 @@
 /** Planted bugs: transactions, leases, and what is remembered for those who ask again. */
 import type { Mutation } from "../mutation.ts";
 
-const apply = "src/kv/apply.ts";
+const apply = "src/kv/commands/apply.ts";
 const leader = "src/raft/leader.ts";
 const leases = "src/kv/leases.ts";
 const lockQueues = "src/service/locks/queues.ts";
 const locks = "src/service/locks/locks.ts";
-const snapshotReader = "src/kv/snapshot-reader.ts";
-const txn = "src/kv/txn.ts";
+const snapshotReader = "src/kv/snapshot/reader.ts";
+const txn = "src/kv/commands/txn.ts";
 
 export const sessions: readonly Mutation[] = [
   {
@@ -111,7 +111,7 @@ export const sessions: readonly Mutation[] = [
     breaks: "Whether a transaction reads too much depends on what a node has purged already.",
     edits: [
       {
-        file: "src/kv/read-budget.ts",
+        file: "src/kv/commands/read-budget.ts",
         from: "1 : this.countIn(range);",
         to: "1 : [...this.keyspace.index.allAt(0)].length;",
       },

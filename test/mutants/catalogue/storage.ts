@@ -335,7 +335,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     breaks: "An op means another command than it did when older logs were written.",
     edits: [
       {
-        file: "src/kv/command.ts",
+        file: "src/kv/commands/command.ts",
         from: '  "grant",\n  "renew",\n  "revoke",\n  "expire",\n',
         to: '  "renew",\n  "grant",\n  "revoke",\n  "expire",\n',
       },
@@ -393,7 +393,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
         to: "memoryQuotaBytes()",
       },
     ],
-    tests: ["test/server/limits.test.ts"],
+    tests: ["test/config/sizing.test.ts"],
   },
   {
     id: "W4-full-log-takes-no-delete",

@@ -35,7 +35,7 @@ export const strangers: readonly Mutation[] = [
     edits: [
       { file: admission, from: 'if (!deps.isProven(sender)) return "later";', to: "void deps;" },
     ],
-    tests: ["test/server/members/admission.test.ts"],
+    tests: ["test/cluster/admission.test.ts"],
   },
   {
     id: "E15-anybody-is-vouched-for",
@@ -47,13 +47,13 @@ export const strangers: readonly Mutation[] = [
         to: "answers).then(() => resolve(true)",
       },
     ],
-    tests: ["test/server/members/proofs.test.ts"],
+    tests: ["test/cluster/proofs.test.ts"],
   },
   {
     id: "E15-forged-term-stays",
     breaks: "`quorate recover` goes on from a term that nothing can follow.",
     edits: [{ file: recover, from: "< FORGED) return saved;", to: "> 0) return saved;" }],
-    tests: ["test/server/offline/recover.test.ts"],
+    tests: ["test/bootstrap/recover.test.ts"],
   },
   {
     id: "E15-any-certificate-speaks-for-a-node",

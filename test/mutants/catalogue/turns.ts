@@ -1,7 +1,7 @@
 /** Planted bugs: work that keeps heartbeats and other clients waiting, and who tells of it. */
 import type { Mutation } from "../mutation.ts";
 
-const tests = ["test/http/large-work.test.ts", "test/server/long-turns.test.ts"];
+const tests = ["test/http/large-work.test.ts", "test/process/event-loop-monitor.test.ts"];
 
 export const turns: readonly Mutation[] = [
   {
@@ -76,13 +76,13 @@ export const turns: readonly Mutation[] = [
         to: "setTimeout(again, LOOK_MS).unref();\n  };",
       },
     ],
-    tests: ["test/server/long-turns.test.ts"],
+    tests: ["test/process/event-loop-monitor.test.ts"],
   },
   {
     id: "T2-busy-is-held",
     breaks: "A busy node says that it held its event loop, although timers ran all the time.",
     edits: [{ file: "src/lib/turns.ts", from: "this.#ms = 0;", to: "" }],
-    tests: ["test/server/long-turns.test.ts"],
+    tests: ["test/process/event-loop-monitor.test.ts"],
   },
   {
     id: "T1-watch-slices-stay-small",
@@ -95,7 +95,7 @@ export const turns: readonly Mutation[] = [
     breaks: "A node without a leader decodes all commands of its log in one turn.",
     edits: [
       {
-        file: "src/kv/command.ts",
+        file: "src/kv/commands/command.ts",
         from: 'if (type !== "as") return type;',
         to: 'if (type !== "as") return decodeCommand(bytes).type;',
       },

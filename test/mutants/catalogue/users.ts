@@ -44,7 +44,7 @@ export const userRights: readonly Mutation[] = [
     id: "X12-names-of-any-length",
     breaks:
       "User names have no limit of length, and a write by a user with a very long name ends nodes.",
-    edits: [{ file: "src/kv/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" }],
+    edits: [{ file: "src/kv/commands/validate.ts", from: "length <= USER_BYTES_MAX", to: "true" }],
     tests: ["test/integration/hostile-users.e2e.test.ts"],
   },
   {
@@ -232,6 +232,6 @@ export const userRights: readonly Mutation[] = [
     id: "X12-any-text-is-an-address",
     breaks: "What another node names as the address of a member is tried, even if it is no URL.",
     edits: [{ file: "src/cluster/peers.ts", from: " || !isPeerUrl(peerUrl)", to: "" }],
-    tests: ["test/server/members/peers.test.ts"],
+    tests: ["test/cluster/peers.test.ts"],
   },
 ];

@@ -1,0 +1,43 @@
+/**
+ * The packages that are bundled into the program. package.json lists them under `builtIn`, and
+ * installs them as development dependencies: the installed program needs no other package.
+ */
+import lock from "../../package-lock.json" with { type: "json" };
+import about from "../../package.json" with { type: "json" };
+
+export interface Locked {
+  readonly version?: string;
+  readonly license?: string;
+  readonly dependencies?: object;
+  readonly optionalDependencies?: object;
+  readonly peerDependencies?: object;
+  readonly peerDependenciesMeta?: object;
+}
+
+const locked: ReadonlyMap<string, Locked> = new Map(Object.entries(lock.packages));
+
+/** Those packages and all that they depend on, by their paths, in the order of the lock file. */
+export function builtInPackages(): readonly (readonly [path: string, Locked])[] {
+  const paths = new Set(about.builtIn.map((name) => resolved(name, "")));
+  for (const path of paths) {
+    const { dependencies, optionalDependencies, ...peers } = locked.get(path) ?? {};
+    const required = Object.keys(peers.peerDependencies ?? {}).filter((name) => {
+      return !(name in (peers.peerDependenciesMeta ?? {}));
+    });
+    const names = [...Object.keys({ ...dependencies, ...optionalDependencies }), ...required];
+    for (const name of names) paths.add(resolved(name, path));
+  }
+  return [...locked].filter(([path]) => paths.has(path));
+}
+
+export function nameAt(path: string): string {
+  return path.replace(/^.*node_modules\//, "");
+}
+
+/** Where Node.js finds a package that the package at `from` imports. */
+function resolved(name: string, from: string): string {
+  const path = `${from === "" ? "" : `${from}/`}node_modules/${name}`;
+  if (locked.has(path)) return path;
+  if (from === "") throw new Error(`${name} is not in package-lock.json`);
+  return resolved(name, from.slice(0, Math.max(0, from.lastIndexOf("/node_modules/"))));
+}

@@ -1,0 +1,37 @@
+/**
+ * Writes the program into `dist`, as an npm package that needs no others. `npm run build` adds the
+ * types of the client.
+ */
+import { copyFileSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import about from "../../package.json" with { type: "json" };
+import { bundle } from "./bundle.ts";
+import { packageLicenses } from "./licenses.ts";
+
+const ROOT = join(import.meta.dirname, "..", "..");
+const DIST = join(ROOT, "dist");
+
+rmSync(DIST, { recursive: true, force: true });
+await bundle(DIST);
+// The paths of the program and the client in 0.1.0.
+mkdirSync(join(DIST, "src/client"), { recursive: true });
+const main = '#!/usr/bin/env node\nimport "../quorate.js";\n';
+writeFileSync(join(DIST, "src/main.js"), main, { mode: 0o755 });
+writeFileSync(join(DIST, "src/client/index.js"), 'export * from "../../client.js";\n');
+// The program acts as etcd under this name. It is not in `bin`, where installing the package would
+// hide an installed etcd or fail because of it: the package quorate-etcd does that on request.
+writeFileSync(join(DIST, "etcd.js"), main.replace("../", "./"), { mode: 0o755 });
+const { name, version, description, license, type, engines } = about;
+const manifest = {
+  name,
+  version,
+  description,
+  license,
+  type,
+  engines,
+  bin: { quorate: "quorate.js" },
+  exports: { ".": { types: "./client/index.d.ts", default: "./client.js" }, "./etcd": "./etcd.js" },
+};
+writeFileSync(join(DIST, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
+for (const file of ["README.md", "LICENSE"]) copyFileSync(join(ROOT, file), join(DIST, file));
+writeFileSync(join(DIST, "LICENSES"), packageLicenses());

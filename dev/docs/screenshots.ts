@@ -1,0 +1,185 @@
+/**
+ * Takes the screenshots in `docs/images` from a real cluster under a small load. With a folder as
+ * its argument, it writes every view there instead: wide and narrow, light and dark.
+ */
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Page } from "playwright-core";
+import { browserPath, launchBrowser } from "../../test/support/browser.ts";
+import { call } from "../../test/support/client.ts";
+import { Cluster } from "../../test/support/cluster.ts";
+import { POD } from "../../test/ui/pod.ts";
+import { bundle } from "../build/bundle.ts";
+
+const [, , reviewFolder] = process.argv;
+const FOLDER = reviewFolder ?? join(import.meta.dirname, "..", "..", "docs", "images");
+const SIZES = { desktop: { width: 1366, height: 768 }, phone: { width: 390, height: 844 } };
+/** Long enough to fill the charts. */
+const FILL_MS = reviewFolder === undefined ? 60_000 : 0;
+/** The files in `docs/images`, by the view, size and color scheme that they show. */
+const PUBLISHED: Readonly<Record<string, string>> = {
+  "cluster-desktop-light": "healthy",
+  "editor-desktop-light": "editor",
+  "restore-desktop-dark": "dark",
+  "election-desktop-light": "leader-killed",
+};
+const POD_KEY = "/registry/pods/shop/web-7d9f";
+
+/** Fills the store. Returns the revision before `app/` was last changed. */
+async function fill(url: string): Promise<number> {
+  const send = async (method: "PUT" | "POST", path: string, body: unknown) => {
+    return (await call(url + path, { method, body })).body;
+  };
+  const put = (key: string, value: unknown, terms = {}) => {
+    const text = typeof value === "string" ? value : JSON.stringify(value, null, 2);
+    return send("PUT", `/v1/kv/${encodeURIComponent(key)}`, { value: text, ...terms });
+  };
+  const config = { color: "green", limit: 5, features: { search: true, beta: false } };
+  await put(POD_KEY, btoa(POD), { encoding: "base64" });
+  await put("app/config", config);
+  await put("app/flags/checkout", "on");
+  await put("app/database/url", "postgres://db.internal:5432/shop");
+  await put("billing/eu/rate", "0.21");
+  const { mod_revision: revision } = await put("app/greeting", "Welcome back");
+  await put("app/config", { ...config, color: "blue", limit: 8 });
+  await put("app/flags/dark-mode", "off", { ttl: 3_600 });
+  for (const [id, name] of ["api", "web", "worker"].entries()) {
+    await send("POST", "/v1/leases", { id: id + 1, ttl: 300 * (id + 1) });
+    await put(`services/${name}/10.0.0.${id + 7}`, { port: 8080 }, { lease: id + 1 });
+  }
+  await send("POST", "/v1/locks/deploy", { owner: "ci-runner-2", ttl: 600 });
+  await send("POST", "/v1/locks/nightly-report", { owner: "worker-3", ttl: 900 });
+  const permissions = [
+    { prefix: "app/", right: "readwrite" },
+    { key: "billing/eu/rate", right: "read" },
+  ];
+  await send("PUT", "/v1/roles/app", { permissions });
+  await send("PUT", "/v1/roles/ops", {
+    permissions: [{ prefix: "", right: "read" }],
+    operator: true,
+  });
+  await send("PUT", "/v1/users/shop", { password: "a long password", roles: ["app"] });
+  await send("PUT", "/v1/users/deploy", { roles: ["app", "ops"] });
+  await send("POST", "/v1/tokens", { user: "deploy", purpose: "release pipeline" });
+  return Number(revision);
+}
+
+/** Writes and reads in waves until the signal is aborted. */
+async function work(url: string, signal: AbortSignal): Promise<void> {
+  for (let turn = 0; !signal.aborted; turn += 1) {
+    const wave = 1 + Math.sin(turn / 15) / 2 + Math.random() / 3;
+    const requests = Array.from({ length: Math.round(6 * wave) }, (_, at) => {
+      const write = { method: "PUT", body: { value: `${turn}` } } as const;
+      return call(`${url}/v1/kv/sensors/room-${(turn + at) % 40}`, at % 3 === 0 ? write : {});
+    });
+    await Promise.allSettled([...requests, sleep(200)]);
+  }
+}
+
+async function take(page: Page, view: string): Promise<void> {
+  for (const [size, viewport] of Object.entries(SIZES)) {
+    for (const colorScheme of ["light", "dark"] as const) {
+      const variant = `${view}-${size}-${colorScheme}`;
+      const name = reviewFolder === undefined ? PUBLISHED[variant] : variant;
+      if (name === undefined) continue;
+      await page.setViewportSize(viewport);
+      await page.emulateMedia({ colorScheme });
+      const fullPage = reviewFolder !== undefined && !(await page.isVisible("dialog"));
+      await page.screenshot({ path: join(FOLDER, `${name}.png`), fullPage });
+    }
+  }
+  await page.setViewportSize(SIZES.desktop);
+}
+
+/** Takes the dialog that the first button with this name opens, in the element `within`. */
+async function takeDialog(page: Page, view: string, name: string, within = "main"): Promise<void> {
+  await page.locator(within).getByRole("button", { name, exact: true }).first().click();
+  await take(page, `dialog-${view}`);
+  await page.keyboard.press("Escape");
+}
+
+/** Enables authentication, and signs out. */
+async function takeSignIn(page: Page): Promise<void> {
+  await page.getByRole("button", { name: "Enable…" }).click();
+  await page.getByLabel("New password for root").fill("a long password");
+  await page.getByLabel("Repeat the password").fill("a long password");
+  await take(page, "dialog-enable-auth");
+  await page.keyboard.press("Enter");
+  await page.getByText("this session").waitFor();
+  await take(page, "signed-in");
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.locator(".sign-in").waitFor();
+  await take(page, "sign-in");
+}
+
+async function takeAll(page: Page, cluster: Cluster, revision: number): Promise<void> {
+  const show = async (view: string, hash: string, selector: string) => {
+    await page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
+    await page.locator(selector).first().waitFor();
+    await page.locator(".loading").first().waitFor({ state: "detached" });
+    await take(page, view);
+  };
+  const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  await show("cluster", "#/cluster", ".health.green");
+  await page.getByRole("switch").click();
+  await show("keys", "#/keys?prefix=app/", ".listing table");
+  await takeDialog(page, "delete-prefix", "Delete all…");
+  await page.getByLabel("Search keys").fill("flag");
+  await show("search", "#/keys?prefix=app/", ".tree mark");
+  await page.getByLabel("Search keys").fill("");
+  await show("kubernetes", `#/keys?key=${POD_KEY}`, ".kubernetes");
+  await show("hex", `#/keys?key=${POD_KEY}&view=hex`, ".hex");
+  await show("history", "#/keys?key=app/config&view=history", ".view table");
+  await show("key", "#/keys?key=app/config", ".json");
+  await takeDialog(page, "delete-key", "Delete…");
+  await click("Edit");
+  await show("editor", "#/keys?key=app/config", ".cm-line");
+  await show("earlier", `#/keys?prefix=app/&revision=${revision}`, ".listing table");
+  await show("restore", `#/keys?prefix=app/&revision=${revision}&view=compare`, ".comparison");
+  await takeDialog(page, "restore", "Restore…");
+  await show("compare", `#/keys?key=app/config&revision=${revision}&view=compare`, ".facts");
+  await show("lease", "#/leases?lease=1", ".lease table");
+  await show("leases", "#/leases", "[aria-label=Locks] table");
+  await takeDialog(page, "release-lock", "Release…");
+  await show("users", "#/users", "[aria-label=Tokens] table");
+  await takeDialog(page, "user", "New user");
+  await takeDialog(page, "role", "Edit", "[aria-label=Roles]");
+  await takeDialog(page, "token", "New token");
+  await page.evaluate('location.hash = "#/cluster"');
+  await (await cluster.leader()).kill();
+  await show("election", "#/cluster", ".ring .vote text");
+  await page.evaluate('location.hash = "#/users"');
+  await takeSignIn(page);
+}
+
+async function run(page: Page, cluster: Cluster, signal: AbortSignal): Promise<void> {
+  const program = await bundle(join(cluster.folder, "program"));
+  for (const member of cluster.members) {
+    member.program = program;
+    member.start();
+  }
+  await cluster.ready();
+  await call(`${(await cluster.leader()).url}/v1/cluster/leader`, { method: "POST", body: {} });
+  const leader = await cluster.leader();
+  const revision = await fill(leader.url);
+  void work((cluster.members.find((member) => member !== leader) ?? leader).url, signal);
+  await page.goto(`${leader.url}/ui`);
+  await sleep(FILL_MS);
+  await takeAll(page, cluster, revision);
+}
+
+if (browserPath === null) throw new Error("Chromium was not found: install it, or set CHROMIUM");
+mkdirSync(FOLDER, { recursive: true });
+const browser = await launchBrowser(browserPath);
+const cluster = await Cluster.start({ stopped: true });
+const stop = new AbortController();
+try {
+  const page = await browser.newPage({ viewport: SIZES.desktop });
+  page.on("pageerror", (error) => console.error(error));
+  await run(page, cluster, stop.signal);
+} finally {
+  stop.abort();
+  await browser.close();
+  await cluster[Symbol.asyncDispose]();
+}

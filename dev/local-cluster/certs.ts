@@ -1,0 +1,51 @@
+/** Certificates for `make run CERTS=certs`, which `quorate certs create` has made before. */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Agent } from "undici";
+import { CertsFolder } from "../../src/tls/certs/folder.ts";
+
+/** Those of nodes that are added are valid for so long, as `quorate certs create` has it. */
+const DAYS = 365;
+/** Whose certificate this process shows, as the cluster may have authentication. */
+const USER = "root";
+
+export class DevCerts {
+  /** For requests to the nodes. */
+  readonly agent: Agent;
+  readonly #folder: string;
+
+  /** Throws, in one line, if a file is missing. */
+  constructor(folder: string) {
+    this.#folder = folder;
+    try {
+      const [ca, cert, key] = ["ca.crt", `${USER}.crt`, `${USER}.key`].map((name) => {
+        return readFileSync(join(folder, name), "utf8");
+      });
+      this.agent = new Agent({ connect: { ca, cert, key } });
+    } catch (cause) {
+      const create = `npm run --silent quorate -- certs create --dir ${folder}`;
+      const who = "n1=127.0.0.1 n2=127.0.0.1 n3=127.0.0.1 root";
+      throw new Error(`${folder} has no certificates: ${create} ${who}`, { cause });
+    }
+  }
+
+  /** Makes the certificate of a node that is new. Throws, in one line, where it cannot. */
+  async make(node: string): Promise<void> {
+    const folder = new CertsFolder(this.#folder, DAYS);
+    if (folder.subjects.some(({ name }) => name === node)) return;
+    await folder.certify({ name: node, hosts: ["127.0.0.1"] });
+  }
+
+  /** The settings of a node. Clients may show a certificate, or say who they are otherwise. */
+  flagsOf(node: string): Readonly<Record<string, string>> {
+    const files = {
+      "cert-file": join(this.#folder, `${node}.crt`),
+      "key-file": join(this.#folder, `${node}.key`),
+      "trusted-ca-file": join(this.#folder, "ca.crt"),
+    };
+    const forPeers = Object.entries(files).map(([flag, file]) => [`peer-${flag}`, file]);
+    const list = join(this.#folder, "ca.crl");
+    const revoked = existsSync(list) && { "client-crl-file": list, "peer-crl-file": list };
+    return { ...files, ...Object.fromEntries(forPeers), ...revoked };
+  }
+}

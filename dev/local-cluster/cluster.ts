@@ -1,0 +1,256 @@
+/** The nodes of `make run`: those that have a directory in its folder. */
+import { mkdirSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fetch, type Response } from "undici";
+import type { DevCerts } from "./certs.ts";
+import { DevNode } from "./node.ts";
+
+/** Whoever founds the cluster, where there is none yet. */
+const FOUNDERS = ["n1", "n2", "n3"];
+/** So many names there are: each has its ports. */
+const NODES_MAX = 9;
+/** For the cluster to agree on who is a member, or the leader. */
+const CHANGE_MS = 10_000;
+const POLL_MS = 100;
+/** The life of the token by which a node joins. */
+const JOIN_SECONDS = 60;
+
+const USERS_WITHOUT_CERTS =
+  "this cluster has users: start it with CERTS=certs, as described in docs/SECURITY.md";
+
+/** The body of an error response. */
+interface Refusal {
+  readonly code: string;
+  readonly error: string;
+  readonly retryable: boolean;
+  readonly outcome: string;
+}
+
+export interface DevClusterOptions {
+  readonly folder: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+  /** Null: no TLS. */
+  readonly certs: DevCerts | null;
+  /** Prints one line of a node. */
+  readonly print: (name: string, line: string) => void;
+  /** A node has ended, and nobody here wanted that. */
+  readonly onLost: (name: string, how: string) => void;
+}
+
+/**
+ * A cluster on this machine that grows and shrinks. Methods for people answer in one line, or
+ * reject with one.
+ */
+export class DevCluster {
+  readonly #options: DevClusterOptions;
+  readonly #nodes = new Map<string, DevNode>();
+
+  constructor(options: DevClusterOptions) {
+    this.#options = options;
+    const { folder } = options;
+    mkdirSync(folder, { recursive: true });
+    const known = readdirSync(folder).filter((name) => numberOf(name) !== null);
+    for (const name of known.length > 0 ? known.sort() : FOUNDERS) {
+      mkdirSync(join(folder, name), { recursive: true });
+      this.#nodes.set(name, this.#nodeOf(name));
+    }
+  }
+
+  get nodes(): readonly DevNode[] {
+    return [...this.#nodes.values()];
+  }
+
+  /** Throws, in one line, where one cannot. */
+  async start(): Promise<void> {
+    for (const node of this.nodes) await node.start(this.#membershipOf(node.name));
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.stop()));
+  }
+
+  async areAllReady(): Promise<boolean> {
+    const answers = await Promise.all(this.nodes.map(({ url }) => this.#ask(`${url}/readyz`)));
+    return answers.every((response) => response?.ok === true);
+  }
+
+  /** The running node that says it leads. Throws, in one line, if it says so only to users. */
+  async leader(): Promise<DevNode | null> {
+    for (const node of this.nodes) {
+      if (!node.isRunning) continue;
+      const response = await this.#ask(`${node.url}/v1/status`);
+      if (response?.status === 401) throw new Error(USERS_WITHOUT_CERTS);
+      const status = (await response?.json()) as { role?: string } | undefined;
+      if (status?.role === "leader") return node;
+    }
+    return null;
+  }
+
+  /** Waits for an election, or for a leader that is slow to respond. */
+  async #awaitLeader(): Promise<DevNode | null> {
+    const giveUpAt = performance.now() + CHANGE_MS;
+    for (;;) {
+      const leader = await this.leader();
+      const hasQuorum = 2 * this.nodes.filter((node) => node.isRunning).length > this.#nodes.size;
+      if (leader !== null || !hasQuorum || performance.now() > giveUpAt) return leader;
+      await sleep(POLL_MS);
+    }
+  }
+
+  async killLeader(): Promise<string> {
+    const leader = await this.#awaitLeader();
+    if (leader === null) return "error: there is no leader; make start restarts stopped nodes";
+    await leader.kill();
+    const { name } = leader;
+    return `${name} was the leader, and was killed with kill -9. To restart it: make start`;
+  }
+
+  /** Without a name, all that have ended. */
+  async startAgain(name: string): Promise<string> {
+    const named = this.#nodes.get(name);
+    if (name !== "" && named === undefined) return this.#noSuchNode();
+    const ended = (named === undefined ? this.nodes : [named]).filter((node) => !node.isRunning);
+    if (ended.length === 0) return `error: ${name === "" ? "every node" : name} is running`;
+    for (const node of ended) await node.start(this.#membershipOf(node.name));
+    return ended.map((node) => `${node.name} is restarting with its data`).join("\n");
+  }
+
+  #noSuchNode(): string {
+    return `error: NODE must be one of ${[...this.#nodes.keys()].join(", ")}`;
+  }
+
+  /** A new node, which joins by itself. */
+  async add(): Promise<string> {
+    const free = Array.from({ length: NODES_MAX }, (_, at) => `n${at + 1}`);
+    const name = free.find((candidate) => !this.#nodes.has(candidate));
+    if (name === undefined) return `error: make run supports at most ${NODES_MAX} nodes`;
+    const node = this.#nodeOf(name);
+    await this.#options.certs?.make(name);
+    await node.start({ join: this.#urls(), token: await this.#joinToken() });
+    this.#nodes.set(name, node);
+    if (await this.#hasJoined(node)) {
+      return `${name} is joining at ${node.url}: it becomes a voter when it has caught up`;
+    }
+    this.#nodes.delete(name);
+    rmSync(join(this.#options.folder, name), { recursive: true, force: true });
+    return `error: ${name} could not join: see its last log line in the terminal of make run`;
+  }
+
+  /** Undefined: the cluster has no users. */
+  async #joinToken(): Promise<string | undefined> {
+    const leader = await this.#awaitLeader();
+    const body = { purpose: "join", ttl: JOIN_SECONDS };
+    const response = leader && (await this.#ask(`${leader.url}/v1/tokens`, "POST", body));
+    return response?.ok === true ? ((await response.json()) as { token: string }).token : undefined;
+  }
+
+  /** Waits until the node is ready. False: it has ended before. */
+  async #hasJoined(node: DevNode): Promise<boolean> {
+    const giveUpAt = performance.now() + CHANGE_MS;
+    while (node.isRunning && performance.now() < giveUpAt) {
+      if ((await this.#ask(`${node.url}/readyz`))?.ok === true) return true;
+      await sleep(POLL_MS);
+    }
+    return node.isRunning;
+  }
+
+  /** Takes a node out of the cluster, ends it, and removes its data, which is of no more use. */
+  async remove(name: string): Promise<string> {
+    const node = this.#nodes.get(name);
+    if (node === undefined) return this.#noSuchNode();
+    const complaint = await this.#takeOut(node);
+    if (complaint !== null) return `error: ${complaint}`;
+    await node.stop();
+    this.#nodes.delete(name);
+    rmSync(join(this.#options.folder, name), { recursive: true, force: true });
+    return `${name} was removed, and its data was deleted`;
+  }
+
+  /** Asks the others, as some may be joining or gone. Null: it is no member any more. */
+  async #takeOut(node: DevNode): Promise<string | null> {
+    const others = this.nodes.filter((other) => other !== node && other.isRunning);
+    let complaint = "no other node is running";
+    for (const { name, url } of others) {
+      const refusal = await this.#delete(`${url}/v1/cluster/members/${node.name}`);
+      if (refusal === null) return null;
+      complaint = refusal?.error ?? `${name} does not respond`;
+      if (refusal?.retryable === false && refusal.outcome !== "unknown") break;
+    }
+    return complaint;
+  }
+
+  /**
+   * Waits for other changes, such as the promotion of a node that was just added. Null: the member
+   * is gone. Undefined: there was no response.
+   */
+  async #delete(memberUrl: string): Promise<Refusal | null | undefined> {
+    const giveUpAt = performance.now() + CHANGE_MS;
+    for (;;) {
+      const response = await this.#ask(memberUrl, "DELETE");
+      // One that was asked before may have done it, and not have said so.
+      if (response?.ok === true || response?.status === 404) return null;
+      const refusal = (await response?.json()) as Refusal | undefined;
+      const isBusy = refusal?.code === "CONFIG_CHANGE_IN_PROGRESS";
+      if (!isBusy || performance.now() > giveUpAt) return refusal;
+      await sleep(POLL_MS);
+    }
+  }
+
+  #nodeOf(name: string): DevNode {
+    const { folder, clientPort, peerPort, certs, print, onLost } = this.#options;
+    const at = (numberOf(name) ?? 1) - 1;
+    return new DevNode({
+      name,
+      clientPort: clientPort + at,
+      peerPort: peerPort + at,
+      certs,
+      dataDir: `${folder}/${name}`,
+      print: (line) => print(name, line),
+      onLost: (how) => onLost(name, how),
+    });
+  }
+
+  /**
+   * Whoever has data knows from it who the members are; a founder is told who the first ones were
+   * all the same, so that it says so where its data is of another cluster.
+   */
+  #membershipOf(name: string): { join: string } | { founders: string } | null {
+    const { folder, peerPort, certs } = this.#options;
+    const files = readdirSync(join(folder, name));
+    const isNew = !files.includes("identity.json");
+    if (isNew && files.includes("joining.txt")) return { join: this.#urls() };
+    if (!FOUNDERS.includes(name)) return isNew ? { join: this.#urls() } : null;
+    const scheme = certs === null ? "http" : "https";
+    const url = (at: number) => `${scheme}://127.0.0.1:${peerPort + at}`;
+    return { founders: FOUNDERS.map((founder, at) => `${founder}=${url(at)}`).join(",") };
+  }
+
+  #urls(): string {
+    return this.nodes.map(({ url }) => url).join(",");
+  }
+
+  /** Null: there was no answer. */
+  #ask(
+    url: string,
+    method: "GET" | "POST" | "DELETE" = "GET",
+    sent: object = {},
+  ): Promise<Response | null> {
+    const signal = AbortSignal.timeout(method === "GET" ? 1_000 : CHANGE_MS);
+    const { certs } = this.#options;
+    const dispatcher = certs?.agent;
+    const body = method === "POST" && {
+      body: JSON.stringify(sent),
+      headers: { "content-type": "application/json" },
+    };
+    const options = { method, signal, ...(dispatcher && { dispatcher }), ...body };
+    return fetch(url, options).catch(() => null);
+  }
+}
+
+/** The 3 of n3; null: not the name of such a node. */
+function numberOf(name: string): number | null {
+  const found = /^n([1-9])$/.exec(name)?.[1];
+  return found === undefined ? null : Number(found);
+}

@@ -1,0 +1,120 @@
+/** `make run`: a cluster on this machine, until Ctrl-C. `make start` etc. talk to it. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { createColors } from "picocolors";
+import { serveControl } from "./control.ts";
+import { DevCerts } from "./certs.ts";
+import { DevCluster } from "./cluster.ts";
+
+/** Colours are for people: picocolors would also use them where the variable CI is set. */
+const colors = createColors(process.stdout.isTTY === true);
+const COLORS = [colors.cyan, colors.magenta, colors.yellow, colors.blue, colors.green];
+const POLL_MS = 100;
+
+const [folder = "", clientPort, peerPort, certs] = process.argv.slice(2);
+/** Node n9 needs the eighth port after the first one. */
+const PORT_MAX = 65_527;
+let isReady = false;
+let isEnding = false;
+const cluster = new DevCluster({
+  folder,
+  clientPort: readPort("CLIENT_PORT", clientPort),
+  peerPort: readPort("PEER_PORT", peerPort),
+  certs: openCerts(),
+  print,
+  onLost: (name, how) => {
+    if (isReady) print(name, colors.red(`exited: ${how}. To restart it: make start`));
+    else void end(`${name} could not start: see its last log line`);
+  },
+});
+
+process.on("SIGINT", () => void end());
+process.on("SIGTERM", () => void end());
+process.on("SIGHUP", () => void end());
+try {
+  const control = await serveControl(folder, answer);
+  control.unref();
+  await cluster.start();
+  await ready();
+} catch (error) {
+  await end((error as Error).message);
+}
+
+function openCerts(): DevCerts | null {
+  try {
+    return certs === undefined ? null : new DevCerts(certs);
+  } catch (error) {
+    return giveUp((error as Error).message);
+  }
+}
+
+function readPort(variable: string, text = ""): number {
+  const port = Number(text);
+  if (Number.isInteger(port) && port > 0 && port <= PORT_MAX) return port;
+  return giveUp(`${variable} must be a port number such as 6001, not ${text}`);
+}
+
+/** Before anything was started. */
+function giveUp(complaint: string): never {
+  console.error(colors.red(`make run: ${complaint}`));
+  process.exit(1);
+}
+
+function print(name: string, line: string): void {
+  const color = COLORS[(Number(name.slice(1)) - 1) % COLORS.length] ?? String;
+  console.log(`${color(`${name} |`)} ${line}`);
+}
+
+/** Ends all nodes, then this. With a complaint, the exit code is 1. */
+async function end(complaint?: string): Promise<void> {
+  if (isEnding) return;
+  isEnding = true;
+  await cluster.stop();
+  if (complaint !== undefined) console.error(colors.red(`make run: ${complaint}`));
+  process.exit(complaint === undefined ? 0 : 1);
+}
+
+async function ready(): Promise<void> {
+  let leader = await cluster.leader();
+  while (leader === null || !(await cluster.areAllReady())) {
+    await sleep(POLL_MS);
+    leader = await cluster.leader();
+  }
+  isReady = true;
+  const [first, second] = cluster.nodes;
+  // The other targets look there, too, unless they are told.
+  const where = folder === ".quorate" ? "" : ` DIR=${folder}`;
+  const files = `--cacert ${certs}/ca.crt --cert ${certs}/root.crt --key ${certs}/root.key`;
+  const curl = certs === undefined ? "curl" : `curl ${files}`;
+  console.log(
+    colors.green(`
+Console: ${first?.url}/ui
+
+The cluster is ready; ${leader.name} is the leader. Its data is in ${folder}. In another terminal:
+
+  ${curl} --json '{"value":"hello"}' ${first?.url}/keys/greeting/
+  ${curl} ${(second ?? first)?.url}/keys/greeting/
+  make kill-leader${where}
+  make start${where}
+  make add-node${where}
+
+Press Ctrl-C to stop the cluster.
+`),
+  );
+}
+
+/** What `make kill-leader` and the others say. */
+async function answer(line: string): Promise<string> {
+  const [command = "", name = ""] = line.split(" ");
+  switch (command) {
+    case "kill-leader":
+      return cluster.killLeader();
+    case "start":
+      return cluster.startAgain(name);
+    case "add-node":
+      return cluster.add();
+    case "remove-node":
+      return cluster.remove(name);
+    default:
+      return `error: unknown command ${line}`;
+  }
+}

@@ -1,0 +1,208 @@
+/** What each command does to the state. Deterministic, and complete: it never throws. */
+import { unreachable } from "../../lib/assert.ts";
+import { crc32c } from "../../lib/crc32c.ts";
+import { changedAlarms } from "../alarms.ts";
+import { changeUsers } from "../auth/change.ts";
+import { refusalOfCommand } from "../auth/needs.ts";
+import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
+import { type Command, encodeValid, type PlainCommand } from "./command.ts";
+import { failure } from "./compare.ts";
+import { labelOf } from "../idempotency.ts";
+import { applyImport } from "./import.ts";
+import { withOldTtl } from "./old-ttl.ts";
+import { NO_LEASE, type Txn } from "./operation.ts";
+import { hasRoom, responsesMax, rulesOf, sessionsMax, type State } from "../quota.ts";
+import type { Done, KvRefusal, KvResult } from "./result.ts";
+import { FIXED } from "../rules.ts";
+import { runTxn } from "./txn.ts";
+import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "../mvcc/version.ts";
+
+/** The command of this type. */
+type Of<Type extends PlainCommand["type"]> = Extract<PlainCommand, { readonly type: Type }>;
+
+/** Carries the command out at this cluster time. */
+export function applyCommand(state: State, command: Command, time: number): KvResult {
+  const isAuthored = command.type === "as";
+  const whole = isAuthored ? command.command : command;
+  const author = isAuthored ? command.author : null;
+  const refused = refusalOfCommand(state, whole, author);
+  if (refused !== null) return refusal(state, refused, null);
+  if (whole.type === "once") {
+    const label = labelOf(whole.key, author?.user ?? null);
+    return once(state, whole.command, { label, time });
+  }
+  return hasRoom(state, whole) ? plain(state, whole, time) : refusal(state, "NO_SPACE", null);
+}
+
+/**
+ * The first command under a key is carried out, and later ones get its response. Without room for
+ * the response the command is refused. A refusal for lack of room is not cached: clients may retry.
+ */
+function once(
+  state: State,
+  command: PlainCommand,
+  { label, time }: { readonly label: string; readonly time: number },
+): KvResult {
+  const { responses } = state;
+  const fingerprint = crc32c(encodeValid(command));
+  const rules = rulesOf(state);
+  let known = responses.find(label, fingerprint, time);
+  if (known === "conflict" && rules.matchesOldTtl) {
+    known = responses.find(label, crc32c(encodeValid(withOldTtl(command))), time);
+  }
+  if (known === "conflict") return refusal(state, "IDEMPOTENCY_CONFLICT", null);
+  if (known !== null) return known;
+  if (!hasRoom(state, command)) return refusal(state, "NO_SPACE", null);
+  const hasPlace = responses.makeRoom(time, rules, responsesMax(state));
+  if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
+  const result = plain(state, command, time);
+  responses.add(label, { fingerprint, time }, result);
+  return result;
+}
+
+function plain(state: State, command: PlainCommand, time: number): KvResult {
+  switch (command.type) {
+    case "put":
+      return put(state, command, time);
+    case "delete":
+      return del(state, command);
+    case "compact":
+      return compact(state, command);
+    case "txn":
+      return txn(state, command, time);
+    case "grant":
+      return grant(state, command, time);
+    case "renew":
+      return renew(state, command, time);
+    case "revoke":
+      return revoke(state, command);
+    case "expire":
+      return expire(state, command, time);
+    case "clock":
+      return done(state, {});
+    case "bump":
+      return bump(state, command);
+    case "quota": {
+      const { type: _type, ...quota } = command;
+      state.quota = quota;
+      return done(state, {});
+    }
+    case "format":
+      state.format = Math.max(state.format, command.format);
+      state.clusterIds ??= command.clusterIds ?? null;
+      return done(state, {});
+    case "alarm":
+      state.alarms = changedAlarms(state.alarms, command, time);
+      return done(state, {});
+    case "auth": {
+      const options = { time, sessionsMax: sessionsMax(state) };
+      const refused = changeUsers(state.users, command.change, options);
+      return refused === null ? done(state, {}) : refusal(state, refused, null);
+    }
+    case "import": {
+      const refused = applyImport(state, command, time);
+      return refused === null ? done(state, {}) : refusal(state, refused, null);
+    }
+    default:
+      return unreachable(command);
+  }
+}
+
+function put(state: State, command: Of<"put">, time: number): KvResult {
+  const { key, value, conditions, returnPrevious, lease = NO_LEASE } = command;
+  const live = state.keyspace.get(key);
+  const write = { key, value, lease };
+  const code = failure(conditions, live) ?? problemOfPut(state, write);
+  if (code !== null) return refusal(state, code, live);
+  const previous = returnPrevious && live !== null ? keyValueOf(live) : null;
+  const revision = state.keyspace.revision + 1;
+  const current = metadataOf(putKey(state, write, { revision, time }));
+  return { ok: true, revision, current, previous, deleted: 0 };
+}
+
+function del(state: State, { key, conditions, returnPrevious }: Of<"delete">): KvResult {
+  const live = state.keyspace.get(key);
+  const code = failure(conditions, live);
+  if (code !== null) return refusal(state, code, live);
+  if (live === null) return done(state, {});
+  removeKey(state, live, { revision: state.keyspace.revision + 1 });
+  return done(state, { previous: returnPrevious ? keyValueOf(live) : null, deleted: 1 });
+}
+
+function compact(state: State, { revision }: Of<"compact">): KvResult {
+  const { keyspace } = state;
+  if (revision <= keyspace.compactRevision) return refusal(state, "REVISION_COMPACTED", null);
+  if (revision > keyspace.revision) return refusal(state, "REVISION_IN_FUTURE", null);
+  keyspace.compact(revision);
+  return done(state, {});
+}
+
+/** Clients also know lease ids from before: new ids must be greater than all of those. */
+function bump(state: State, { revision }: Of<"bump">): KvResult {
+  const { keyspace, leases } = state;
+  keyspace.bump(Math.max(revision, keyspace.revision + FIXED.bumpMin));
+  leases.nextId = Math.max(leases.nextId, keyspace.revision);
+  // They are about the members of the old cluster.
+  state.alarms = [];
+  return done(state, {});
+}
+
+function txn(state: State, command: Txn, time: number): KvResult {
+  const revision = state.keyspace.revision + 1;
+  const result = runTxn(state, command, { revision, time, rules: rulesOf(state) });
+  if (typeof result === "string") return refusal(state, result, null);
+  const { revision: now } = state.keyspace;
+  return { ok: true, revision: now, current: null, previous: null, deleted: 0, txn: result };
+}
+
+function grant(state: State, { id, ttlMs }: Of<"grant">, time: number): KvResult {
+  if (state.leases.has(id)) return refusal(state, "LEASE_EXISTS", null);
+  return done(state, { leases: [state.leases.grant({ id, ttlMs, isTtlLease: false }, time)] });
+}
+
+function renew(
+  state: State,
+  { ids }: { readonly ids: readonly LeaseId[] },
+  time: number,
+): KvResult {
+  const { leases } = state;
+  const renewed = ids.map((id) => {
+    const lease = leases.get(id);
+    return lease === null ? null : leases.renew(lease, time);
+  });
+  return done(state, { leases: renewed });
+}
+
+function revoke(state: State, { id }: Of<"revoke">): KvResult {
+  const lease = state.leases.get(id);
+  if (lease === null) return refusal(state, "LEASE_NOT_FOUND", null);
+  const revision = state.keyspace.revision + 1;
+  const deleted = endLease(state, id, { revision, expired: false });
+  return done(state, { deleted, leases: [lease] });
+}
+
+/** A lease that was renewed after this command was proposed stays. */
+function expire(
+  state: State,
+  { ids }: { readonly ids: readonly LeaseId[] },
+  time: number,
+): KvResult {
+  const { leases, keyspace } = state;
+  const revision = keyspace.revision + 1;
+  let deleted = 0;
+  for (const id of ids) {
+    if (!leases.has(id) || leases.of(id).deadline > time) continue;
+    deleted += endLease(state, id, { revision, expired: true });
+  }
+  return done(state, { deleted });
+}
+
+function done({ keyspace }: State, more: Partial<Omit<Done, "ok" | "revision">>): KvResult {
+  const { revision } = keyspace;
+  return { ok: true, revision, current: null, previous: null, deleted: 0, ...more };
+}
+
+function refusal({ keyspace }: State, code: KvRefusal, live: LiveVersion | null): KvResult {
+  const current = live === null ? null : metadataOf(live);
+  return { ok: false, code, revision: keyspace.revision, current };
+}

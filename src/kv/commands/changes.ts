@@ -1,0 +1,122 @@
+/** Changes of keys and of the leases that they are attached to: the one way to write. */
+import { must } from "../../lib/assert.ts";
+import { type Key, keyAfter } from "../mvcc/key.ts";
+import type { Keyspace, PutOptions } from "../mvcc/keyspace.ts";
+import type { Leases } from "../leases.ts";
+import type { LeaseChoice, ValueChoice } from "./operation.ts";
+import type { KeyRange } from "../mvcc/query.ts";
+import type { LeaseId, LiveVersion, Version } from "../mvcc/version.ts";
+
+export interface Write {
+  readonly key: Key;
+  readonly value: ValueChoice;
+  readonly lease: LeaseChoice;
+}
+
+/** The part of the state that holds keys. */
+export interface Keys {
+  readonly keyspace: Keyspace;
+  readonly leases: Leases;
+}
+
+/**
+ * Why a put is impossible; null: it is possible. A key whose value or lease is to stay must exist.
+ * So must the lease that the put names, which must not belong to another key.
+ */
+export function problemOfPut(
+  { keyspace, leases }: Keys,
+  { key, value, lease }: Write,
+): "KEY_NOT_FOUND" | "LEASE_NOT_FOUND" | null {
+  const mustExist = value === "keep" || lease.kind === "mustKeep";
+  if (mustExist && keyspace.get(key) === null) return "KEY_NOT_FOUND";
+  const isPossible = lease.kind !== "lease" || leases.get(lease.id)?.isTtlLease === false;
+  return isPossible ? null : "LEASE_NOT_FOUND";
+}
+
+/** Writes at `revision`, the present one or the next; at `time`, of the cluster. */
+export function putKey(
+  keys: Keys,
+  { key, value, lease }: Write,
+  { revision, time, origin }: Omit<PutOptions, "lease"> & { readonly time: number },
+): Version {
+  const { keyspace, leases } = keys;
+  const live = keyspace.get(key);
+  const before = live?.lease;
+  const kept = lease.kind === "keep" || lease.kind === "mustKeep" ? before : undefined;
+  const stored =
+    value === "keep" ? must(live, "what stays is there").stored : keyspace.values.keep(value);
+  if (before !== undefined && kept === undefined) leases.detach(before, key);
+  const attachedTo = kept ?? newLease(leases, lease, time);
+  const version = keyspace.put(key, stored, { revision, lease: attachedTo, origin });
+  // The string of the map: another one would take the memory of the key twice.
+  if (attachedTo !== undefined && kept === undefined) leases.attach(attachedTo, version.key);
+  return version;
+}
+
+function newLease(leases: Leases, lease: LeaseChoice, time: number): LeaseId | undefined {
+  if (lease.kind === "lease") return lease.id;
+  if (lease.kind !== "ttl" && lease.kind !== "oldTtl") return undefined;
+  const id = lease.kind === "ttl" ? leases.freeTtlLeaseId() : 0;
+  return leases.grant({ id, ttlMs: lease.ttlMs, isTtlLease: true }, time).id;
+}
+
+/** Deletes a key that is there; `expired`: because its lease is over. */
+export function removeKey(
+  { keyspace, leases }: Keys,
+  live: LiveVersion,
+  { revision, expired = false }: { readonly revision: number; readonly expired?: boolean },
+): void {
+  if (live.lease !== undefined) leases.detach(live.lease, live.key);
+  keyspace.delete(live, { revision, expired });
+}
+
+/** Deletes all keys of a range at `revision`, many as one change. Returns how many there were. */
+export function removeRange(
+  keys: Keys,
+  range: KeyRange,
+  { revision, areMany }: { readonly revision: number; readonly areMany: boolean },
+): number {
+  const { keyspace, leases } = keys;
+  const { key, end } = range;
+  if (!areMany || end === undefined) {
+    const found = keyspace.liveIn(range);
+    for (const live of found) removeKey(keys, live, { revision });
+    return found.length;
+  }
+  const { count } = keyspace.sumsOf(range);
+  if (count === 0) return 0;
+  const deleted = keyspace.deleteRange(
+    { start: key, end, lease: null },
+    { revision, expired: false },
+  );
+  leases.detachLater(deleted.leased());
+  return count;
+}
+
+/** Ends a lease, and all its keys with it, in their order. Returns how many there were. */
+export function endLease(
+  keys: Keys,
+  id: LeaseId,
+  about: { readonly revision: number; readonly expired: boolean },
+): number {
+  const { keyspace, leases } = keys;
+  const { isTtlLease } = leases.of(id);
+  const span = isTtlLease ? null : leases.spanOf(id);
+  if (span !== null && span.count > keyspace.deletedSinglyMax) {
+    const range = { start: span.first, end: keyAfter(span.last) };
+    // Usually all keys of the span have this lease, and none has to be looked at.
+    const isAlone = keyspace.sumsOf({ key: range.start, end: range.end }).count === span.count;
+    const deleted = keyspace.deleteRange({ ...range, lease: isAlone ? null : id }, about);
+    leases.detachLater(deleted.leased());
+    leases.remove(id);
+    return span.count;
+  }
+  const names = leases.keysOf(id);
+  for (const key of names) {
+    const live = keyspace.get(key);
+    if (live !== null) removeKey(keys, live, about);
+  }
+  // A TTL lease is removed with its key.
+  if (!isTtlLease) leases.remove(id);
+  return names.length;
+}

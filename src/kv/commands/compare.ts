@@ -1,0 +1,150 @@
+/**
+ * Comparisons of a key with what a client expects: the conditions of a put or a delete, and the
+ * compares of a transaction.
+ *
+ * ```
+ * conditions = count (u8), then each: kind (u8: its place in KINDS, from 1 on), and its number
+ *              (varint) unless the kind says it
+ * compare    = target (u8), relation (u8), key (sized), end, and what it is compared with: a number
+ *              (varint), or for `value` bytes (sized)
+ * end        = see query.ts
+ * ```
+ */
+import { type ByteReader, byteString, MalformedError, type Uint64 } from "../../lib/bytes.ts";
+import type { CommandWriter } from "../format.ts";
+import { decodeRange, encodeRange, type KeyRange, oneOf } from "../mvcc/query.ts";
+import { FIXED } from "../rules.ts";
+import { bytesOfStored, type LiveVersion, type Stored } from "../mvcc/version.ts";
+
+/** Order is their number. A missing key has zeros, and no value: that holds in no relation. */
+const TARGETS = ["version", "createRevision", "modRevision", "lease", "value"] as const;
+const RELATIONS = ["=", "!=", "<", ">"] as const;
+
+export type CompareTarget = (typeof TARGETS)[number];
+export type Relation = (typeof RELATIONS)[number];
+
+type Comparison = { readonly relation: Relation } & (
+  | { readonly target: Exclude<CompareTarget, "value">; readonly number: Uint64 }
+  | { readonly target: "value"; readonly value: Uint8Array }
+);
+
+/** Must hold for every key in the range. An empty range is compared like a missing key. */
+export type Compare = KeyRange & Comparison;
+
+/** Must hold for the key that a command changes. Only those of KINDS can be encoded. */
+export interface Condition {
+  readonly target: "version" | "createRevision" | "modRevision";
+  readonly relation: "=" | "!=";
+  readonly number: number;
+}
+
+export const EXISTS: Condition = { target: "createRevision", relation: "!=", number: 0 };
+export const ABSENT: Condition = { target: "createRevision", relation: "=", number: 0 };
+
+/** Conditions without a number are followed by one. */
+const KINDS: readonly (Omit<Condition, "number"> & { readonly number?: number })[] = [
+  { target: "version", relation: "=" },
+  { target: "modRevision", relation: "=" },
+  { target: "modRevision", relation: "!=" },
+  EXISTS,
+  ABSENT,
+];
+
+/** More conditions than there are kinds, but few enough to judge at once. */
+export const CONDITIONS_MAX = FIXED.conditionsMax;
+
+/** The place of the condition in KINDS; -1: it cannot be encoded. */
+export function kindOf({ target, relation, number }: Condition): number {
+  return KINDS.findIndex(
+    (kind) =>
+      kind.target === target && kind.relation === relation && (kind.number ?? number) === number,
+  );
+}
+
+export function encodeConditions(out: CommandWriter, conditions: readonly Condition[]): void {
+  out.u8(conditions.length);
+  for (const condition of conditions) {
+    const kind = kindOf(condition);
+    out.u8(kind + 1);
+    if (KINDS[kind]?.number === undefined) out.varint(condition.number);
+  }
+}
+
+export function decodeConditions(source: ByteReader): Condition[] {
+  const count = source.u8();
+  if (count > CONDITIONS_MAX) throw new MalformedError("too many conditions");
+  const conditions: Condition[] = [];
+  while (conditions.length < count) {
+    const kind = oneOf(KINDS, source.u8() - 1);
+    conditions.push({ ...kind, number: kind.number ?? source.varint() });
+  }
+  return conditions;
+}
+
+export function encodeCompare(out: CommandWriter, compare: Compare): void {
+  out.u8(TARGETS.indexOf(compare.target));
+  out.u8(RELATIONS.indexOf(compare.relation));
+  encodeRange(out, compare);
+  if (compare.target === "value") out.sized(compare.value);
+  else out.lease(compare.number);
+}
+
+export function decodeCompare(source: ByteReader): Compare {
+  const target = oneOf(TARGETS, source.u8());
+  const relation = oneOf(RELATIONS, source.u8());
+  const range = decodeRange(source);
+  if (target === "value") return { ...range, relation, target, value: source.sized() };
+  return numberCompare(range, { relation, target, number: source.varint64() });
+}
+
+/** Names each field, as a spread is slow and Kubernetes sends a compare with every write. */
+export function numberCompare(
+  { key, end }: KeyRange,
+  { relation, target, number }: Extract<Comparison, { readonly number: unknown }>,
+): Compare {
+  if (end === undefined) return { key, relation, target, number };
+  return { key, end, relation, target, number };
+}
+
+/** The code of the first condition that does not hold; null: all hold. */
+export function failure(
+  conditions: readonly Condition[],
+  live: LiveVersion | null,
+): "VERSION_MISMATCH" | "KEY_NOT_FOUND" | "PRECONDITION_FAILED" | null {
+  const failed = conditions.find((condition) => !holds(condition, live));
+  if (failed === undefined) return null;
+  if (failed.target !== "version") return "PRECONDITION_FAILED";
+  return live === null ? "KEY_NOT_FOUND" : "VERSION_MISMATCH";
+}
+
+/** `live`: the key as it is; null: there is none. */
+export function holds(comparison: Comparison, live: LiveVersion | null): boolean {
+  const { relation } = comparison;
+  if (comparison.target !== "value") {
+    return relates(live?.[comparison.target] ?? 0, relation, comparison.number);
+  }
+  if (live === null) return false;
+  const { value } = comparison;
+  const { stored } = live;
+  return relates(startOf(stored, value.length + 1), relation, startOf(value, stored.length + 1));
+}
+
+/** As much as it takes to compare it: one character a byte, so that they compare as bytes do. */
+export function startOf(stored: Stored, length: number): string {
+  return typeof stored === "string"
+    ? stored
+    : byteString(bytesOfStored(stored).subarray(0, length));
+}
+
+function relates<Of extends string | Uint64>(a: Of, relation: Relation, b: Of): boolean {
+  switch (relation) {
+    case "=":
+      return a === b;
+    case "!=":
+      return a !== b;
+    case "<":
+      return a < b;
+    case ">":
+      return a > b;
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * What a transaction is made of, and its bytes.
+ *
+ * ```
+ * txn        = three lists, each a count (varint) and then: compares, operations if all of them
+ *              hold, and operations if not
+ * operation  = op (u8), then by op:
+ *   1 put        flags (u8), lease, key (sized), [value (sized)]
+ *   2 delete     flags (u8), key (sized), end
+ *   3 get        query
+ *   4 increment  key (sized), by, initial (each: negative (u8), absolute (varint))
+ *   5 txn        txn
+ * compare    = see compare.ts
+ * end, query = see query.ts
+ * lease      = 0 (u8): none; 1: as before; 2, id (varint); 4, ttlMs (varint): one of its own;
+ *              3, ttlMs (varint), see old-ttl.ts: the same, with an id among those of clients;
+ *              5: as before, of a key that must be there
+ * flags      = 1: return what was before; 4: no value follows, it stays (put)
+ * ```
+ */
+import { unreachable } from "../../lib/assert.ts";
+import { type ByteReader, type ByteWriter, MalformedError } from "../../lib/bytes.ts";
+import { type Compare, decodeCompare, encodeCompare } from "./compare.ts";
+import type { CommandWriter } from "../format.ts";
+import { type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
+import {
+  decodeFlags,
+  decodeKey,
+  decodeQuery,
+  decodeRange,
+  encodeQuery,
+  encodeRange,
+  type KeyRange,
+  oneOf,
+  type Query,
+} from "../mvcc/query.ts";
+import { FIXED } from "../rules.ts";
+import type { LeaseId } from "../mvcc/version.ts";
+
+/** What a put does about the value. `keep`: it stays, and the key must exist. */
+export type ValueChoice = Uint8Array | "keep";
+
+/**
+ * What a put does about the key's lease. `keep`: it stays as it was. `mustKeep`: the same, and the
+ * key must exist. `ttl`: the key gets a lease of its own, which ends with the value. `oldTtl`: the
+ * same, as the first release writes it.
+ */
+export type LeaseChoice =
+  | { readonly kind: "none" | "keep" | "mustKeep" }
+  | { readonly kind: "lease"; readonly id: LeaseId }
+  | { readonly kind: "ttl" | "oldTtl"; readonly ttlMs: number };
+
+export const NO_LEASE: LeaseChoice = { kind: "none" };
+
+export type Operation =
+  | {
+      readonly type: "put";
+      readonly key: Key;
+      readonly value: ValueChoice;
+      readonly lease: LeaseChoice;
+      readonly returnPrevious: boolean;
+    }
+  | (KeyRange & { readonly type: "delete"; readonly returnPrevious: boolean })
+  | (Query & { readonly type: "get" })
+  | {
+      readonly type: "increment";
+      readonly key: Key;
+      readonly by: number;
+      /** Where there is no key yet, before it is added to. */
+      readonly initial: number;
+    }
+  | (Txn & { readonly type: "txn" });
+
+/** If all compares hold, the one list is carried out, else the other: all of it or nothing. */
+export interface Txn {
+  readonly compares: readonly Compare[];
+  readonly success: readonly Operation[];
+  readonly failure: readonly Operation[];
+}
+
+/** The transaction and all that are nested in it, in either branch; each before its nested ones. */
+export function txnsIn(txn: Txn): readonly Txn[] {
+  const all = [txn];
+  for (const { success, failure } of all) {
+    for (const each of success) if (each.type === "txn") all.push(each);
+    for (const each of failure) if (each.type === "txn") all.push(each);
+  }
+  return all;
+}
+
+/** The operation that reads a query. It takes the object over, as a copy is slow. */
+export function getOf(query: Query): Operation {
+  const get = query as Query & { type: "get" };
+  get.type = "get";
+  return get;
+}
+
+/** In each list of a transaction. */
+export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
+/** Transactions in transactions. */
+export const DEPTH_MAX = FIXED.largeTxnDepthMax;
+
+const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
+export const RETURN_PREVIOUS = 1;
+export const VALUE_STAYS = 4;
+const LEASES = ["none", "keep", "lease", "oldTtl", "ttl", "mustKeep"] as const;
+
+export function encodeTxn(out: CommandWriter, { compares, success, failure }: Txn): void {
+  out.varint(compares.length);
+  for (const compare of compares) encodeCompare(out, compare);
+  for (const list of [success, failure]) {
+    out.varint(list.length);
+    for (const operation of list) encodeOperation(out, operation);
+  }
+}
+
+function encodeOperation(out: CommandWriter, operation: Operation): void {
+  out.u8(OPERATIONS.indexOf(operation.type) + 1);
+  switch (operation.type) {
+    case "put":
+      out.u8(
+        (operation.returnPrevious ? RETURN_PREVIOUS : 0) |
+          (operation.value === "keep" ? VALUE_STAYS : 0),
+      );
+      encodeLease(out, operation.lease);
+      out.sizedString(operation.key);
+      return encodeValue(out, operation.value);
+    case "delete":
+      out.u8(operation.returnPrevious ? RETURN_PREVIOUS : 0);
+      return encodeRange(out, operation);
+    case "get":
+      return encodeQuery(out, operation);
+    case "increment":
+      out.sizedString(operation.key);
+      encodeSigned(out, operation.by);
+      return encodeSigned(out, operation.initial);
+    case "txn":
+      return encodeTxn(out, operation);
+    default:
+      unreachable(operation);
+  }
+}
+
+export function encodeLease(out: CommandWriter, lease: LeaseChoice): void {
+  out.u8(LEASES.indexOf(lease.kind));
+  if (lease.kind === "mustKeep") out.isNew();
+  if (lease.kind === "lease") out.lease(lease.id);
+  if (lease.kind === "ttl" || lease.kind === "oldTtl") out.varint(lease.ttlMs);
+}
+
+/** Nothing where it stays, which the flags say. */
+export function encodeValue(out: CommandWriter, value: ValueChoice): void {
+  if (value === "keep") return out.isNew();
+  if (value.length > FIXED.format1ValueBytesMax) out.isNew();
+  out.sized(value);
+}
+
+export function encodeSigned(out: ByteWriter, value: number): void {
+  out.u8(value < 0 ? 1 : 0);
+  out.varint(Math.abs(value));
+}
+
+/** Reads a transaction. Throws MalformedError where anything is unknown or out of bounds. */
+export function decodeTxn(source: ByteReader, depth = 0): Txn {
+  if (depth > DEPTH_MAX) throw new MalformedError("too many transactions in each other");
+  const compares = decodeList(source, () => decodeCompare(source));
+  const success = decodeList(source, () => decodeOperation(source, depth));
+  const failure = decodeList(source, () => decodeOperation(source, depth));
+  return { compares, success, failure };
+}
+
+function decodeList<Item>(source: ByteReader, decode: () => Item): Item[] {
+  const count = source.varint();
+  if (count > TXN_LENGTH_MAX) throw new MalformedError(`a transaction of ${count} parts`);
+  const items: Item[] = [];
+  while (items.length < count) items.push(decode());
+  return items;
+}
+
+function decodeOperation(source: ByteReader, depth: number): Operation {
+  const type = oneOf(OPERATIONS, source.u8() - 1);
+  switch (type) {
+    case "put": {
+      const flags = decodeFlags(source, RETURN_PREVIOUS | VALUE_STAYS);
+      const returnPrevious = (flags & RETURN_PREVIOUS) !== 0;
+      const lease = decodeLease(source);
+      const key = decodeKey(source);
+      return { type, key, value: decodeValue(source, flags), lease, returnPrevious };
+    }
+    case "delete": {
+      const returnPrevious = decodeFlags(source, RETURN_PREVIOUS) !== 0;
+      return { type, ...decodeRange(source), returnPrevious };
+    }
+    case "get":
+      return getOf(decodeQuery(source));
+    case "increment": {
+      const key = decodeKey(source);
+      return { type, key, by: decodeSigned(source), initial: decodeSigned(source) };
+    }
+    case "txn":
+      return { type, ...decodeTxn(source, depth + 1) };
+    default:
+      return unreachable(type);
+  }
+}
+
+export function decodeLease(source: ByteReader): LeaseChoice {
+  const kind = oneOf(LEASES, source.u8());
+  if (kind === "lease") return { kind, id: source.varint64() };
+  if (kind === "ttl" || kind === "oldTtl") return { kind, ttlMs: source.varint() };
+  return { kind };
+}
+
+export function decodeSigned(source: ByteReader): number {
+  const isNegative = source.u8();
+  if (isNegative > 1) throw new MalformedError("a number with a strange sign");
+  const absolute = source.varint();
+  if (isNegative === 1 && absolute === 0) throw new MalformedError("a zero with a sign");
+  return isNegative === 1 ? -absolute : absolute;
+}
+
+export function decodeValue(source: ByteReader, flags: number): ValueChoice {
+  if ((flags & VALUE_STAYS) !== 0) return "keep";
+  const value = source.sized();
+  if (value.length > VALUE_BYTES_MAX) throw new MalformedError("the value is too large");
+  return value;
+}

@@ -1,0 +1,202 @@
+/**
+ * Limits what a transaction may read, as it blocks every node while it is applied. A transaction
+ * that would read more is refused before it writes anything. All nodes must decide the same, so
+ * only keys that exist are counted: it makes no difference what a node has purged.
+ *
+ * Range deletes without `returnPrevious` have no limit, as a client cannot delete a prefix in
+ * parts. Each key is deleted only once, so they cost no more than the writes before them.
+ */
+import { sizeOfItem } from "../mvcc/answer.ts";
+import type { Compare } from "./compare.ts";
+import type { Key } from "../mvcc/key.ts";
+import type { Keyspace } from "../mvcc/keyspace.ts";
+import type { Operation } from "./operation.ts";
+import { isIn, type KeyRange, spanOf } from "../mvcc/query.ts";
+import { FIXED, type Rules } from "../rules.ts";
+import { compareKeys } from "../mvcc/tree.ts";
+import { placeOf } from "../mvcc/tree-node.ts";
+import type { LiveVersion } from "../mvcc/version.ts";
+
+/** An operation that has no others in it. */
+export type Leaf = Exclude<Operation, { readonly type: "txn" }>;
+type Get = Extract<Leaf, { readonly type: "get" }>;
+type Write = Extract<Leaf, { readonly type: "put" | "increment" }>;
+
+/** Of one transaction. Once it is spent, it finds nothing more. */
+export class ReadBudget {
+  private readonly keyspace: Keyspace;
+  private readonly rules: Rules;
+  private keys: number;
+  private bytes: number;
+  private revisions: number = FIXED.txnRevisionsMax;
+  /** All writes of the transaction and their keys, in the order of keys. */
+  private writes: readonly Write[] = [];
+  private written: readonly Key[] = [];
+  /** The deletes that come before the operation that is counted. */
+  private readonly deletes: KeyRange[] = [];
+
+  constructor(keyspace: Keyspace, rules: Rules) {
+    this.keyspace = keyspace;
+    this.rules = rules;
+    this.keys = rules.txnKeysMax;
+    this.bytes = rules.txnReadBytesMax;
+  }
+
+  /** The transaction is too large. */
+  get isSpent(): boolean {
+    return this.keys < 0 || this.bytes < 0 || this.revisions < 0;
+  }
+
+  /** The keys that are compared, as they are. */
+  compared(compare: Compare): readonly LiveVersion[] {
+    const found = this.find(compare);
+    if (compare.target !== "value") return found;
+    // A comparison looks at no more than the shorter one.
+    const sizeMax = compare.value.length;
+    for (const { stored } of found) this.bytes -= Math.min(stored.length, sizeMax);
+    return found;
+  }
+
+  /**
+   * Takes what these will read, which are to be done in this order. What they write counts as if it
+   * were there beside what is, so that it may be taken twice, and never too little.
+   */
+  take(leaves: readonly Leaf[]): void {
+    const { deletes } = this;
+    const { countsWholeRanges } = this.rules;
+    const hasDeletes = leaves.some(({ type }) => type === "delete");
+    if (leaves.some(({ type }) => type === "get")) {
+      const writes = leaves.filter((leaf) => leaf.type === "put" || leaf.type === "increment");
+      this.writes = writes.toSorted((a, b) => compareKeys(a.key, b.key));
+      this.written = this.writes.map(({ key }) => key);
+    }
+    for (const leaf of leaves) {
+      if (this.isSpent) return;
+      if (leaf.type === "get") {
+        if (countsWholeRanges) this.takeWholeRange(leaf, { hasDeletes });
+        else this.takeGet(leaf);
+      } else if (leaf.type === "put" && leaf.returnPrevious) {
+        this.takeAll(this.find({ key: leaf.key }));
+      } else if (leaf.type === "delete") {
+        if (leaf.returnPrevious) this.takeAll(this.find(leaf));
+        else if (countsWholeRanges && deletes.some((each) => overlap(each, leaf))) this.find(leaf);
+        deletes.push(leaf);
+      }
+    }
+  }
+
+  /** Counts the keys that the read looks at. The tree knows how many a range has at present. */
+  private takeGet(get: Get): void {
+    const { limit, countOnly, order, bounds, revision } = get;
+    if (revision === undefined ? countOnly : !this.isReadable(revision)) return;
+    const isPaged = limit > 0 && bounds === undefined && (order?.by ?? "key") === "key";
+    const deleted = isPaged || revision !== undefined ? this.deletedBefore(get) : 0;
+    this.takeWritten(get);
+    if (revision !== undefined) {
+      this.keys -= deleted;
+      this.takeChanged(get, revision);
+    }
+    if (countOnly || this.isSpent) return;
+    // Where keys are deleted before the read, others come into its page.
+    const wanted = isPaged ? limit + deleted : Number.POSITIVE_INFINITY;
+    const found = this.list(get, Math.min(wanted, this.keys + 1));
+    this.keys -= Math.max(1, found.length);
+    if (!this.isSpent) this.takeReturned(get, found, limit);
+  }
+
+  /** The rule of formats 1 and 2. */
+  private takeWholeRange(get: Get, { hasDeletes }: { readonly hasDeletes: boolean }): void {
+    const { limit, countOnly, order, bounds, revision } = get;
+    const found = revision === undefined ? this.find(get) : this.findAt(get, revision);
+    if (revision === undefined) this.takeWritten(get);
+    if (countOnly) return;
+    const isFirstPage = limit > 0 && !hasDeletes && order === undefined && bounds === undefined;
+    this.takeReturned(get, isFirstPage ? found.slice(0, limit) : found, hasDeletes ? 0 : limit);
+  }
+
+  /** It is not known yet which `limit` keys are returned (0: all), so the largest are counted. */
+  private takeReturned(get: Get, found: readonly LiveVersion[], limit: number) {
+    // Any two of the values may be compared up to their end.
+    if (get.order?.by === "value") for (const { stored } of found) this.bytes -= stored.length;
+    const sizes = found.map((version) => sizeOfItem(version, get));
+    const isCut = limit > 0 && limit < sizes.length;
+    for (const size of isCut ? sizes.toSorted((a, b) => b - a).slice(0, limit) : sizes) {
+      this.bytes -= FIXED.readKeyBytes + size;
+    }
+  }
+
+  private takeWritten(get: Get): void {
+    for (let at = placeOf(this.written, get.key); ; at++) {
+      const write = this.writes[at];
+      if (write === undefined || !isIn(write.key, get)) return;
+      this.keys--;
+      if (!get.countOnly) this.bytes -= FIXED.readKeyBytes + write.key.length + this.sizeOf(write);
+    }
+  }
+
+  private sizeOf(write: Write): number {
+    if (write.type === "increment") return FIXED.counterBytes;
+    const { key, value } = write;
+    return value === "keep" ? (this.keyspace.get(key)?.stored.length ?? 0) : value.length;
+  }
+
+  /** Counts the keys of the range that were written or deleted after `revision`. */
+  private takeChanged(range: KeyRange, revision: number): void {
+    const changed = this.keyspace.index.changedIn(spanOf(range), revision);
+    while (!this.isSpent && changed.next().done !== true) this.keys--;
+  }
+
+  /** At most how many keys of the range are deleted before it is read; one alone is not counted. */
+  private deletedBefore(range: KeyRange): number {
+    if (range.end === undefined) return 0;
+    this.keys -= this.deletes.length / FIXED.overlapsPerKey;
+    const overlapping = this.deletes.filter((each) => overlap(each, range));
+    return overlapping.reduce((sum, each) => sum + this.countIn(each), 0);
+  }
+
+  private takeAll(found: readonly LiveVersion[]): void {
+    for (const { key, stored } of found)
+      this.bytes -= FIXED.readKeyBytes + key.length + stored.length;
+  }
+
+  /** The present keys of a range; none if these are more than the transaction may still read. */
+  private find(range: KeyRange): readonly LiveVersion[] {
+    if (this.isSpent) return [];
+    this.keys -= range.end === undefined ? 1 : this.countIn(range);
+    return this.isSpent ? [] : this.keyspace.liveIn(range);
+  }
+
+  private findAt(get: Get, revision: number): readonly LiveVersion[] {
+    if (!this.isReadable(revision)) return [];
+    this.revisions -= this.keyspace.revision - revision;
+    this.keys -= this.countIn(get);
+    this.takeChanged(get, revision);
+    return this.isSpent ? [] : this.list(get, Number.POSITIVE_INFINITY);
+  }
+
+  /** The first `count` keys that the read finds, at its revision and in its direction. */
+  private list(get: Get, count: number): readonly LiveVersion[] {
+    const { index } = this.keyspace;
+    const { revision = this.keyspace.revision, order } = get;
+    const scan = { ...spanOf(get), isReverse: order?.isReverse ?? false, since: 0 };
+    const found: LiveVersion[] = [];
+    for (const newest of index.scan(scan, revision)) {
+      const version = index.asOf(newest, revision);
+      if (version !== null && found.push(version) >= count) break;
+    }
+    return found;
+  }
+
+  private countIn(range: KeyRange): number {
+    return this.keyspace.sumsOf(range).count;
+  }
+
+  /** A transaction that reads any other revision is refused for that reason. */
+  private isReadable(revision: number): boolean {
+    return this.keyspace.problemAt(revision) === null;
+  }
+}
+
+function overlap(a: KeyRange, b: KeyRange): boolean {
+  return isIn(a.key, b) || isIn(b.key, a);
+}

@@ -1,0 +1,92 @@
+/**
+ * Transactions that only read. They take no entry of the log, so the read budget does not apply:
+ * they run in slices at one revision, like any other read.
+ */
+import { AssertionError } from "../../lib/assert.ts";
+import { itemOf, type RangeResult } from "../mvcc/answer.ts";
+import { type Compare, holds } from "./compare.ts";
+import type { Keyspace } from "../mvcc/keyspace.ts";
+import type { Txn } from "./operation.ts";
+import { type KeyRange, type Query, queryOver } from "../mvcc/query.ts";
+import { type IncrementalRead, readQuery, scan, SliceBudget, stepsFor } from "../mvcc/range.ts";
+import type { OperationResult, TxnResult } from "./result.ts";
+import { FIXED } from "../rules.ts";
+import type { TxnProblem } from "./txn.ts";
+import type { KeyValue } from "../mvcc/version.ts";
+
+/** The steps that it takes to find a range. */
+const SEEK_STEPS = 16;
+
+/** Reads one transaction. The caller must keep its revision pinned. */
+export class TxnReader {
+  private readonly keyspace: Keyspace;
+  private readonly revision: number;
+  private readonly budget = new SliceBudget();
+  private bytesLeft: number;
+
+  /** `bytesMax`: of the returned keys, counted as the read budget does. */
+  constructor(keyspace: Keyspace, bytesMax: number) {
+    this.keyspace = keyspace;
+    this.revision = keyspace.revision;
+    this.bytesLeft = bytesMax;
+  }
+
+  *read({ compares, success, failure }: Txn): IncrementalRead<TxnResult | TxnProblem> {
+    let succeeded = true;
+    for (const compare of compares) succeeded &&= yield* this.holds(compare);
+    const results: OperationResult[] = [];
+    for (const operation of succeeded ? success : failure) {
+      const { type } = operation;
+      if (type !== "txn" && type !== "get")
+        throw new AssertionError("this transaction would write");
+      const result = yield* type === "txn" ? this.read(operation) : this.get(operation);
+      if (typeof result === "string") return result;
+      results.push("results" in result ? { type: "txn", ...result } : { type: "get", ...result });
+    }
+    return { succeeded, results };
+  }
+
+  private *holds(compare: Compare): IncrementalRead<boolean> {
+    if (this.isSliceDone(compare)) yield;
+    const read = { query: queryOver(compare), revision: this.revision };
+    const lengthMax = compare.target === "value" ? compare.value.length : 0;
+    let isTrue = holds(compare, null);
+    let steps = 0;
+    yield* scan(this.keyspace.index, read, (version) => {
+      isTrue = holds(compare, version);
+      const taken = stepsFor(Math.min(lengthMax, version.stored.length));
+      steps += taken;
+      return isTrue ? taken : null;
+    });
+    if (this.budget.spend(steps)) yield;
+    return isTrue;
+  }
+
+  private *get(query: Query): IncrementalRead<RangeResult | TxnProblem> {
+    // The work of these does not show in the number of present keys.
+    const isCostly = query.revision !== undefined || query.order?.by === "value";
+    if (this.isSliceDone(query) || (isCostly && query.end !== undefined)) yield;
+    const { keyspace } = this;
+    const { revision = this.revision } = query;
+    const slices = readQuery(keyspace.index, { query, revision, bytesMax: this.bytesLeft });
+    if (revision > this.revision) return "REVISION_IN_FUTURE";
+    const problem = revision === this.revision ? null : keyspace.problemAt(revision);
+    if (problem !== null) return problem;
+    const found = yield* revision === this.revision ? slices : keyspace.pinned(revision, slices);
+    if (found === null) return "TXN_TOO_LARGE";
+    this.bytesLeft -= found.bytes + found.versions.length * FIXED.readKeyBytes;
+    if (this.bytesLeft < 0) return "TXN_TOO_LARGE";
+    const items: KeyValue[] = [];
+    for (const version of found.versions) {
+      items.push(itemOf(version, query));
+      if (this.budget.spend(stepsFor(version.key.length + version.stored.length))) yield;
+    }
+    return { items, count: found.count, more: found.more };
+  }
+
+  /** A range that takes less than a slice does not yield by itself, and there may be thousands. */
+  private isSliceDone(range: KeyRange): boolean {
+    const count = range.end === undefined ? 1 : this.keyspace.sumsOf(range).count;
+    return this.budget.spend(SEEK_STEPS + count);
+  }
+}

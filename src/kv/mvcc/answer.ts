@@ -1,0 +1,157 @@
+/** Selects the keys of a range that a query returns, in its order. */
+import { unreachable } from "../../lib/assert.ts";
+import { startOf } from "../commands/compare.ts";
+import type { Bounds, Order, Query } from "./query.ts";
+import { BTree, compareKeys } from "./tree.ts";
+import {
+  bytesOfStored,
+  type KeyValue,
+  keyValueOf,
+  type LiveVersion,
+  metadataOf,
+  type Stored,
+} from "./version.ts";
+
+export interface RangeResult {
+  /** The values are empty if the query is `keysOnly`. There are no items if it is `countOnly`. */
+  readonly items: readonly KeyValue[];
+  /** The number of all keys in the range, also beyond the bounds and the limit. */
+  readonly count: number;
+  /** There are more keys than the limit allows. */
+  readonly more: boolean;
+}
+
+/** As RangeResult, but with references to the stored versions: they take 8 bytes each. */
+export interface Selection extends Omit<RangeResult, "items"> {
+  /** They have their values even if the query is `keysOnly`. */
+  readonly versions: readonly LiveVersion[];
+  /** The size of the keys and values that the query returns. */
+  readonly bytes: number;
+}
+
+const NO_VALUE = new Uint8Array();
+const BY_KEY: Order = { by: "key", isReverse: false };
+
+/** Takes the keys of a range one by one, and keeps only those that the query returns. */
+export class Selected {
+  /** There are more keys than the limit allows. */
+  more = false;
+  /** The size of the selected keys and values. */
+  bytes = 0;
+  private readonly query: Query;
+  /** Sorted by key. */
+  private readonly named: LiveVersion[] = [];
+  /** Sorted in another order; null: the query sorts by key. */
+  private readonly sorted: BTree<LiveVersion, true> | null;
+  private readonly compare: (a: LiveVersion, b: LiveVersion) => number;
+
+  constructor(query: Query) {
+    const order = query.order ?? BY_KEY;
+    this.query = query;
+    this.compare = (a, b) => compare(a, b, order);
+    this.sorted = order.by === "key" ? null : new BTree<LiveVersion, true>(undefined, this.compare);
+  }
+
+  /**
+   * Takes the next key within the bounds. If the query sorts by key, the keys must come in that
+   * order. Returns false if the query needs no later key.
+   */
+  take(version: LiveVersion): boolean {
+    const { named, sorted } = this;
+    const { limit } = this.query;
+    const isFull = limit > 0 && (sorted?.size ?? named.length) === limit;
+    this.more ||= isFull;
+    if (isFull && sorted === null) return false;
+    const last = isFull ? sorted?.maxKey() : undefined;
+    if (last !== undefined) {
+      if (this.compare(version, last) > 0) return true;
+      sorted?.delete(last);
+      this.bytes -= sizeOfItem(last, this.query);
+    }
+    if (sorted === null) named.push(version);
+    else sorted.set(version, true);
+    this.bytes += sizeOfItem(version, this.query);
+    return true;
+  }
+
+  /** Returns the selected keys in the order of the query. */
+  versions(): readonly LiveVersion[] {
+    return this.sorted?.keysArray() ?? this.named;
+  }
+}
+
+/** Selects what a query returns, given all keys of its range in the order of their names. */
+export function select(found: readonly LiveVersion[], query: Query): Selection {
+  const selected = new Selected(query);
+  const { by, isReverse } = query.order ?? BY_KEY;
+  const ordered = by === "key" && isReverse ? found.toReversed() : found;
+  for (const version of query.countOnly ? [] : ordered) {
+    if (isWithin(version, query.bounds) && !selected.take(version)) break;
+  }
+  const { bytes, more } = selected;
+  return { versions: selected.versions(), bytes, count: found.length, more };
+}
+
+/** As `select`, with copies of the keys. */
+export function answer(found: readonly LiveVersion[], query: Query): RangeResult {
+  const { versions, count, more } = select(found, query);
+  return { items: versions.map((version) => itemOf(version, query)), count, more };
+}
+
+/** A copy of what the query returns of a key. */
+export function itemOf(version: LiveVersion, { keysOnly }: Pick<Query, "keysOnly">): KeyValue {
+  if (!keysOnly) return keyValueOf(version);
+  return { key: version.key, value: NO_VALUE, ...metadataOf(version) };
+}
+
+/** The size of the key and value in `itemOf`. */
+export function sizeOfItem({ key, stored }: LiveVersion, { keysOnly }: Query): number {
+  return key.length + (keysOnly ? 0 : stored.length);
+}
+
+export function isWithin({ modRevision, createRevision }: LiveVersion, bounds?: Bounds): boolean {
+  if (bounds === undefined) return true;
+  const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision } = bounds;
+  return (
+    modRevision >= minModRevision &&
+    createRevision >= minCreateRevision &&
+    (maxModRevision === 0 || modRevision <= maxModRevision) &&
+    (maxCreateRevision === 0 || createRevision <= maxCreateRevision)
+  );
+}
+
+/** Keys that are equal otherwise come in the order of their names, as in etcd in either order. */
+function compare(a: LiveVersion, b: LiveVersion, { by, isReverse }: Order): number {
+  const difference = compareBy(a, b, by);
+  if (difference === 0) return compareKeys(a.key, b.key);
+  return isReverse ? -difference : difference;
+}
+
+function compareBy(a: LiveVersion, b: LiveVersion, by: Order["by"]): number {
+  switch (by) {
+    case "key":
+      return 0;
+    case "version":
+    case "createRevision":
+    case "modRevision":
+      return a[by] - b[by];
+    case "value":
+      return compareValues(a.stored, b.stored);
+    default:
+      return unreachable(by);
+  }
+}
+
+/** As bytes compare. Two large values are read in place, as a copy of them would take longer. */
+function compareValues(a: Stored, b: Stored): number {
+  if (typeof a === "string" || typeof b === "string") {
+    const [one, other] = [startOf(a, b.length + 1), startOf(b, a.length + 1)];
+    if (one === other) return 0;
+    return one < other ? -1 : 1;
+  }
+  const length = Math.min(a.length, b.length);
+  const [one, other] = [bytesOfStored(a), bytesOfStored(b)];
+  let at = 0;
+  while (at < length && one[at] === other[at]) at++;
+  return (one[at] ?? -1) - (other[at] ?? -1);
+}

@@ -1,0 +1,183 @@
+/**
+ * Decides where the values of a keyspace are in memory, and keeps the unused part of it small.
+ *
+ * A value usually stays in the buffer that it arrived in, a part of the Raft log or of a snapshot.
+ * So it is not copied, and the log in memory costs little beside the state. When too much of all
+ * slabs is unused, the values of the emptiest ones move to new slabs. Nothing that clients or other
+ * nodes see depends on where a value is.
+ */
+import { byteString } from "../../lib/bytes.ts";
+import { Slab, SlabValue } from "./slab.ts";
+import type { Stored, Version } from "./version.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** Up to this size a value is a string in the heap, as a SlabValue itself takes 64 bytes. */
+export const STRING_BYTES_MAX = 128;
+/** A smaller value is copied: keys and headers would be too much of its buffer. */
+const IN_PLACE_BYTES_MIN = KIB;
+/** Values are copied out of smaller buffers, as each buffer is work for the garbage collector. */
+const SLAB_BYTES_MIN = 64 * KIB;
+const SLAB_BYTES_MAX = MIB;
+/** A larger copy gets its own slab, so that little of the end of a shared one stays empty. */
+const SHARED_BYTES_MAX = 32 * KIB;
+
+/** Values move when more than this is unused, … */
+export const UNUSED_BYTES_MIN = 8 * MIB;
+/** … and more than this share of what is used. A smaller share would need many more copies. */
+export const UNUSED_SHARE = 1 / 8;
+/** One search for the emptiest slab takes all that are fuller by no more than this. */
+const FILL_SPREAD = 1 / 16;
+/** A slab that is fuller is never emptied. Some slab is emptier while too much is unused. */
+const FILL_MAX = 0.9;
+/** To copy so much is one step of `tidy`. */
+const STEP_BYTES = KIB;
+
+export class ValueStore {
+  /** The size of all values in slabs that are not released. */
+  usedBytes = 0;
+  /** The size of all slabs that have such values. */
+  slabBytes = 0;
+  private readonly slabs = new Map<ArrayBufferLike, Slab>();
+  /** The slab that copies go to, and the offset of the next one. */
+  private open = new Slab(new ArrayBuffer(0));
+  private openOffset = 0;
+  /** Slabs to empty, the last one first. */
+  private sparse: Slab[] = [];
+  /** Deletions whose values are yet to be released. */
+  private readonly deletions: Iterator<Version>[] = [];
+
+  /** The form to store `value` in. Its bytes must never change afterwards. */
+  keep(value: Uint8Array): Stored {
+    const { length } = value;
+    if (length <= STRING_BYTES_MAX) return byteString(value);
+    const slab = length < IN_PLACE_BYTES_MIN ? null : this.slabAround(value);
+    const stored = new SlabValue(slab ?? this.open, slab === null ? 0 : value.byteOffset, length);
+    if (slab === null) this.copy(value, stored);
+    this.add(stored);
+    return stored;
+  }
+
+  /** Releases the value that `change` has replaced or deleted. */
+  releaseBefore({ prev, stored }: Version): void {
+    const replaced = prev?.stored;
+    // A put can keep the value of its key.
+    if (!(replaced instanceof SlabValue) || replaced === stored || replaced.isReleased) return;
+    replaced.isReleased = true;
+    this.subtract(replaced);
+  }
+
+  /** The same for many changes, in later calls of `tidy`. */
+  releaseLater(deletions: Iterator<Version>): void {
+    if (this.usedBytes > 0) this.deletions.push(deletions);
+  }
+
+  /**
+   * Releases and moves values, for about `steps` microseconds. Returns how many steps it did: fewer
+   * if there is no more to do.
+   */
+  tidy(steps: number): number {
+    let done = 0;
+    while (done < steps) {
+      const step = this.releaseNext() || this.moveNext();
+      if (step === 0) break;
+      done += step;
+    }
+    return done;
+  }
+
+  private releaseNext(): number {
+    const next = this.deletions.at(-1)?.next();
+    if (next === undefined) return 0;
+    if (next.done === true) this.deletions.pop();
+    else this.releaseBefore(next.value);
+    return 1;
+  }
+
+  private moveNext(): number {
+    if (this.sparse.length === 0 && this.isWasteful) this.sparse = this.emptiest();
+    const slab = this.sparse.at(-1);
+    if (slab === undefined) return 0;
+    const value = slab.values.pop();
+    if (value === undefined) this.sparse.pop();
+    if (value === undefined || value.isReleased) return 1;
+    const { bytes } = value;
+    this.subtract(value);
+    this.copy(bytes, value);
+    this.add(value);
+    return Math.ceil(value.length / STEP_BYTES);
+  }
+
+  private get isWasteful(): boolean {
+    const { slabBytes, usedBytes } = this;
+    return slabBytes - usedBytes > Math.max(UNUSED_BYTES_MIN, usedBytes * UNUSED_SHARE);
+  }
+
+  /** Together no more than it takes to stop being wasteful, but at least one if there is one. */
+  private emptiest(): Slab[] {
+    const fillOf = (slab: Slab) =>
+      slab === this.open ? 1 : slab.usedBytes / slab.buffer.byteLength;
+    let least = 1;
+    for (const slab of this.slabs.values()) least = Math.min(least, fillOf(slab));
+    const most = Math.min(least + FILL_SPREAD, FILL_MAX);
+    const found: Slab[] = [];
+    let wanted = (this.slabBytes - this.usedBytes) * FILL_SPREAD;
+    for (const slab of this.slabs.values()) {
+      if (fillOf(slab) > most) continue;
+      found.push(slab);
+      wanted -= slab.buffer.byteLength - slab.usedBytes;
+      if (wanted <= 0) break;
+    }
+    return found;
+  }
+
+  /** The slab of the buffer that `value` is a part of; null: that buffer is too small for one. */
+  private slabAround({ buffer, length }: Uint8Array): Slab | null {
+    const known = this.slabs.get(buffer);
+    if (known !== undefined) return known;
+    return buffer.byteLength >= SLAB_BYTES_MIN || length > SHARED_BYTES_MAX
+      ? new Slab(buffer)
+      : null;
+  }
+
+  /** Copies the bytes to a free place, and makes `value` point there. */
+  private copy(bytes: Uint8Array, value: SlabValue): void {
+    const { length } = bytes;
+    if (length > SHARED_BYTES_MAX) {
+      value.slab = new Slab(new ArrayBuffer(length));
+      value.offset = 0;
+    } else {
+      if (this.openOffset + length > this.open.buffer.byteLength) {
+        // A small store needs no large slabs.
+        const size = Math.min(Math.max(this.usedBytes, SLAB_BYTES_MIN), SLAB_BYTES_MAX);
+        this.open = new Slab(new ArrayBuffer(size));
+        this.openOffset = 0;
+      }
+      value.slab = this.open;
+      value.offset = this.openOffset;
+      this.openOffset += length;
+    }
+    value.bytes.set(bytes);
+  }
+
+  private add(value: SlabValue): void {
+    const { slab, length } = value;
+    if (slab.usedBytes === 0) {
+      this.slabs.set(slab.buffer, slab);
+      this.slabBytes += slab.buffer.byteLength;
+    }
+    slab.values.push(value);
+    slab.usedBytes += length;
+    this.usedBytes += length;
+  }
+
+  private subtract({ slab, length }: SlabValue): void {
+    slab.usedBytes -= length;
+    this.usedBytes -= length;
+    if (slab.usedBytes > 0) return;
+    slab.values = [];
+    this.slabs.delete(slab.buffer);
+    this.slabBytes -= slab.buffer.byteLength;
+  }
+}

@@ -1,0 +1,370 @@
+/**
+ * An ordered map from keys to versions: a B+ tree whose nodes know what is below them. So a range
+ * is counted and weighed, and cut out of the tree, in a time that does not depend on its length,
+ * and its recent changes are found without a look at the other keys.
+ */
+import { must } from "../../lib/assert.ts";
+import { FIRST_KEY, type Key } from "./key.ts";
+import type { Span } from "./query.ts";
+import { countBefore, emptyNode, type Node, placeOf, Sums } from "./tree-node.ts";
+import type { LeaseId, Version } from "./version.ts";
+
+/** A node with more entries is split. */
+const ENTRIES_MAX = 32;
+/** A node with fewer joins a neighbour that has room. */
+const ENTRIES_FEW = 8;
+
+/** Which keys to take out. */
+export interface Cut extends Span {
+  /** Only keys of this lease, for which all with a lease are looked at; null: all. */
+  readonly lease: LeaseId | null;
+}
+
+/** By key, in bytewise order. Iterators are valid until the next change. */
+export class VersionTree<V extends Version> {
+  private owner = {};
+  private root: Node<V>;
+  /**
+   * The key of the last search, what was found, and its place in each node from the root down. A
+   * write asks for its key several times, and to compare keys is most of its work in the tree.
+   * Null: the tree has changed since.
+   */
+  private lastKey: Key | null = null;
+  private lastFound: V | null = null;
+  private readonly lastPath: number[] = [];
+
+  constructor(root = emptyNode<V>({})) {
+    this.root = root;
+  }
+
+  /** What all of it is together. */
+  get sums(): Readonly<Sums> {
+    return this.root;
+  }
+
+  get(key: Key): V | null {
+    if (key === this.lastKey) return this.lastFound;
+    let node = this.root;
+    let depth = 0;
+    for (; !node.isLeaf; depth++) {
+      const child = node.childWith(key);
+      this.lastPath[depth] = child;
+      node = node.child(child);
+    }
+    const at = placeOf(node.keys, key);
+    this.lastPath[depth] = at;
+    this.lastKey = key;
+    this.lastFound = node.keys[at] === key ? (node.versions[at] ?? null) : null;
+    return this.lastFound;
+  }
+
+  /** The version at this place in the order of keys, from 0 on; null: there are not so many. */
+  at(index: number): V | null {
+    let node = this.root;
+    let left = index;
+    while (!node.isLeaf) {
+      let at = 0;
+      for (; at < node.children.length - 1 && left >= node.child(at).count; at++) {
+        left -= node.child(at).count;
+      }
+      node = node.child(at);
+    }
+    return node.versions[left] ?? null;
+  }
+
+  /** Returns the version that it replaces. */
+  set(version: V): V | null {
+    const before = this.get(version.key);
+    const root = this.ownedRoot();
+    this.setIn(root, version, 0);
+    if (root.keys.length <= ENTRIES_MAX) return before;
+    this.root = emptyNode(this.owner);
+    this.root.push(FIRST_KEY, root);
+    this.split(this.root, 0, version.key);
+    return before;
+  }
+
+  /**
+   * Adds a version whose key is after all that the tree ever had. Compares no keys, and leaves all
+   * nodes full but the last of each height.
+   */
+  append(version: V): void {
+    const root = this.ownedRoot();
+    const next = this.appendIn(root, version);
+    if (next === null) return;
+    this.root = emptyNode(this.owner);
+    this.root.push(FIRST_KEY, root);
+    this.root.push(version.key, next);
+  }
+
+  /** Returns whether it was there. */
+  delete(key: Key): boolean {
+    if (this.get(key) === null) return false;
+    this.deleteIn(this.ownedRoot(), key);
+    this.root = withoutIdle(this.root);
+    return true;
+  }
+
+  /** What the keys from `start` on and before `end` are together; null: to the last. */
+  sumsOf(start: Key, end: Key | null): Readonly<Sums> {
+    const sums = new Sums();
+    if (end === null || start < end) addUp(this.root, { start, end, sums });
+    return sums;
+  }
+
+  /** Takes these keys out, and returns them as a tree of their own. */
+  cut(cut: Cut): VersionTree<V> {
+    if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree<V>();
+    const root = this.ownedRoot();
+    const taken = this.cutIn(root, cut);
+    this.root = withoutIdle(root);
+    return new VersionTree(withoutIdle(taken));
+  }
+
+  /** Those with a lease, in order. */
+  leased(): Generator<V, void> {
+    return leasedBelow(this.root);
+  }
+
+  /** From `start` on and before `end`, in order: the versions written after revision `since`. */
+  *from(start: Key, end: Key | null = null, since = -1): Generator<V, void> {
+    for (let next: Key | null = start; next !== null && (end === null || next < end); ) {
+      const first: Key = next;
+      next = null;
+      let node = this.root;
+      while (!node.isLeaf && node.newest > since) {
+        let at = node.childWith(first);
+        while (at < node.children.length - 1 && node.child(at).newest <= since) at++;
+        next = node.keys[at + 1] ?? next;
+        node = node.child(at);
+      }
+      if (node.newest <= since) continue;
+      for (let at = placeOf(node.keys, first), to = countBefore(node, end); at < to; at++) {
+        const version = must(node.versions[at], "a leaf has a version for each key");
+        if (version.modRevision > since) yield version;
+      }
+    }
+  }
+
+  /** The same in reverse order. */
+  *before(end: Key | null, start = FIRST_KEY, since = -1): Generator<V, void> {
+    for (let last = end; ; ) {
+      let bound: Key | null = null;
+      let node = this.root;
+      while (!node.isLeaf && node.newest > since) {
+        let at = Math.max(0, countBefore(node, last) - 1);
+        while (at > 0 && node.child(at).newest <= since) at--;
+        if (at > 0) bound = must(node.keys[at], "a child has a bound");
+        node = node.child(at);
+      }
+      const to = node.newest > since ? countBefore(node, last) : 0;
+      for (let at = to - 1, from = placeOf(node.keys, start); at >= from; at--) {
+        const version = must(node.versions[at], "a leaf has a version for each key");
+        if (version.modRevision > since) yield version;
+      }
+      if (bound === null || bound <= start) return;
+      last = bound;
+    }
+  }
+
+  /** As it is now. Takes no time: what neither side changes is shared. */
+  clone(): VersionTree<V> {
+    this.owner = {};
+    return new VersionTree(this.root);
+  }
+
+  /** Every change begins here. */
+  private ownedRoot(): Node<V> {
+    this.lastKey = null;
+    this.root = this.owned(this.root);
+    return this.root;
+  }
+
+  private owned(node: Node<V>): Node<V> {
+    return node.owner === this.owner ? node : node.copyFor(this.owner);
+  }
+
+  private ownedChild(node: Node<V>, at: number): Node<V> {
+    const child = this.owned(node.child(at));
+    node.children[at] = child;
+    return child;
+  }
+
+  /** Returns a new node with the version, to follow `node`, if there is no room below that. */
+  private appendIn(node: Node<V>, version: V): Node<V> | null {
+    let child: Node<V> | null = null;
+    if (!node.isLeaf) {
+      child = this.appendIn(this.ownedChild(node, node.children.length - 1), version);
+      if (child === null) {
+        node.change(version, 1);
+        return null;
+      }
+    }
+    const last = node.keys.length < ENTRIES_MAX ? node : emptyNode<V>(this.owner);
+    last.keys.push(version.key);
+    if (child === null) last.versions.push(version);
+    else last.children.push(child);
+    last.change(version, 1);
+    return last === node ? null : last;
+  }
+
+  /** Follows the path of the last search, which was for the key of `version`. */
+  private setIn(node: Node<V>, version: V, depth: number): void {
+    const at = must(this.lastPath[depth], "the search has reached a leaf");
+    const before = this.lastFound;
+    if (!node.isLeaf) {
+      const child = this.ownedChild(node, at);
+      this.setIn(child, version, depth + 1);
+      if (child.keys.length > ENTRIES_MAX) this.split(node, at, version.key);
+    } else if (before === null) {
+      node.keys.splice(at, 0, version.key);
+      node.versions.splice(at, 0, version);
+    } else {
+      node.versions[at] = version;
+    }
+    node.change(version, 1);
+    if (before !== null) node.change(before, -1);
+  }
+
+  /**
+   * `key` has just made the child too large. Where keys come in order, nodes stay full: so a key
+   * near the end begins a new one, which joins the next if that is not half full.
+   */
+  private split(node: Node<V>, at: number, key: Key): void {
+    const child = node.child(at);
+    const { length } = child.keys;
+    const place = Math.min(placeOf(child.keys, key), length - 1);
+    const isNearEnd = place >= length - ENTRIES_FEW / 2;
+    const right = child.moveOut(isNearEnd ? place : length >>> 1, length);
+    // All keys of the first child may be before its bound, and bounds must stay in order.
+    if (at === 0) node.keys[0] = FIRST_KEY;
+    node.keys.splice(at + 1, 0, must(right.keys[0], "a half has keys"));
+    node.children.splice(at + 1, 0, right);
+    const next = node.children[at + 2];
+    if (isNearEnd && next && next.keys.length < ENTRIES_MAX / 2) this.join(node, at + 1);
+  }
+
+  private deleteIn(node: Node<V>, key: Key): V {
+    let gone: V;
+    if (node.isLeaf) {
+      const at = placeOf(node.keys, key);
+      gone = must(node.versions[at], "the key is there");
+      node.keys.splice(at, 1);
+      node.versions.splice(at, 1);
+    } else {
+      const at = node.childWith(key);
+      gone = this.deleteIn(this.ownedChild(node, at), key);
+      this.tidy(node, at);
+    }
+    node.change(gone, -1);
+    return gone;
+  }
+
+  /** Drops the child if it is empty. If it is small, it joins a neighbour that has room. */
+  private tidy(node: Node<V>, at: number): void {
+    const { length } = node.child(at).keys;
+    if (length === 0) {
+      node.keys.splice(at, 1);
+      node.children.splice(at, 1);
+    } else if (length < ENTRIES_FEW && !this.join(node, at - 1)) {
+      this.join(node, at);
+    }
+  }
+
+  /** Makes one of a child and the next, if there are both and they fit. */
+  private join(node: Node<V>, at: number): boolean {
+    const right = node.children[at + 1];
+    if (at < 0 || right === undefined) return false;
+    if (node.child(at).keys.length + right.keys.length > ENTRIES_MAX) return false;
+    const joined = this.ownedChild(node, at);
+    const seam = joined.children.length;
+    const [first, ...others] = right.keys;
+    const bound = right.isLeaf ? first : node.keys[at + 1];
+    joined.keys.push(must(bound, "a child has a bound"), ...others);
+    joined.versions.push(...right.versions);
+    joined.children.push(...right.children);
+    joined.changeAll(right, 1);
+    node.keys.splice(at + 1, 1);
+    node.children.splice(at + 1, 1);
+    // Two small ones can be neighbours now.
+    if (seam > 0) for (const each of [seam, seam - 1]) this.tidy(joined, each);
+    return true;
+  }
+
+  /** Without a lease, only the nodes at the ends are looked into. Returns one of equal height. */
+  private cutIn(node: Node<V>, cut: Cut): Node<V> {
+    const { start, end, lease } = cut;
+    if (node.isLeaf) {
+      const [from, to] = [placeOf(node.keys, start), countBefore(node, end)];
+      return lease === null ? node.moveOut(from, to) : this.cutLeaf(node, { from, to, lease });
+    }
+    const taken = emptyNode<V>(this.owner);
+    const first = node.childWith(start);
+    const last = Math.max(first, countBefore(node, end) - 1);
+    for (let at = first; at <= last; at++) {
+      let part = node.child(at);
+      if (lease !== null && part.leased === 0) continue;
+      if (lease === null && at > first && at < last) node.children[at] = emptyNode(this.owner);
+      else part = this.cutIn(this.ownedChild(node, at), cut);
+      if (part.count === 0) continue;
+      node.changeAll(part, -1);
+      taken.push(must(node.keys[at], "a child has a bound"), part);
+      this.join(taken, taken.children.length - 2);
+    }
+    for (let at = last; at >= first; at--) this.tidy(node, at);
+    return taken;
+  }
+
+  /** Takes out the keys of the lease, of the entries from `from` on and before `to`. */
+  private cutLeaf(
+    leaf: Node<V>,
+    { from, to, lease }: { from: number; to: number; lease: LeaseId },
+  ): Node<V> {
+    const taken = emptyNode<V>(this.owner);
+    let kept = 0;
+    for (const [at, version] of leaf.versions.entries()) {
+      if (at >= from && at < to && version.lease === lease) {
+        taken.keys.push(version.key);
+        taken.versions.push(version);
+        taken.change(version, 1);
+      } else {
+        leaf.keys[kept] = version.key;
+        leaf.versions[kept++] = version;
+      }
+    }
+    leaf.keys.length = kept;
+    leaf.versions.length = kept;
+    leaf.changeAll(taken, -1);
+    return taken;
+  }
+}
+
+/** The topmost node that has more than one child, or is a leaf. */
+function withoutIdle<V extends Version>(root: Node<V>): Node<V> {
+  let node = root;
+  while (node.children.length === 1) node = node.child(0);
+  return node;
+}
+
+function addUp<V extends Version>(node: Node<V>, about: Span & { readonly sums: Sums }): void {
+  const { start, end, sums } = about;
+  if (node.isLeaf) {
+    const to = countBefore(node, end);
+    for (let at = placeOf(node.keys, start); at < to; at++) {
+      sums.change(must(node.versions[at], "a leaf has a version for each key"), 1);
+    }
+    return;
+  }
+  const first = node.childWith(start);
+  const last = Math.max(first, countBefore(node, end) - 1);
+  for (let at = first; at <= last; at++) {
+    if (at === first || at === last) addUp(node.child(at), about);
+    else sums.changeAll(node.child(at), 1);
+  }
+}
+
+function* leasedBelow<V extends Version>(node: Node<V>): Generator<V, void> {
+  if (node.leased === 0) return;
+  for (const child of node.children) yield* leasedBelow(child);
+  for (const version of node.versions) if (version.lease !== undefined) yield version;
+}

@@ -1,0 +1,46 @@
+/** Lowers the format of a state that begins a new cluster, so that earlier releases can read it. */
+import { ByteReader, bytesOf } from "../../lib/bytes.ts";
+import { isOnlyBcrypt } from "../auth/password-hash.ts";
+import { FORMAT_3 } from "../format.ts";
+import { NO_QUOTA } from "../quota.ts";
+import { decodeResult } from "../commands/result.ts";
+import { FIXED } from "../rules.ts";
+import { encodeSnapshot, type FrozenFields, type KeysView, revisionBefore } from "./writer.ts";
+import { hasOwnOrigin, isLive } from "../mvcc/version.ts";
+
+/** Format 1 has no users, and the release that reads only that format cannot read a bump. */
+export const LOWERED_FORMAT = 2;
+
+/**
+ * The chunks of the state in `LOWERED_FORMAT`; null: it has no later format, or needs it. The
+ * digest does not cover the format, and the ids that are dropped belong to the old cluster. Members
+ * may be restored by different releases, so all of them must decide this in the same way.
+ */
+export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Uint8Array> | null {
+  if (fields.format !== FORMAT_3 || needsFormat3(fields) || hasImportedHistory(view)) return null;
+  return encodeSnapshot(view, { ...fields, format: LOWERED_FORMAT, clusterIds: null });
+}
+
+function needsFormat3({ alarms, quota, users, responses }: FrozenFields): boolean {
+  // Only in format 3 can a first quota be larger than the default, to fit the data.
+  if (alarms.length > 0 || quota.isInherited || quota.bytes === NO_QUOTA.bytes) return true;
+  if (users.some((each) => each.type === "user" && isOnlyBcrypt(each.passwordHash))) return true;
+  // Format 2 counts sessions against the limits of tokens.
+  if (users.filter(({ type }) => type === "token").length > FIXED.userTokensMax) return true;
+  for (const response of responses.values()) {
+    const result = decodeResult(new ByteReader(bytesOf(response.result)));
+    // Nested transactions may be deeper or longer than format 2 allows.
+    if (result.ok && result.txn?.results.some(({ type }) => type === "txn")) return true;
+  }
+  return false;
+}
+
+/** Whether revisions were skipped, or a version does not follow from the one before. */
+function hasImportedHistory(view: KeysView): boolean {
+  let last = revisionBefore(view);
+  for (const change of view.changes()) {
+    if (change.modRevision > last + 1 || (isLive(change) && hasOwnOrigin(change))) return true;
+    last = change.modRevision;
+  }
+  return last !== view.revision;
+}

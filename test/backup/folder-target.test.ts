@@ -1,0 +1,56 @@
+/** Backups in a folder that several nodes use at once. */
+import { readdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Readable } from "node:stream";
+import { expect, test } from "vitest";
+import { FolderTarget } from "../../src/backup/folder-target.ts";
+import { backupName } from "../../src/backup/target.ts";
+import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+
+test("of two nodes that begin in the same second, neither spoils the other's backup", async () => {
+  const folder = temporaryFolder();
+  const name = backupName("abcd", 0);
+  const { signal } = new AbortController();
+  const target = new FolderTarget(folder);
+  const halfWritten = Promise.withResolvers<void>();
+  const goOn = Promise.withResolvers<void>();
+  async function* slowly() {
+    yield "the first half, ";
+    halfWritten.resolve();
+    await goOn.promise;
+    yield "and the second";
+  }
+  const end = Promise.withResolvers<void>();
+  async function* soon() {
+    yield "all ";
+    await end.promise;
+    yield "of it";
+  }
+  const first = target.write(name, Readable.from(soon()), signal);
+  await expect.poll(() => readdirSync(folder).length).toBe(1);
+  const second = target.write(name, Readable.from(slowly()), signal);
+  await halfWritten.promise;
+  end.resolve();
+  await first;
+  expect(readFileSync(join(folder, name), "utf8")).toBe("all of it");
+  goOn.resolve();
+  await second;
+  expect(readFileSync(join(folder, name), "utf8")).toBe("the first half, and the second");
+});
+
+test("the unfinished file of a node that crashed is removed", async () => {
+  const folder = temporaryFolder();
+  const left = join(folder, `${backupName("abcd", 0)}-1.tmp`);
+  writeFileSync(left, "half");
+  utimesSync(left, 0, 0);
+  const name = backupName("abcd", 1_000);
+  await new FolderTarget(folder).write(name, Readable.from(["all"]), new AbortController().signal);
+  expect(readdirSync(folder)).toEqual([name]);
+});
+
+test("a backup that another node removes during a listing is left out", async () => {
+  const folder = temporaryFolder();
+  // A dangling link is in the directory, but cannot be examined.
+  symlinkSync("gone", join(folder, backupName("abcd", 0)));
+  expect(await new FolderTarget(folder).list()).toEqual([]);
+});

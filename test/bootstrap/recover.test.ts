@@ -1,0 +1,183 @@
+/** `quorate recover`: a cluster of one out of a survivor (M13). */
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { beforeEach, expect, test } from "vitest";
+import { decodeCommand, encodeCommand } from "../../src/kv/commands/command.ts";
+import { must } from "../../src/lib/assert.ts";
+import { writeIdentity } from "../../src/node/identity.ts";
+import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
+import { QUARANTINE_FILE } from "../../src/server/quarantine.ts";
+import { recover } from "../../src/bootstrap/recover.ts";
+import { restore } from "../../src/bootstrap/restore.ts";
+import { decodeConfiguration } from "../../src/raft/membership.ts";
+import { makeEntry } from "../../src/raft/entry.ts";
+import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
+import { openStorage } from "../../src/storage/open.ts";
+import { StorageError } from "../../src/storage/storage-error.ts";
+import { backupIn, contentsOf, filesIn, MEMBERS, temporaryFolder } from "./data-dirs.ts";
+
+const name = "n2" as NodeId;
+let dataDir: string;
+
+beforeEach(async () => {
+  const folder = temporaryFolder();
+  const { file } = await backupIn(folder);
+  dataDir = join(folder, name);
+  const peerUrl = MEMBERS.get(name) ?? "";
+  await restore(file, { name, dataDir, peerUrl, initialCluster: MEMBERS });
+});
+
+function recovered(options: { readonly name?: NodeId; readonly dataDir?: string } = {}) {
+  return recover({ name, dataDir, ...options });
+}
+
+test("keeps the state and the log, and nobody but this node decides", async () => {
+  writeFileSync(join(dataDir, "peers.json"), "whom it knew");
+  const before = await contentsOf(dataDir);
+  const { index, term: lastTerm } = must(before.saved.entries.at(-1), "a log");
+  const { term } = before.saved.hardState;
+  const { cluster, ...about } = await recovered();
+  expect(about).toEqual({ lastIndex: index, lastTerm, wasRecovering: false });
+  expect(cluster).toMatch(/^[0-9a-f]{16}$/);
+  expect(cluster).not.toBe(before.identity.cluster);
+  const { identity, saved } = await contentsOf(dataDir);
+  expect(identity).toMatchObject({ cluster, id: name, joined: true, since: index + 1 });
+  expect(identity.incarnation).not.toBe(before.identity.incarnation);
+  expect(saved.snapshot).toEqual(before.saved.snapshot);
+  expect(saved.hardState).toEqual({ term: term + 1, vote: null });
+  const [entry, bump, ...more] = saved.entries.slice(before.saved.entries.length);
+  expect(more).toEqual([]);
+  // Clients may have seen what this node did not get.
+  expect(bump).toMatchObject({ index: index + 2, term: term + 1, kind: "command" });
+  expect(decodeCommand(bump?.data ?? new Uint8Array()).type).toBe("bump");
+  expect(entry).toMatchObject({ index: index + 1, term: term + 1, kind: "config" });
+  // Cluster time goes on, and never back: leases live by it.
+  expect(entry?.time).toBe(before.saved.snapshot?.time);
+  const configuration = decodeConfiguration(entry?.data ?? new Uint8Array());
+  expect(configuration.voters).toEqual([name]);
+  const { incarnation } = identity;
+  // A new life of it: the log may name an earlier one, whom new members must not take for it (M8).
+  expect(configuration.members).toEqual([
+    { id: name, peerUrl: MEMBERS.get(name), incarnation, epoch: index + 1, isJoining: false },
+  ]);
+  expect(identity.bootstrap).toEqual(configuration);
+  expect(existsSync(join(dataDir, "peers.json"))).toBe(false);
+});
+
+test("can be done again, should it have been interrupted", async () => {
+  const first = await recovered();
+  const second = await recovered();
+  expect(second.lastIndex).toBe(first.lastIndex + 2);
+  // Who was heard under the first name is not heard under the second.
+  expect(second.cluster).not.toBe(first.cluster);
+  const { saved } = await contentsOf(dataDir);
+  expect(saved.entries.map(({ index }) => index)).toEqual([
+    first.lastIndex,
+    first.lastIndex + 1,
+    first.lastIndex + 2,
+    second.lastIndex + 1,
+    second.lastIndex + 2,
+  ]);
+});
+
+const MAX = Number.MAX_SAFE_INTEGER;
+
+test.each([
+  ["term", MAX, 5],
+  ["time", 9, MAX],
+  ["term and time", MAX, MAX],
+])("copes with a %s that nothing can follow", async (_what, term, time) => {
+  const { saved: before } = await contentsOf(dataDir);
+  const { index } = must(before.entries.at(-1), "a log");
+  const kind = "command" as const;
+  const entries = [time - 1, time].map((at, i) =>
+    makeEntry({
+      index: asIndex(index + 1 + i),
+      term: asTerm(8 + i),
+      time: at as ClusterTime,
+      kind,
+      data: Uint8Array.of(i),
+    }),
+  );
+  await withDisk(dataDir, (disk) => {
+    const { wal } = openStorage(disk, { segmentBytesMax: 1e6 });
+    const hardState = { term: asTerm(term), vote: null };
+    return durable((done) => wal.write({ number: 0, hardState, reset: null, entries }, done));
+  });
+  expect(await recovered()).toMatchObject({ lastIndex: index + 2, lastTerm: 9 });
+  const { saved } = await contentsOf(dataDir);
+  // There is room for as many terms and milliseconds again.
+  expect(saved.hardState.term).toBeLessThan(2 ** 52 + 9);
+  expect(saved.entries.at(-1)?.time).toBeLessThan(2 ** 52 + 9);
+  expect(saved.entries.slice(0, before.entries.length)).toEqual(before.entries);
+  expect(saved.entries.map((entry) => entry.data).slice(-4, -2)).toEqual(
+    entries.map(({ data }) => data),
+  );
+  await recovered();
+});
+
+test("of a node in doubt ends the doubt, and says that there was one", async () => {
+  const { identity } = await contentsOf(dataDir);
+  await withDisk(dataDir, (disk) =>
+    durable((done) => writeIdentity(disk, { ...identity, since: null }, done)),
+  );
+  expect(await recovered()).toMatchObject({ wasRecovering: true });
+  expect((await contentsOf(dataDir)).identity.since).not.toBeNull();
+});
+
+test("is refused where it would be of no use or of harm, and then changes nothing", async () => {
+  const before = filesIn(dataDir);
+  await expect(recovered({ name: "n1" as NodeId })).rejects.toThrow(
+    /belongs to node n2: use --name n2/,
+  );
+  const nowhere = join(dataDir, "nowhere");
+  await expect(recovered({ dataDir: nowhere })).rejects.toThrow(/nowhere does not exist: use the/);
+  expect(existsSync(nowhere)).toBe(false);
+  await withDisk(dataDir, async () => {
+    await expect(recovered()).rejects.toThrow(/is in use by process \d+/);
+  });
+  writeFileSync(join(dataDir, QUARANTINE_FILE), "");
+  await expect(recovered()).rejects.toThrow(/is quarantined because its state diverged/);
+  rmSync(join(dataDir, QUARANTINE_FILE));
+  expect(filesIn(dataDir)).toEqual(before);
+  const [snapshot = ""] = Object.keys(before).filter((file) => file.endsWith(".snap"));
+  writeFileSync(join(dataDir, snapshot), "damaged");
+  await expect(recovered()).rejects.toThrow(/\.snap is damaged/);
+  rmSync(join(dataDir, "wal-0000000000000001.log"));
+  await expect(recovered()).rejects.toThrow(/is not a node's data directory/);
+  await expect(recovered()).rejects.toThrow(StorageError);
+});
+
+/** Appends commands to the log, and returns the index of the first. */
+async function append(...commands: readonly Uint8Array[]): Promise<number> {
+  return withDisk(dataDir, async (disk) => {
+    const { saved, wal } = openStorage(disk, { segmentBytesMax: 1e6 });
+    const { index, term, time } = must(saved.entries.at(-1), "a log");
+    const entries = commands.map((data, at) =>
+      makeEntry({ index: asIndex(index + 1 + at), term, time, kind: "command", data }),
+    );
+    await durable((done) => wal.write({ number: 0, hardState: null, reset: null, entries }, done));
+    return index + 1;
+  });
+}
+
+test("drops the entries from a given one on, which must be in the log", async () => {
+  const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
+  const before = await contentsOf(dataDir);
+  const from = (beforeEntry: number) => recover({ name, dataDir }, { beforeEntry });
+  await expect(from(index + 3)).rejects.toThrow(`this log ends with entry ${index + 2}`);
+  await expect(from(before.saved.base.index)).rejects.toThrow("already part of the snapshot");
+  expect(await contentsOf(dataDir)).toEqual(before);
+  expect(await from(index + 1)).toMatchObject({ lastIndex: index });
+  const { entries } = (await contentsOf(dataDir)).saved;
+  expect(entries.slice(0, -2)).toEqual(before.saved.entries.slice(0, -2));
+  expect(entries.at(-2)).toMatchObject({ index: index + 1, kind: "config" });
+});
+
+test("stays ahead of a revision that an earlier version has taken from the clock", async () => {
+  const revision = (Date.now() - 86_400_000) * 1_000;
+  await append(encodeCommand({ type: "bump", revision }));
+  await recovered();
+  const bump = must((await contentsOf(dataDir)).saved.entries.at(-1), "a bump");
+  expect(decodeCommand(bump.data).revision).toBeGreaterThan(revision + 86_000_000_000);
+});

@@ -1,0 +1,272 @@
+/** Where the other nodes are while members come, go and move, and who spoke last (M8, M11, M13). */
+import { beforeEach, describe, expect, test, vi } from "vitest";
+import { Peers } from "../../src/cluster/peers.ts";
+import { foundingConfiguration } from "../../src/raft/membership.ts";
+import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
+
+let urls: Readonly<Record<string, string>>;
+let told: number;
+let peers: Peers;
+let reply: { readonly clientUrl: string } | null;
+
+beforeEach(() => {
+  told = 0;
+  reply = null;
+  const onUrls = (found: ReadonlyMap<NodeId, string>) => {
+    urls = Object.fromEntries(found);
+    told += 1;
+  };
+  peers = new Peers("n1" as NodeId, onUrls, async () => reply);
+});
+
+function members(found: Readonly<Record<string, string>>) {
+  return foundingConfiguration(new Map(Object.entries(found)) as Map<NodeId, string>);
+}
+
+/** What is in force is committed. */
+function follow(found: Readonly<Record<string, string>>): void {
+  peers.follow(members(found), members(found));
+}
+
+function meet(id: string, peerUrl: string, epoch = 0): void {
+  peers.meet({ from: id as NodeId, epoch, peerUrl });
+}
+
+test("the other members are where the configuration says", () => {
+  follow({ n1: "http://n1.test", n2: "http://n2.test" });
+  expect(urls).toEqual({ n2: "http://n2.test" });
+});
+
+test("who leaves is answered until that is committed", () => {
+  const before = members({ n1: "http://n1.test", n2: "http://n2.test", n3: "http://n3.test" });
+  const after = members({ n1: "http://n1.test", n2: "http://n2.test" });
+  peers.follow(after, before);
+  expect(urls).toEqual({ n2: "http://n2.test", n3: "http://n3.test" });
+  peers.follow(after, after);
+  expect(urls).toEqual({ n2: "http://n2.test" });
+});
+
+test("what is in force comes before what was committed", () => {
+  const before = members({ n1: "http://n1.test", n2: "http://old.test" });
+  peers.follow(members({ n1: "http://n1.test", n2: "http://new.test" }), before);
+  expect(urls).toEqual({ n2: "http://new.test" });
+});
+
+test("M11: a member that speaks from elsewhere is answered there, until told otherwise", () => {
+  follow({ n1: "http://n1.test", n2: "http://old.test", n3: "http://n3.test" });
+  meet("n2", "http://new.test");
+  expect(urls).toEqual({ n2: "http://new.test", n3: "http://n3.test" });
+  // Others come and go meanwhile.
+  follow({ n1: "http://n1.test", n2: "http://old.test" });
+  expect(urls).toEqual({ n2: "http://new.test" });
+  follow({ n1: "http://n1.test", n2: "http://newer.test" });
+  expect(urls).toEqual({ n2: "http://newer.test" });
+});
+
+test("a member that has come back to where it was is answered there", () => {
+  follow({ n1: "http://n1.test", n2: "http://n2.test" });
+  meet("n2", "http://other.test");
+  meet("n2", "http://n2.test");
+  expect(urls).toEqual({ n2: "http://n2.test" });
+});
+
+test("nothing is told where nothing changes, however often somebody speaks", () => {
+  follow({ n1: "http://n1.test", n2: "http://n2.test" });
+  expect(told).toBe(1);
+  meet("n2", "http://n2.test");
+  meet("n1", "http://elsewhere.test");
+  expect(told).toBe(1);
+  meet("n4", "http://n4.test");
+  meet("n4", "http://n4.test");
+  expect(told).toBe(2);
+});
+
+test("of nodes that are no members, the last sixteen are answered", () => {
+  follow({ n1: "http://n1.test", n2: "http://n2.test" });
+  for (let at = 0; at < 20; at++) meet(`x${at}`, `http://x${at}.test`);
+  expect(Object.keys(urls).sort()).toEqual(
+    ["n2", ...Array.from({ length: 16 }, (_, at) => `x${at + 4}`)].sort(),
+  );
+});
+
+test("members that have moved are answered, however many they are", () => {
+  const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
+  follow(Object.fromEntries(ids.map((id) => [id, `http://${id}.old`])));
+  for (const id of ids) meet(id, `http://${id}.new`);
+  expect(Object.values(urls).every((url) => url.endsWith(".new"))).toBe(true);
+  expect(peers.moved.map(({ id }) => id)).toEqual(ids);
+});
+
+describe("a member that may be elsewhere", () => {
+  const [old, found, wrong] = ["http://old.test", "http://found.test", "http://wrong.test"];
+  const n2 = "n2" as NodeId;
+
+  beforeEach(() => {
+    follow({ n1: "http://n1.test", n2: old });
+    peers.suggest(n2, wrong);
+    peers.suggest(n2, found);
+  });
+
+  test("is tried at one address after the other, again and again", () => {
+    const tried = Array.from({ length: 5 }, () => {
+      const { n2: url } = urls;
+      peers.missed(n2);
+      return url;
+    });
+    expect(tried).toEqual([old, wrong, found, old, wrong]);
+  });
+
+  test("is not looked for where another node has answered, if there is another address", () => {
+    peers.missed(n2);
+    peers.mistook(n2);
+    expect(urls).toEqual({ n2: found });
+    peers.missed(n2);
+    peers.missed(n2);
+    expect(urls).toEqual({ n2: found });
+    peers.mistook(n2);
+    peers.mistook(n2);
+    expect(urls).toEqual({ n2: old });
+  });
+
+  test("is where it says, as soon as it speaks", () => {
+    peers.missed(n2);
+    meet("n2", found);
+    expect(urls).toEqual({ n2: found });
+    peers.missed(n2);
+    expect(urls).toEqual({ n2: found });
+    expect(peers.moved).toEqual([{ id: "n2", peerUrl: found }]);
+  });
+
+  test("is where the cluster has agreed that it is, whatever was said before", () => {
+    peers.missed(n2);
+    follow({ n1: "http://n1.test", n2: "http://agreed.test" });
+    peers.missed(n2);
+    expect(urls).toEqual({ n2: "http://agreed.test" });
+    expect(peers.moved).toEqual([]);
+  });
+
+  test("is not looked for at what is no URL", () => {
+    peers.suggest(n2, "no URL");
+    expect(peers.get(n2)?.candidates).toEqual([old, wrong, found]);
+  });
+
+  test("is looked for at a few addresses only, and no stranger is", () => {
+    for (let at = 0; at < 9; at++) peers.suggest(n2, `http://x${at}.test`);
+    const tried = Array.from({ length: 9 }, () => {
+      peers.missed(n2);
+      return urls["n2"];
+    });
+    expect(new Set(tried)).toEqual(new Set([old, wrong, found, "http://x8.test"]));
+    peers.suggest("n9" as NodeId, found);
+    peers.missed("n9" as NodeId);
+    expect(Object.keys(urls)).toEqual(["n2"]);
+  });
+});
+
+/** A process of n2, with this data directory; 0: its version does not number its starts. */
+function n2(incarnation: string, start = 0) {
+  return { from: "n2" as NodeId, incarnation, start };
+}
+
+/** `n2` was made a member by the entry `since`. */
+function withLife(since: number): Configuration {
+  const founded = members({ n1: "http://n1.test", n2: "http://n2.test" });
+  const lived = founded.members.map((each) => {
+    return each.id === "n2" ? { ...each, epoch: asIndex(since) } : each;
+  });
+  return { ...founded, members: lived };
+}
+
+describe("M8: which epoch of a name there is", () => {
+  const epoch = () => peers.get("n2" as NodeId)?.epoch ?? null;
+  const hear = (since: number) => meet("n2", "http://n2.test", since);
+
+  test("is not known of a name that nobody told of", () => {
+    follow({ n1: "http://n1.test" });
+    expect(epoch()).toBeNull();
+  });
+
+  test("is 0 for a founder", () => {
+    follow({ n1: "http://n1.test", n2: "http://n2.test" });
+    expect(epoch()).toBe(0);
+  });
+
+  test("is what the configuration says, and stays when the member is gone", () => {
+    peers.follow(withLife(7), withLife(7));
+    expect(epoch()).toBe(7);
+    follow({ n1: "http://n1.test" });
+    expect(epoch()).toBe(7);
+  });
+
+  test("is the next one as soon as it is in force, though the earlier one is committed", () => {
+    peers.follow(withLife(9), withLife(7));
+    expect(epoch()).toBe(9);
+  });
+
+  test("is the newest that was heard, in whatever order", () => {
+    hear(9);
+    hear(7);
+    expect(epoch()).toBe(9);
+    peers.follow(withLife(7), withLife(7));
+    expect(epoch()).toBe(9);
+    peers.follow(withLife(11), withLife(11));
+    expect(epoch()).toBe(11);
+  });
+});
+
+test("a node tells its client URL, or is tried at its next address", async () => {
+  const n2 = "n2" as NodeId;
+  follow({ n1: "http://n1.test", n2: "http://old.test" });
+  peers.suggest(n2, "http://new.test");
+  await peers.ask(n2);
+  expect(urls).toEqual({ n2: "http://new.test" });
+  expect(peers.get(n2)?.clientUrl).toBe(null);
+  reply = { clientUrl: "http://clients.test" };
+  await peers.ask(n2);
+  expect(urls).toEqual({ n2: "http://new.test" });
+  expect(peers.get(n2)?.clientUrl).toBe("http://clients.test");
+});
+
+describe("M13: whether another process uses a name", () => {
+  let now = 0;
+
+  beforeEach(() => {
+    now = 1_000;
+    vi.spyOn(performance, "now").mockImplementation(() => now);
+    peers.listen();
+  });
+
+  test("who was never heard has been silent since anybody listened", () => {
+    now += 70;
+    expect(peers.silentMs(n2("new"))).toBe(70);
+  });
+
+  test("the incarnation that asks is no other one", () => {
+    now += 70;
+    peers.note(n2("new"));
+    now += 5;
+    expect(peers.silentMs(n2("new"))).toBe(75);
+    expect(peers.silentMs(n2("old"))).toBe(5);
+  });
+
+  test("of two that speak in turns, each hears that the other one is there", () => {
+    for (let turn = 0; turn < 3; turn++) {
+      peers.note(n2("a"));
+      now += 10;
+      peers.note(n2("b"));
+      now += 10;
+      expect(peers.silentMs(n2("a"))).toBe(10);
+      expect(peers.silentMs(n2("b"))).toBe(20);
+    }
+  });
+
+  test("a process whose doubt begins or ends is no other one", () => {
+    peers.note(n2("a", 7));
+    now += 10;
+    expect(peers.silentMs(n2("b", 7))).toBe(10);
+    peers.note(n2("b", 7));
+    now += 10;
+    expect(peers.silentMs(n2("b", 7))).toBe(20);
+    expect(peers.silentMs(n2("b", 8))).toBe(10);
+  });
+});

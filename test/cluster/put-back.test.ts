@@ -1,0 +1,65 @@
+/** How the only voter learns from a caller that its data directory is an older copy. */
+import { expect, test } from "vitest";
+import { configurationOf } from "../../src/raft/membership.ts";
+import { asIndex, type NodeId } from "../../src/raft/types.ts";
+import { otherClusterLine } from "../../src/cluster/other-cluster.ts";
+import { showsPutBack } from "../../src/cluster/put-back.ts";
+import {
+  checkAddress,
+  type Identity,
+  identityHeaders,
+  type KnownPeer,
+  knownPeerHeaders,
+} from "../../src/transport/identity.ts";
+import { identityOf } from "../transport/peers.ts";
+
+const [n1, n2, n3] = ["n1", "n2", "n3"] as [NodeId, NodeId, NodeId];
+const startIn = (segment: number) => segment * 2 ** 20 + 7;
+const founder = { ...identityOf(n1), start: startIn(3) };
+const CONFIGURED_AT = 10;
+
+interface Case {
+  readonly epoch: number;
+  readonly known?: Partial<KnownPeer> | null;
+  readonly self?: Partial<Identity>;
+  readonly voters?: readonly NodeId[];
+}
+
+/** Whether a request of n2, with its real headers, stops the founder. */
+function stops({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
+  const caller = { ...identityOf(n2), epoch };
+  const saved = known && { incarnation: founder.incarnation, start: startIn(2), ...known };
+  const headers = { ...identityHeaders(caller, n1, null), ...knownPeerHeaders(caller, saved) };
+  const sender = checkAddress(founder, headers);
+  if ("code" in sender) throw new Error(sender.text);
+  const configuration = configurationOf({ voters });
+  const current = { configuration, changedAt: asIndex(CONFIGURED_AT), isCommitted: true };
+  return showsPutBack(sender, { ...founder, ...self }, current);
+}
+
+test("a member that joined later, or knows a later start, stops the only voter", () => {
+  expect(stops({ epoch: CONFIGURED_AT + 1 })).toBe(true);
+  expect(stops({ epoch: 4, known: { start: startIn(5) } })).toBe(true);
+});
+
+test.each<[string, Case]>([
+  ["a removed member or a learner", { epoch: 4 }],
+  ["a caller that guesses the incarnation", { epoch: 99, known: { incarnation: "guess" } }],
+  ["a caller without a proof", { epoch: 99, known: null }],
+  ["a new member, if this node is one of three", { epoch: 99, voters: [n1, n2, n3] }],
+  ["a member, while this node recovers", { epoch: 99, self: { since: null } }],
+  ["a member, while this node replays its namesake", { epoch: 99, self: { epoch: 50 } }],
+])("%s does not stop it", (_, each) => {
+  expect(stops(each)).toBe(false);
+});
+
+test("when two clusters meet, only the side without a quorum is advised to join", () => {
+  const lineOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
+    otherClusterLine("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
+  const healthy = lineOf(n2, [n1, n2, n3]);
+  expect(healthy).toMatch(/different backup.*keep its data/);
+  expect(healthy).not.toMatch(/--join|remove/);
+  for (const line of [lineOf(null, [n1, n2, n3]), lineOf(n1, [n1])]) {
+    expect(line).toMatch(/different backup.*Only if.*move its data directory aside.*--join/);
+  }
+});

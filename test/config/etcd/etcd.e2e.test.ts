@@ -1,0 +1,111 @@
+/** The program under the name `etcd`, as a real process. */
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { request } from "undici";
+import { expect, onTestFinished, test } from "vitest";
+import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
+import { freePorts } from "../../support/ports.ts";
+import { until } from "../../support/until.ts";
+import { temporaryFolder } from "../../bootstrap/data-dirs.ts";
+
+function linkIn(folder: string): string {
+  symlinkSync(PROGRAM, join(folder, "etcd"));
+  return join(folder, "etcd");
+}
+
+async function start(folder: string, args: readonly string[], env = {}) {
+  const child = spawn(process.execPath, [join(folder, "etcd"), ...args], {
+    cwd: folder,
+    env: { ...cleanEnv(), ...env },
+  });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  let log = "";
+  child.stderr.on("data", (text) => (log += text));
+  await until("it is ready", () => {
+    if (child.exitCode !== null) throw new Error(log);
+    return log.includes("ready to serve client requests");
+  });
+  return async () => {
+    child.kill();
+    expect((await once(child, "exit"))[0]).toBe(0);
+  };
+}
+
+async function post(url: string, body: object, headers = {}) {
+  const response = await request(url, { method: "POST", body: JSON.stringify(body), headers });
+  return { status: response.statusCode, body: await response.body.json() };
+}
+
+test("--version and --help print what scripts parse", () => {
+  const link = linkIn(temporaryFolder());
+  const print = (flag: string) => String(execFileSync(process.execPath, [link, flag]));
+  expect(print("--version")).toMatch(/^etcd Version: 3\.\d+\.\d+\n/);
+  expect(print("-h")).toContain("\n  --listen-client-urls ");
+});
+
+test("a node serves all its addresses, and a survivor can force a new cluster", async () => {
+  const folder = temporaryFolder();
+  linkIn(folder);
+  const ports = await freePorts(6);
+  const [first, second, peer, metrics, ownPeer, own] = ports.map(
+    (port) => `http://127.0.0.1:${port}`,
+  );
+  const args = [
+    `--listen-client-urls=${first},${second}`,
+    `--advertise-client-urls=${first}`,
+    `--listen-peer-urls=${peer}`,
+    `--initial-advertise-peer-urls=${peer}`,
+    `--listen-metrics-urls=${metrics}`,
+    "--log-outputs=stderr,etcd.log",
+    "--election-timeout=500",
+    "--strict-reconfig-check=false",
+  ];
+  const script = '#!/bin/sh\necho "$1" >notified.tmp && /bin/mv notified.tmp notified\n';
+  writeFileSync(join(folder, "systemd-notify"), script, { mode: 0o755 });
+  const stop = await start(folder, args, { NOTIFY_SOCKET: "@test", PATH: folder });
+  await until("systemd is notified", () => existsSync(join(folder, "notified")));
+  expect(readFileSync(join(folder, "notified"), "utf8")).toBe("--ready\n");
+
+  const pair = { key: "YQ==", value: "Yg==" };
+  const foreign = { host: "etcd.example.com", origin: "https://app.example.com" };
+  expect((await post(`${second}/v3/kv/put`, pair, foreign)).status).toBe(200);
+  expect(await (await fetch(`${metrics}/metrics`)).text()).toContain("etcd_server_has_leader 1");
+  const statuses = ["livez", "readyz", "health", "v1/kv/a", "v1/status", "livez/../v1/kv/a"].map(
+    async (path) => (await fetch(`${metrics}/${path}`)).status,
+  );
+  expect(await Promise.all(statuses)).toEqual([200, 200, 200, 404, 404, 404]);
+  const added = await post(`${first}/v3/cluster/member/add`, { peerURLs: [ownPeer] });
+  const joining = [
+    "--name=survivor",
+    `--listen-client-urls=${own}`,
+    `--advertise-client-urls=${own}`,
+    `--listen-peer-urls=${ownPeer}`,
+    `--initial-advertise-peer-urls=${ownPeer}`,
+    `--initial-cluster=default=${peer},survivor=${ownPeer}`,
+    "--initial-cluster-state=existing",
+  ];
+  const stopSurvivor = await start(folder, joining);
+  const read = async () => (await post(`${own}/v3/kv/range`, { key: pair.key })).body.kvs;
+  expect(await read()).toMatchObject([pair]);
+  // A new member is a learner at first, without which the quorum would stay.
+  await until("the survivor votes", async () => {
+    const member = await (await fetch(`${own}/v1/cluster/members/survivor`)).json();
+    return member.role === "voter";
+  });
+  await stopSurvivor();
+  const health = async (query = "") => (await fetch(`${metrics}/health${query}`)).status;
+  await until("the quorum is lost", async () => (await health()) === 503);
+  expect(await health("?serializable=true&exclude=NOSPACE")).toBe(200);
+  await stop();
+  expect(readFileSync(join(folder, "etcd.log"), "utf8")).toContain("ready to serve");
+
+  const expected = [{ ID: added.body.member.ID, name: "survivor", peerURLs: [ownPeer] }];
+  for (const flags of [["--force-new-cluster"], []]) {
+    const stopAgain = await start(folder, [...joining, ...flags]);
+    expect(await read()).toMatchObject([pair]);
+    expect((await post(`${own}/v3/cluster/member/list`, {})).body.members).toMatchObject(expected);
+    await stopAgain();
+  }
+});

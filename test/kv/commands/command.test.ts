@@ -1,0 +1,317 @@
+/** Commands survive their bytes, and nothing else passes as one. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { AssertionError } from "../../../src/lib/assert.ts";
+import { MalformedError } from "../../../src/lib/bytes.ts";
+import {
+  type Command,
+  checkForwarded,
+  decodeCommand,
+  encodeValid,
+  encodeCommand,
+  LEASES_MAX,
+  type PlainCommand,
+  type Put,
+} from "../../../src/kv/commands/command.ts";
+import {
+  ABSENT,
+  type Condition,
+  CONDITIONS_MAX,
+  EXISTS,
+} from "../../../src/kv/commands/compare.ts";
+import { type Key, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../src/kv/mvcc/key.ts";
+import type { Operation, Txn } from "../../../src/kv/commands/operation.ts";
+import { isIn } from "../../../src/kv/mvcc/query.ts";
+import { validateCommand } from "../../../src/kv/commands/validate.ts";
+import { validateTxn } from "../../../src/kv/commands/txn-shape.ts";
+import { commandOf, someLeases } from "../commands.ts";
+import { compact, del, isMalformed, key, put } from "../fixtures.ts";
+
+const revision = fc.maxSafeNat();
+const condition: fc.Arbitrary<Condition> = fc.oneof(
+  fc.record({
+    target: fc.constant("version" as const),
+    relation: fc.constant("=" as const),
+    number: revision,
+  }),
+  fc.record({
+    target: fc.constant("modRevision" as const),
+    relation: fc.constantFrom("=" as const, "!=" as const),
+    number: revision,
+  }),
+  fc.constantFrom(EXISTS, ABSENT),
+);
+const change = {
+  key: fc.string({ unit: "binary-ascii", minLength: 1, maxLength: 40 }).map(key),
+  conditions: fc.array(condition, { maxLength: CONDITIONS_MAX }),
+  returnPrevious: fc.boolean(),
+};
+
+/** A command of any kind; with what operation.ts tells of transactions. */
+const command = commandOf(
+  fc.oneof(
+    fc.record(
+      {
+        type: fc.constant("put" as const),
+        value: fc.uint8Array(),
+        lease: fc.oneof(...someLeases),
+        ...change,
+      },
+      { requiredKeys: ["type", "value", "key", "conditions", "returnPrevious"] },
+    ),
+    fc.record({ type: fc.constant("delete" as const), ...change }),
+    fc.record({ type: fc.constant("compact" as const), revision }),
+  ),
+);
+
+test("what is encoded is what is decoded", () => {
+  fc.assert(
+    fc.property(command, (given) => {
+      expect(decodeCommand(encodeCommand(given))).toEqual(given);
+    }),
+    { numRuns: 500 },
+  );
+});
+
+test("no bytes do worse than to be refused", () => {
+  fc.assert(
+    fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
+      isMalformed(() => decodeCommand(bytes));
+    }),
+    { numRuns: 2000 },
+  );
+});
+
+test("damaged commands are refused, or are other commands within all limits", () => {
+  const damage = fc.record({ at: fc.nat(), byte: fc.integer({ min: 0, max: 255 }) });
+  fc.assert(
+    fc.property(command, fc.array(damage, { minLength: 1, maxLength: 3 }), (given, damages) => {
+      const bytes = encodeCommand(given);
+      for (const { at, byte } of damages) bytes[at % bytes.length] = byte;
+      isMalformed(() => encodeCommand(decodeCommand(bytes)));
+    }),
+    { numRuns: 2000 },
+  );
+});
+
+test("a part of a command, or more than one, is none", () => {
+  fc.assert(
+    fc.property(command, fc.nat(), (given, cut) => {
+      const bytes = encodeCommand(given);
+      const length = cut % bytes.length;
+      expect(isMalformed(() => decodeCommand(bytes.subarray(0, length)))).toBe(true);
+      expect(isMalformed(() => decodeCommand(new Uint8Array([...bytes, 0])))).toBe(true);
+    }),
+  );
+});
+
+const GET = {
+  type: "get",
+  key: key(""),
+  end: null,
+  limit: 0,
+  keysOnly: false,
+  countOnly: false,
+} as const;
+const putOf = (name: string): Operation => {
+  const lease = { kind: "none" } as const;
+  return { type: "put", key: key(name), value: new Uint8Array(), lease, returnPrevious: false };
+};
+const delOf = (name: string, end?: Key | null): Operation => {
+  const range = end === undefined ? { key: key(name) } : { key: key(name), end };
+  return { type: "delete", ...range, returnPrevious: false };
+};
+const incrementOf = (name: string): Operation => {
+  return { type: "increment", key: key(name), by: 1, initial: 0 };
+};
+const txn = (success: readonly Operation[], failure: readonly Operation[] = []) => {
+  return { type: "txn", compares: [], success, failure } as const;
+};
+/** So many transactions in one. */
+const nested = (depth: number): ReturnType<typeof txn> => {
+  return depth === 0 ? txn([GET]) : txn([nested(depth - 1)]);
+};
+const times = (length: number, operation: Operation) => Array.from({ length }, () => operation);
+const branching = (depth: number, list: readonly Operation[]): ReturnType<typeof txn> => {
+  const inner = depth === 0 ? list : [branching(depth - 1, list)];
+  return txn(inner, inner);
+};
+const once = (name: string): Command => ({
+  type: "once",
+  key: name,
+  command: compact(1) as PlainCommand,
+});
+
+test.each<[string, boolean, Txn]>([
+  ["one key put twice", false, txn([putOf("k"), putOf("k")])],
+  ["put and incremented", false, txn([putOf("k"), incrementOf("k")])],
+  ["put and deleted", false, txn([putOf("k"), delOf("k")])],
+  ["deleted with all, then put", false, txn([delOf("", null), putOf("k")])],
+  ["put, and deleted with its range", false, txn([putOf("k"), delOf("a", key("l"))])],
+  ["put in a transaction in it too", false, txn([putOf("k"), txn([], [putOf("k")])])],
+  ["in the failure list", false, txn([], [putOf("k"), putOf("k")])],
+  ["deleted in one, put in a later one", false, txn([txn([delOf("k", null)]), txn([putOf("k")])])],
+  ["129 in one list", false, txn([txn(times(129, GET))])],
+  ["64 of 64, as etcd allows", true, txn(times(64, txn(times(64, GET))))],
+  ["128 of 128", false, txn(times(128, txn(times(128, GET))))],
+  ["many in branches that exclude each other", true, branching(8, times(100, GET))],
+  ["129 in each other", false, nested(129)],
+  ["128 in each other", true, nested(128)],
+  ["deleted twice", true, txn([delOf("k", null), delOf("k")])],
+  ["put in one list and in the other", true, txn([putOf("k")], [putOf("k")])],
+  ["put, and deleted in the other list within", true, txn([txn([putOf("k")], [delOf("k", null)])])],
+  ["put at the end of a deleted range", true, txn([delOf("a", key("k")), putOf("k")])],
+])("a transaction: %s; well-formed: %s", (_, isFine, given) => {
+  expect(validateTxn(given) === null).toBe(isFine);
+});
+
+test("only a transaction beyond the limits of format 2 needs format 3", () => {
+  const all = [nested(8), nested(9), txn([txn(times(127, GET))]), txn([txn(times(128, GET))])];
+  expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 3, 1, 3]);
+  for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
+});
+
+test("a key is written twice exactly if some choice of branches does that", () => {
+  const name = fc.constantFrom(..."abcdefgh".split(""));
+  const { whole } = fc.letrec((tie) => {
+    const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
+    const leaves = [name.map(putOf), name.map(putOf), ranges.map((each) => delOf(...each))];
+    const list = fc.array(fc.oneof({ maxDepth: 3 }, ...leaves, tie("whole")), { maxLength: 3 });
+    return { whole: fc.tuple(list, list).map(([success, failure]) => txn(success, failure)) };
+  });
+  const runsOf = (each: Operation): Operation[][] => {
+    if (each.type !== "txn") return [[each]];
+    const extend = (runs, next) => runs.flatMap((run) => runsOf(next).map((r) => [...run, ...r]));
+    return [each.success, each.failure].flatMap((list) => list.reduce(extend, [[]]));
+  };
+  const writesTwice = (run) =>
+    run.some((a, at) => a.type === "put" && run.some((b, other) => other !== at && isIn(a.key, b)));
+  fc.assert(
+    fc.property(
+      whole,
+      (given) => (validateTxn(given) !== null) === runsOf(given).some(writesTwice),
+    ),
+    { numRuns: 1_000 },
+  );
+});
+
+test("a forwarded command passes the same gate as a local one", () => {
+  const bytes = encodeValid({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } });
+  expect(() => decodeCommand(bytes)).not.toThrow();
+  expect(() => checkForwarded(bytes)).toThrow("a name has at most 256 bytes");
+  const twice = encodeValid(txn([putOf("k"), putOf("k")]));
+  expect(() => checkForwarded(twice)).toThrow(MalformedError);
+});
+
+describe("limits", () => {
+  const fits = put("k".repeat(KEY_BYTES_MAX), "v".repeat(VALUE_BYTES_MAX));
+
+  test("the largest command passes", () => {
+    const { value, ...others } = decodeCommand(encodeCommand(fits)) as Put;
+    expect({ ...others, value: value.length }).toEqual({ ...fits, value: VALUE_BYTES_MAX });
+  });
+
+  test.each<[string, () => Command]>([
+    ["an empty key", () => del("")],
+    ["a long key", () => del("k".repeat(KEY_BYTES_MAX + 1))],
+    ["a large value", () => put("k", "v".repeat(VALUE_BYTES_MAX + 1))],
+    [
+      "many conditions",
+      () => del("k", ...Array.from({ length: CONDITIONS_MAX + 1 }, () => EXISTS)),
+    ],
+    ["a broken number", () => compact(1.5)],
+    [
+      "too many leases",
+      () => ({ type: "renew", ids: Array.from({ length: LEASES_MAX + 1 }, () => 1) }),
+    ],
+    ["an idempotency key with a space", () => once("a b")],
+    ["a long idempotency key", () => once("k".repeat(129))],
+    ["a transaction that is too long", () => txn(Array.from({ length: 129 }, () => GET))],
+    ["a transaction that is too deep", () => nested(129)],
+    ["a put without a key in a transaction", () => txn([putOf("")])],
+    ["a key that is put twice", () => txn([putOf("k"), putOf("k")])],
+    ["half a millisecond", () => ({ type: "grant", id: 0, ttlMs: 0.5 })],
+    ["a negative lease id", () => ({ type: "revoke", id: -1n })],
+    ["a negative limit", () => txn([txn([], [{ ...GET, limit: -1 }])])],
+    ["half an increment", () => txn([{ ...incrementOf("k"), by: 0.5 }])],
+    ["a condition without a code", () => del("k", { ...EXISTS, number: 1 })],
+    ["an idempotency key on a large transaction", () => ({ ...once("k"), command: nested(9) })],
+    ["a long name", () => ({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } })],
+  ])("%s is refused before the log", (_, make) => {
+    expect(validateCommand(make())).not.toBeNull();
+    expect(() => encodeCommand(make())).toThrow(AssertionError);
+  });
+
+  const k = [1, 0x6b];
+  test.each<[string, number[]]>([
+    ["nothing", []],
+    ["a format of the future", [4, 3, 1]],
+    ["no format", [0, 3, 1]],
+    ["op 0", [1, 0, 1]],
+    ["an op of the future", [2, 16, 1]],
+    ["once of once", [1, 10, 1, 0x6b, 1, 10, 1, 0x6b, 1, 9]],
+    ["once of a renewal", [1, 10, 1, 0x6b, 1, 6, 0]],
+    ["once of an expiry", [1, 10, 1, 0x6b, 1, 8, 0]],
+    ["once of once without end", Array.from({ length: 100_000 }, () => [1, 10, 1, 0x6b]).flat()],
+    ["a lease of no kind", [1, 1, 2, 6, 0, ...k, 0]],
+    ["a lease that is none", [1, 1, 2, 0, 0, ...k, 0]],
+    ["an author of an author", [2, 14, 1, 0x6b, 0, 2, 14, 1, 0x6b, 0, 1, 9]],
+    ["an author of an expiry", [2, 14, 1, 0x6b, 0, 1, 8, 0]],
+    ["once in somebody's name", [2, 10, 1, 0x6b, 2, 14, 1, 0x6b, 0, 1, 9]],
+    ["an author without a name", [2, 14, 0, 0, 1, 9]],
+    ["a delete whose value stays", [2, 2, 4, 0, ...k]],
+    ["a lease beyond 2^64", [2, 7, ...Array.from({ length: 9 }, () => 0xff), 2]],
+    ["a delete with a lease", [1, 2, 2, 1, 0, ...k]],
+    ["a target of the future", [1, 4, 1, 5, 0, ...k, 0, 0, 0, 0]],
+    ["a relation of the future", [1, 4, 1, 0, 4, ...k, 0, 0, 0, 0]],
+    ["a range of the future", [1, 4, 1, 0, 0, ...k, 3, 0, 0, 0]],
+    ["an operation of the future", [1, 4, 0, 1, 6, 0]],
+    ["an increment by minus zero", [1, 4, 0, 1, 4, ...k, 1, 0, 0, 0, 0]],
+    [
+      "transactions in each other without end",
+      [3, 4, ...Array.from({ length: 100_000 }, () => [0, 1, 5]).flat()],
+    ],
+    ["too many leases", [1, 6, 0x91, 0x4e]],
+    ["flags of the future", [1, 2, 2, 0, ...k]],
+    ["a condition of the future", [1, 2, 0, 1, 6, ...k]],
+    ["too many conditions", [1, 2, 0, 17, ...Array.from({ length: 17 }, () => 4), ...k]],
+    ["an empty key", [1, 2, 0, 0, 0]],
+    ["a key longer than the rest", [1, 2, 0, 0, 5, 0x6b]],
+    ["a number beyond 2^53", [1, 3, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]],
+    ["a number without end", [1, 3, ...Array.from({ length: 200 }, () => 0x80)]],
+  ])("refuses %s", (_, bytes) => {
+    expect(() => decodeCommand(new Uint8Array(bytes))).toThrow(MalformedError);
+  });
+});
+
+test("a range up to the key `single` is not taken for one key, as version 0.1 does", () => {
+  const bytes = encodeCommand(txn([delOf("singld", key("single"))]));
+  expect(bytes[0]).toBe(2);
+  expect(decodeCommand(bytes)).toMatchObject({ success: [{ end: "single" }] });
+});
+
+test("the bytes stay as they are: nodes of other versions read them", () => {
+  const version: Condition = { target: "version", relation: "=", number: 300 };
+  expect([...encodeCommand(put("k", "v", version))]).toEqual([
+    1, 1, 1, 1, 1, 0xac, 2, 1, 0x6b, 1, 0x76,
+  ]);
+  expect([...encodeCommand(del("k", ABSENT))]).toEqual([1, 2, 1, 1, 5, 1, 0x6b]);
+  expect([...encodeCommand(compact(7))]).toEqual([1, 3, 7]);
+  expect([...encodeCommand({ type: "grant", id: 1, ttlMs: 300 })]).toEqual([1, 5, 1, 0xac, 2]);
+  expect([...encodeCommand({ type: "renew", ids: [1, 2] })]).toEqual([1, 6, 2, 1, 2]);
+  expect([...encodeCommand({ type: "revoke", id: 1 })]).toEqual([1, 7, 1]);
+  expect([...encodeCommand({ type: "expire", ids: [3] })]).toEqual([1, 8, 1, 3]);
+  expect([...encodeCommand({ type: "clock" })]).toEqual([1, 9]);
+  expect([...encodeCommand(once("k"))]).toEqual([1, 10, 1, 0x6b, 1, 3, 1]);
+  expect([...encodeCommand({ type: "bump", revision: 300 })]).toEqual([1, 11, 0xac, 2]);
+  expect([...encodeCommand({ type: "format", format: 2 })]).toEqual([2, 13, 2]);
+  const largest = { type: "revoke", id: 2n ** 64n - 1n } as const;
+  expect([...encodeCommand(largest)]).toEqual([2, 7, ...Array.from({ length: 9 }, () => 0xff), 1]);
+  const author = { user: "u", authRevision: 3 };
+  expect([...encodeCommand({ type: "as", author, command: { type: "clock" } })]).toEqual([
+    2, 14, 1, 0x75, 3, 0, 1, 9,
+  ]);
+  expect([...encodeCommand(txn([incrementOf("k")]))]).toEqual([
+    1, 4, 0, 1, 4, 1, 0x6b, 0, 1, 0, 0, 0,
+  ]);
+});

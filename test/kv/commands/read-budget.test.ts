@@ -1,0 +1,256 @@
+/** What a transaction may read: counted alike on every node, and before anything is written. */
+import { describe, expect, test } from "vitest";
+import { bytesOf } from "../../../src/lib/bytes.ts";
+import { encodeCommand, type PlainCommand } from "../../../src/kv/commands/command.ts";
+import type { Compare } from "../../../src/kv/commands/compare.ts";
+import type { Operation } from "../../../src/kv/commands/operation.ts";
+import { FIXED, rulesOfFormat } from "../../../src/kv/rules.ts";
+import { KvStore } from "../../../src/kv/store.ts";
+import { apply, chunksOf, compact, key, restored } from "../fixtures.ts";
+
+const { readKeyBytes: READ_KEY_BYTES, txnRevisionsMax: TXN_REVISIONS_MAX } = FIXED;
+/** A new store has the rules of format 1. */
+const { txnReadBytesMax: TXN_READ_BYTES_MAX, txnKeysMax: TXN_KEYS_MAX } = rulesOfFormat(1);
+const ALL = { key: key(""), end: null } as const;
+type TxnCommand = Extract<PlainCommand, { readonly type: "txn" }>;
+
+/** Of which eight are too many, with their keys. */
+const LARGE = TXN_READ_BYTES_MAX / 8;
+/** As many operations as a transaction may have, but for a put. */
+const DELETED_COUNTS = 127;
+
+function get(prefix: string, more: Partial<Extract<Operation, { type: "get" }>> = {}): Operation {
+  const range = { key: key(prefix), end: key(`${prefix}~`) };
+  return { type: "get", ...range, limit: 0, keysOnly: false, countOnly: false, ...more };
+}
+
+function putOf(name: string, value: string | Uint8Array = "v", returnPrevious = false): Operation {
+  const bytes = typeof value === "string" ? bytesOf(value) : value;
+  return { type: "put", key: key(name), value: bytes, lease: { kind: "none" }, returnPrevious };
+}
+
+function remove(prefix: string, returnPrevious = false): Operation {
+  return { type: "delete", key: key(prefix), end: key(`${prefix}~`), returnPrevious };
+}
+
+function txn(...success: readonly Operation[]): TxnCommand {
+  return { type: "txn", compares: [], success, failure: [] };
+}
+
+function repeated<Item>(count: number, item: Item): Item[] {
+  return Array.from({ length: count }, () => item);
+}
+
+/** A store with keys of one prefix; made by transactions, as that is faster. */
+function filled(count: number, more?: { readonly prefix?: string; value?: string }): KvStore {
+  return fill(new KvStore(), count, more);
+}
+
+function fill(store: KvStore, count: number, { prefix = "k/", value = "v" } = {}): KvStore {
+  const bytes = bytesOf(value);
+  for (let at = 0; at < count; at += 100) {
+    const names = Array.from({ length: Math.min(100, count - at) }, (_, i) => `${prefix}${at + i}`);
+    apply(store, txn(...names.map((name) => putOf(name, bytes))));
+  }
+  return store;
+}
+
+/** Refused as a whole: the marker that it would put is not there. */
+function expectRefused(store: KvStore, command: TxnCommand): void {
+  const { revision } = store;
+  const refusal = { ok: false, code: "TXN_TOO_LARGE", revision };
+  expect(apply(store, command)).toMatchObject(refusal);
+  expect(store.get(key("marker"))).toBeNull();
+}
+
+const marker = putOf("marker");
+
+describe("a transaction that would read too much is refused, and writes nothing", () => {
+  test("of keys: whether they are told, counted or compared", () => {
+    const store = filled(TXN_KEYS_MAX);
+    const more: readonly Operation[] = [get("k/", { countOnly: true }), get("k/", { limit: 1 })];
+    for (const operation of [...more, get("k/", { keysOnly: true, limit: 1_000 })]) {
+      expect(apply(store, txn(operation))).toMatchObject({
+        txn: { results: [{ count: TXN_KEYS_MAX }] },
+      });
+      expect(apply(store, txn(operation))).toMatchObject({ ok: true });
+      const one = get("k/0");
+      expectRefused(store, txn(marker, operation, one));
+      expect(apply(store, txn(operation, one))).toMatchObject({ code: "TXN_TOO_LARGE" });
+      const inner: Operation = { ...txn(one), type: "txn" };
+      expectRefused(store, txn(marker, inner, operation));
+    }
+    const compare: Compare = { ...ALL, target: "version", relation: ">", number: 0 };
+    const compares = { ...txn(marker), compares: [compare, compare] };
+    expectRefused(store, compares);
+    expect(apply(store, { ...compares, success: [] })).toMatchObject({ code: "TXN_TOO_LARGE" });
+    expect(apply(store, { ...compares, compares: [compare] })).toMatchObject({ ok: true });
+  });
+
+  test("of bytes: what is read, what was before, and what is deleted and told", () => {
+    const store = new KvStore();
+    const large = new Uint8Array(LARGE);
+    const names = ["k/a", "k/b", "k/c", "k/d", "k/e", "k/f", "k/g"];
+    for (const name of names) apply(store, txn(putOf(name, large)));
+    expect(apply(store, txn(get("k/")))).toMatchObject({ ok: true });
+    expectRefused(store, txn(marker, get("k/"), get("k/a")));
+    expect(apply(store, txn(get("k/"), get("k/", { keysOnly: true })))).toMatchObject({ ok: true });
+    const puts = names.map((name) => putOf(name, "small", true));
+    expectRefused(store, txn(marker, ...puts, get("k/g")));
+    expectRefused(store, txn(marker, get("k/g"), remove("k/", true)));
+    expect(apply(store, txn(get("k/g"), remove("k/")))).toMatchObject({ ok: true });
+  });
+
+  test("an item counts as much as is said", () => {
+    const store = new KvStore();
+    const size = TXN_READ_BYTES_MAX / 8 - READ_KEY_BYTES - "k/a".length;
+    for (const name of "abcdefgh") apply(store, txn(putOf(`k/${name}`, new Uint8Array(size))));
+    expect(apply(store, txn(get("k/")))).toMatchObject({ ok: true });
+    apply(store, txn(putOf("k/h", new Uint8Array(size + 1))));
+    expect(apply(store, txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
+  });
+
+  test("what it has written itself counts, and so does what comes into a page by a delete", () => {
+    const store = new KvStore();
+    const gets = repeated(30, get("k/"));
+    expectRefused(store, txn(marker, putOf("k/a", new Uint8Array(LARGE / 2)), ...gets));
+    apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(LARGE))));
+    const first = repeated(30, get("k/", { limit: 1 }));
+    expect(apply(store, txn(...first))).toMatchObject({ ok: true });
+    expectRefused(store, txn(marker, remove("k/a"), ...first));
+  });
+
+  test("of values that are compared", () => {
+    const store = new KvStore();
+    const large = new Uint8Array(LARGE);
+    for (const name of ["a", "b"]) apply(store, txn(putOf(name, large)));
+    const value = { ...ALL, target: "value", relation: "=" } as const;
+    const compares = (count: number, size: number): Compare[] => {
+      return repeated(count, { ...value, relation: "<" as const, value: large.slice(0, size) });
+    };
+    const whole = { ...value, value: large };
+    expect(apply(store, { ...txn(), compares: repeated(4, whole) })).toMatchObject({
+      txn: { succeeded: true },
+    });
+    expect(apply(store, { ...txn(), compares: repeated(5, whole) })).toMatchObject({ ok: false });
+    // The first decides, and no more is looked at than it takes.
+    const short = { ...txn(), compares: compares(20, 10) };
+    expect(apply(store, short)).toMatchObject({ txn: { succeeded: false } });
+  });
+});
+
+describe("reads of the past", () => {
+  const counted = (prefix: string, revision: number) => get(prefix, { revision, countOnly: true });
+
+  test("go back so many revisions together, and no further", () => {
+    const store = filled(1);
+    const { revision } = store;
+    const again = encodeCommand(txn(putOf("other")));
+    for (let at = 0; at < TXN_REVISIONS_MAX; at++) store.apply(again, store.clusterTime);
+    expect(apply(store, txn(counted("k/", revision)))).toMatchObject({
+      txn: { results: [{ count: 1 }] },
+    });
+    const both = txn(marker, counted("k/", revision), counted("k/", store.revision - 1));
+    expectRefused(store, both);
+    expectRefused(store, txn(marker, counted("k/", revision - 1)));
+  });
+
+  test("look at so many keys that were deleted since, however a node keeps them", () => {
+    for (const deletedSinglyMax of [0, 1e9]) {
+      const store = new KvStore(deletedSinglyMax);
+      for (const [prefix, count] of [
+        ["j/", TXN_KEYS_MAX],
+        ["k/", TXN_KEYS_MAX + 1],
+      ] as const) {
+        fill(store, count, { prefix });
+      }
+      const { revision } = store;
+      apply(store, txn(remove("j/"), remove("k/")));
+      const read = counted("j/", revision);
+      expect(apply(store, txn(read))).toMatchObject({
+        txn: { results: [{ count: TXN_KEYS_MAX }] },
+      });
+      expectRefused(store, txn(marker, counted("k/", revision)));
+    }
+  });
+});
+
+test("the largest keys count where it is not known which are told", () => {
+  const store = new KvStore();
+  apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(LARGE))));
+  const order = { by: "createRevision", isReverse: false } as const;
+  const first = (count: number) => repeated(count, get("k/", { limit: 1, order }));
+  expect(apply(store, txn(...first(7)))).toMatchObject({ ok: true });
+  expectRefused(store, txn(marker, ...first(8)));
+});
+
+test("all values count that are put in order, however few are told", () => {
+  const store = new KvStore();
+  const order = { by: "value", isReverse: false } as const;
+  const first = get("k/", { limit: 1, keysOnly: true, order });
+  for (let at = 0; at < 7; at++) apply(store, txn(putOf(`k/${at}`, new Uint8Array(LARGE))));
+  expect(apply(store, txn(first))).toMatchObject({ ok: true });
+  apply(store, txn(putOf("k/7", new Uint8Array(LARGE))));
+  expectRefused(store, txn(marker, first));
+});
+
+test("deleting by prefix is not bounded, but by the same prefix again and again it is", () => {
+  const store = filled(TXN_KEYS_MAX + 1);
+  expectRefused(store, txn(marker, remove("k/"), remove("k/")));
+  const results = [{ deleted: TXN_KEYS_MAX + 1 }, { deleted: 0 }];
+  expect(apply(store, txn(remove("k/"), remove("l/")))).toMatchObject({ txn: { results } });
+});
+
+test("every node counts alike, whatever it has purged, and so does a restored one", () => {
+  const store = filled(TXN_KEYS_MAX + 1_000);
+  apply(store, txn(remove("k/")));
+  const counts = txn(...repeated(DELETED_COUNTS, get("k/", { countOnly: true })));
+  for (const each of [store, restored(chunksOf(store))]) {
+    expect(apply(each, counts)).toMatchObject({ ok: true });
+  }
+  apply(store, txn(marker));
+  apply(store, compact(store.revision));
+  // One has purged next to nothing yet, the other has nothing to purge.
+  for (const each of [store, restored(chunksOf(store))]) {
+    expect(apply(each, counts)).toMatchObject({ ok: true });
+  }
+  expect(store.purge(1e9)).toBeGreaterThan(TXN_KEYS_MAX);
+  expect(apply(store, counts)).toMatchObject({ ok: true });
+});
+
+describe("from format 3 on, a read counts only the keys that it looks at", () => {
+  const { txnKeysMax, txnReadBytesMax } = rulesOfFormat(3);
+  const raised = () => {
+    const store = new KvStore();
+    apply(store, { type: "format", format: 3 });
+    return store;
+  };
+
+  test("a page or a count of a range of any size, now and in the past", () => {
+    const count = txnKeysMax + 1;
+    const store = fill(raised(), count);
+    const { revision } = store;
+    const last = { limit: 1, order: { by: "key", isReverse: true } } as const;
+    const reads = [{ limit: 1 }, last, { countOnly: true }];
+    const gets = reads.flatMap((each) => [get("k/", each), get("k/", { ...each, revision })]);
+    const results = [["k/0"], ["k/9999"], []].flatMap((keys) =>
+      repeated(2, { count, items: keys.map((name) => ({ key: name })) }),
+    );
+    expect(apply(store, txn(...gets))).toMatchObject({ txn: { results } });
+    expectRefused(store, txn(marker, get("k/", { keysOnly: true })));
+    const oldest = { limit: 1, order: { by: "createRevision", isReverse: false } } as const;
+    expectRefused(store, txn(marker, get("k/", oldest)));
+    const before = get("k/", { countOnly: true, revision });
+    expectRefused(store, txn(marker, remove("k/"), before));
+    expect(apply(store, txn(remove("k/"), remove("k/")))).toMatchObject({ ok: true });
+    expectRefused(store, txn(marker, before));
+  });
+
+  test("a page counts the keys that a delete before it brings in", () => {
+    const store = raised();
+    apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(txnReadBytesMax / 8))));
+    const first = repeated(8, get("k/", { limit: 1 }));
+    expect(apply(store, txn(remove("other"), ...first))).toMatchObject({ ok: true });
+    expectRefused(store, txn(marker, remove("k/a"), ...first));
+  });
+});

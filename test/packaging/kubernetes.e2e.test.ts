@@ -1,0 +1,54 @@
+/** The manifest for Kubernetes uses only settings and routes that there are. */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import openapi from "../../docs/openapi.json" with { type: "json" };
+import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
+import { configWith } from "../config/configuration.ts";
+import { ROOT } from "../dev/make-run.ts";
+
+const text = readFileSync(join(ROOT, "deploy/kubernetes/quorate.yaml"), "utf8");
+const manifest = text.replace(/\\\n\s*/g, "");
+
+/** The environment of a pod in the namespace `kv`, as Kubernetes and the image make it. */
+function environmentOf(pod: string): Readonly<Record<string, string>> {
+  const env = new Map([
+    ["QUORATE_CLIENT_LISTEN", "0.0.0.0:4001"],
+    ["QUORATE_NAME", pod],
+    ["NAMESPACE", "kv"],
+  ]);
+  for (const [, name = "", value = ""] of manifest.matchAll(
+    /- name: (\w+)\n +value: "?([^"\n]+)/g,
+  )) {
+    env.set(
+      name,
+      value.replace(/\$\((\w+)\)/g, (_, other: string) => env.get(other) ?? ""),
+    );
+  }
+  return Object.fromEntries(env);
+}
+
+test.each(["quorate-0", "quorate-1", "quorate-2"])("%s founds a cluster of three", (pod) => {
+  const config = configWith({}, environmentOf(pod));
+  expect(config).toMatchObject({
+    name: pod,
+    allowHost: ["quorate.kv", `${pod}.quorate-nodes`],
+    clientUrl: `http://${pod}.quorate-nodes.kv.svc:4001`,
+    peerListen: [{ host: "0.0.0.0", port: 5001 }],
+    peerUrl: `http://${pod}.quorate-nodes:5001`,
+  });
+  expect(config.initialCluster?.size).toBe(3);
+});
+
+test("every variable is one of a setting", () => {
+  const known = new Set([...settingsByFlag.keys()].map(variableOf));
+  const used = [...manifest.matchAll(/- name: (QUORATE_\w+)/g)].map(([, name = ""]) => name);
+  expect(used.length).toBeGreaterThan(0);
+  expect(used.filter((name) => !known.has(name))).toEqual([]);
+});
+
+test("every probe asks a route that there is", () => {
+  const asked = [...manifest.matchAll(/httpGet: \{ path: ([^,]+),/g)].map(([, path = ""]) => path);
+  expect(asked).toEqual(["/livez", "/readyz", "/livez"]);
+  expect(Object.keys(openapi.paths)).toEqual(expect.arrayContaining(asked));
+});

@@ -1,0 +1,237 @@
+/** The package that `npm run build` makes, installed on the oldest Node.js. */
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join } from "node:path";
+import { promisify } from "node:util";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import about from "../../package.json" with { type: "json" };
+import { freePorts } from "../support/ports.ts";
+import { until } from "../support/until.ts";
+
+const run = promisify(execFile);
+const ROOT = join(import.meta.dirname, "..", "..");
+const NPM_QUIET = ["--no-audit", "--no-fund", "--loglevel=error", "--prefer-offline"];
+const oldest = about.engines.node.replace(">=", "");
+const tooOld = `Quorate needs Node.js ${oldest} or later; this is `;
+
+const registryMissing = await run("npm", ["view", "node@26", "name", "--fetch-retries=0"]).then(
+  () => null,
+  () => "no package registry answers",
+);
+
+/** The machine's own Node.js, whatever the tests run on. */
+const ownPath = (process.env["PATH"] ?? "")
+  .split(delimiter)
+  .filter((folder) => !folder.includes("node_modules"))
+  .join(delimiter);
+const { stdout: ownVersion } = await run("node", ["--version"], { env: { PATH: ownPath } });
+const [, major = "", minor = ""] = /^v(\d+)\.(\d+)/.exec(ownVersion) ?? [];
+const isOld = Number(major) < Number.parseInt(oldest, 10);
+
+/** Programs that read a key by the package with this name. */
+function readers(name: string, url: string) {
+  const read = `
+    const client = new QuorateClient({ endpoints: ["${url}"] });
+    console.log((await client.get("greeting")).value);`;
+  return {
+    "read.js": `import { QuorateClient } from "${name}";${read}`,
+    "read.cjs": `const { QuorateClient } = require("${name}");(async () => {${read}})();`,
+  };
+}
+
+describe.skipIf(registryMissing !== null)(
+  registryMissing ?? "the package",
+  { timeout: 240_000 },
+  () => {
+    const folder = mkdtempSync(join(tmpdir(), "quorate-package-"));
+    const env = {
+      ...process.env,
+      PATH: [join(folder, "node_modules", ".bin"), process.env["PATH"]].join(delimiter),
+    };
+    const runIn = async (cwd: string, command: string, ...args: readonly string[]) => {
+      const { stdout } = await run(command, args, { cwd, env });
+      return stdout.trimEnd();
+    };
+    const inFolder = (command: string, ...args: readonly string[]) =>
+      runIn(folder, command, ...args);
+    /** Has the client's own package. Not within the other folder, whose packages it would find. */
+    const clientFolder = mkdtempSync(join(tmpdir(), "quorate-client-"));
+    let files: readonly string[];
+
+    beforeAll(async () => {
+      // What an earlier build has left behind must not be packed.
+      mkdirSync(join(ROOT, "dist"), { recursive: true });
+      writeFileSync(join(ROOT, "dist", "left-behind.js"), "");
+      await run("npm", ["run", "build"], { cwd: ROOT });
+      const pack = ["pack", "./dist", "--json", "--pack-destination", folder];
+      const { stdout } = await run("npm", pack, { cwd: ROOT });
+      const [packed] = JSON.parse(stdout.slice(stdout.indexOf("[\n"))) as [
+        { readonly filename: string; readonly files: readonly { readonly path: string }[] },
+      ];
+      files = packed.files.map(({ path }) => path);
+      // The script of the package `node` brings the program.
+      writeFileSync(join(folder, "package.json"), '{"type":"module","allowScripts":{"node":true}}');
+      await inFolder("npm", "install", ...NPM_QUIET, `node@${oldest}`);
+      // npm runs on that one now, and refuses packages that need a newer one.
+      await inFolder("npm", "install", ...NPM_QUIET, "--engine-strict", `./${packed.filename}`);
+
+      await run("npm", ["run", "build:client"], { cwd: ROOT });
+      const packClient = ["pack", "./dist-client", "--silent", "--pack-destination", clientFolder];
+      const { stdout: file } = await run("npm", packClient, { cwd: ROOT });
+      writeFileSync(join(clientFolder, "package.json"), '{"type":"module"}');
+      const install = ["install", ...NPM_QUIET, "--engine-strict", `./${file.trim()}`];
+      await runIn(clientFolder, "npm", ...install);
+    }, 300_000);
+    afterAll(() => {
+      for (const path of [folder, clientFolder]) rmSync(path, { recursive: true, force: true });
+    });
+
+    test("holds the program and the types of the client, and nothing else", () => {
+      const types = files.filter((path) => /^client\/[\w-]+\.d\.ts$/.test(path));
+      expect(types).toContain("client/index.d.ts");
+      const parts = files.filter((path) => /^lib\/[\w-]+\.js$/.test(path));
+      const rest = files.filter((path) => !types.includes(path) && !parts.includes(path));
+      const fixed = ["LICENSE", "LICENSES", "README.md", "client.js", "etcd.js", "package.json"];
+      expect(rest.sort()).toEqual([...fixed, "quorate.js", "src/client/index.js", "src/main.js"]);
+      const installed = readdirSync(join(folder, "node_modules"), { withFileTypes: true });
+      const isOfNode = (name: string) => name.startsWith("node") || name.startsWith(".");
+      const names = installed.map(({ name }) => name).filter((name) => !isOfNode(name));
+      expect(names).toEqual(["quorate"]);
+    });
+
+    test("has the program and the client at their paths of 0.1.0", async () => {
+      const old = "./node_modules/quorate/src";
+      expect(await inFolder("node", `${old}/main.js`, "--version")).toContain(about.version);
+      const code = `import("${old}/client/index.js").then((m) => console.log(Object.keys(m)))`;
+      expect(await inFolder("node", "-e", code)).toContain("QuorateClient");
+    });
+
+    test("serves, and is written and read by command and client", async () => {
+      expect(await inFolder("node", "--version")).toMatch(`v${oldest}.`);
+      const [client, peer] = await freePorts(2);
+      const url = `http://127.0.0.1:${client}`;
+      const addresses = [`--client-listen=127.0.0.1:${client}`, `--peer-listen=127.0.0.1:${peer}`];
+      const node = spawn("npx", ["quorate", "serve", "--data-dir=data", ...addresses], {
+        cwd: folder,
+        env,
+        stdio: "ignore",
+        detached: true,
+      });
+      try {
+        const isReady = () =>
+          fetch(`${url}/readyz`).then(
+            ({ ok }) => ok,
+            () => false,
+          );
+        await until("the node is ready", isReady);
+        expect((await fetch(`${url}/ui/main.js`)).status).toBe(200);
+        await inFolder("npx", "quorate", "put", "--endpoints", url, "greeting", "hello");
+        for (const [name, cwd] of Object.entries({
+          quorate: folder,
+          "quorate-client": clientFolder,
+        })) {
+          for (const [file, code] of Object.entries(readers(name, url))) {
+            writeFileSync(join(cwd, file), code);
+            expect(await runIn(cwd, "node", file)).toBe("hello");
+          }
+        }
+      } finally {
+        // npx, its shell and the node.
+        process.kill(-(node.pid ?? 0), "SIGTERM");
+        await once(node, "exit");
+      }
+    });
+
+    test("packed at the root, it installs no other package", async () => {
+      const cwd = mkdtempSync(join(folder, "root-"));
+      const pack = ["pack", "--ignore-scripts", "--silent", "--pack-destination", cwd];
+      const file = await runIn(ROOT, "npm", ...pack);
+      writeFileSync(join(cwd, "package.json"), "{}");
+      await runIn(cwd, "npm", "install", ...NPM_QUIET, `./${file}`);
+      const installed = readdirSync(join(cwd, "node_modules"));
+      expect(installed.filter((name) => !name.startsWith("."))).toEqual(["quorate"]);
+      expect(await runIn(cwd, "node_modules/.bin/quorate", "--version")).toBe(about.version);
+      const code = 'import("quorate").then((m) => console.log(typeof m.QuorateClient))';
+      expect(await runIn(cwd, "node", "-e", code)).toBe("function");
+      expect(readdirSync(join(cwd, "node_modules/quorate/dist/client"))).toContain("index.d.ts");
+    });
+
+    // The real `prepare` script in a small project: installing all of Quorate's tools takes long.
+    test.for(["10", "11"])("npm %s builds it from git, globally or not", async (version) => {
+      const cwd = mkdtempSync(join(folder, "git-"));
+      const repository = join(cwd, "repository");
+      const project = {
+        "package.json": JSON.stringify({
+          name: "small",
+          version: "1.0.0",
+          bin: { small: "dist/small.js" },
+          files: ["dist"],
+          scripts: { prepare: about.scripts.prepare, build: "node build.cjs" },
+          devDependencies: { picocolors: about.devDependencies.picocolors },
+        }),
+        "build.cjs": `require("picocolors");
+          require("fs").mkdirSync("dist");
+          require("fs").writeFileSync("dist/small.js", "#!/bin/sh\\necho built");`,
+        "dev/prepare.mjs": readFileSync(join(ROOT, "dev", "prepare.mjs")),
+      };
+      mkdirSync(join(repository, "dev"), { recursive: true });
+      for (const [name, text] of Object.entries(project)) {
+        writeFileSync(join(repository, name), text);
+      }
+      await runIn(repository, "npm", "install", ...NPM_QUIET, "--package-lock-only");
+      const commit = "git -c user.name=test -c user.email=test@example.org commit -qm test";
+      await runIn(repository, "sh", "-c", `git init -q && git add . && ${commit}`);
+      writeFileSync(join(cwd, "package.json"), "{}");
+      await runIn(cwd, "npm", "install", ...NPM_QUIET, `npm@${version}`);
+      const install = ["node_modules/.bin/npm", "install", `git+file://${repository}`] as const;
+      await runIn(cwd, ...install, ...NPM_QUIET, "--global", "--prefix", join(cwd, "global"));
+      expect(await runIn(cwd, "global/bin/small")).toBe("built");
+      await runIn(cwd, ...install, ...NPM_QUIET);
+      expect(await runIn(cwd, "node_modules/.bin/small")).toBe("built");
+    });
+
+    test("the client's own package brings no server", () => {
+      const names = readdirSync(join(clientFolder, "node_modules")).sort();
+      expect(names).toEqual([
+        ".package-lock.json",
+        "eventsource-parser",
+        "quorate-client",
+        "undici",
+      ]);
+    });
+
+    test("the client has types that the guide's program fits, strictly", async () => {
+      const guide = readFileSync(join(ROOT, "docs", "CLIENT.md"), "utf8");
+      const blocks = [...guide.matchAll(/^```ts\n([^]*?)^```$/gm)].map(([, code = ""]) => code);
+      writeFileSync(join(clientFolder, "guide.ts"), blocks.join(""));
+      const compilerOptions = {
+        strict: true,
+        skipLibCheck: false,
+        exactOptionalPropertyTypes: true,
+        target: "ES2024",
+        module: "NodeNext",
+        noEmit: true,
+        types: ["node"],
+        typeRoots: [join(ROOT, "node_modules", "@types")],
+      };
+      const config = JSON.stringify({ compilerOptions, files: ["guide.ts"] });
+      writeFileSync(join(clientFolder, "tsconfig.json"), config);
+      await inFolder(join(ROOT, "node_modules", ".bin", "tsc"), "--project", clientFolder);
+    });
+
+    test.skipIf(!isOld)("says in one sentence that this Node.js is too old", async () => {
+      const sentence = `${tooOld}${major}.${minor}`;
+      const own = { cwd: folder, env: { ...process.env, PATH: ownPath } };
+      const bin = join(folder, "node_modules", "quorate", "quorate.js");
+      const served = run("node", [bin, "serve"], own);
+      await expect(served).rejects.toMatchObject({ code: 1, stderr: `${sentence}\n`, stdout: "" });
+      const imported = run("node", ["--eval", 'import("quorate")'], own);
+      await expect(imported).rejects.toMatchObject({ stderr: expect.stringContaining(sentence) });
+      await expect(imported).rejects.toMatchObject({
+        stderr: expect.not.stringMatching(/^ +at /m),
+      });
+    });
+  },
+);

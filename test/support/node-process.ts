@@ -1,0 +1,116 @@
+/** One node as a real process, and what it says. */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { until } from "./until.ts";
+
+const ROOT = join(import.meta.dirname, "..", "..");
+
+const SOURCE = join(ROOT, "src", "main.ts");
+/** The program of this source: built before the tests, or the source itself outside of them. */
+export const PROGRAM = process.env["TEST_PROGRAM"] ?? SOURCE;
+
+/** A performance warning. A busy machine can cause one at any time. */
+const LONG_TURN = /^the event loop was blocked for/;
+
+/** So can a busy disk. */
+const SLOW_DISK = /^the disk or the machine is slow/;
+
+/** Throws if a node has logged a contained exception. In a listener, that fails the whole run. */
+export function refuseInternalError(line: string): void {
+  if (line.includes("internal error in ")) throw new Error(`a node has a bug: ${line}`);
+}
+
+/** Keeps only QUORATE_TIMEOUT of the settings, and drops extra CAs, which slow down each start. */
+export function cleanEnv(): NodeJS.ProcessEnv {
+  const isKept = (name: string) => !/^(QUORATE_(?!TIMEOUT$)|NODE_EXTRA_CA_CERTS$)/.test(name);
+  return Object.fromEntries(Object.entries(process.env).filter(([name]) => isKept(name)));
+}
+
+/** A line of the log. */
+export interface LogLine {
+  readonly level: string;
+  readonly msg: string;
+}
+
+/** How a process ended. */
+export interface Exit {
+  readonly code: number | null;
+  readonly signal: NodeJS.Signals | null;
+}
+
+/** A running `quorate serve`. It ends with the test's process at the latest. */
+export class NodeProcess {
+  readonly lines: LogLine[] = [];
+  /** What it wrote to standard error: nothing, if all is well. */
+  stderr = "";
+  readonly exited: Promise<Exit>;
+  exit: Exit | null = null;
+  readonly #child: ChildProcess;
+
+  /**
+   * `imports`: what is loaded before the program, by names of files from the root. It may change
+   * modules of the source, so the program runs from there.
+   */
+  constructor(args: readonly string[], imports: readonly string[] = [], program = PROGRAM) {
+    const before = ["dev/local-cluster/with-parent.ts", ...imports];
+    const file = imports.length > 0 ? SOURCE : program;
+    const flags = before.flatMap((file) => ["--import", join(ROOT, file)]);
+    const child = spawn(process.execPath, [...flags, file, ...args], {
+      env: cleanEnv(),
+      stdio: ["ignore", "pipe", "pipe", "ipc"],
+    });
+    this.#child = child;
+    if (child.stdout === null || child.stderr === null) throw new Error("no pipes");
+    createInterface(child.stdout).on("line", (line) => {
+      const parsed = JSON.parse(line) as LogLine;
+      this.lines.push(parsed);
+      refuseInternalError(line);
+    });
+    child.stderr.setEncoding("utf8").on("data", (text: string) => {
+      this.stderr += text;
+    });
+    this.exited = once(child, "close").then(([code, signal]) => {
+      this.exit = { code, signal } as Exit;
+      return this.exit;
+    });
+  }
+
+  get pid(): number {
+    if (this.#child.pid === undefined) throw new Error("the process did not start");
+    return this.#child.pid;
+  }
+
+  signal(name: NodeJS.Signals): void {
+    this.#child.kill(name);
+  }
+
+  /** kill -9, as a power failure would: nothing that is not on disk survives in the process. */
+  async kill(): Promise<void> {
+    this.signal("SIGKILL");
+    await this.exited;
+  }
+
+  /** The messages of a level, except for `longTurns`. */
+  messages(level: string): string[] {
+    const lines = this.lines.filter((line) => line.level === level && !LONG_TURN.test(line.msg));
+    return lines.map(({ msg }) => msg);
+  }
+
+  /** The warnings that do not depend on the speed of the machine. */
+  warnings(): string[] {
+    return this.messages("warn").filter((msg) => !SLOW_DISK.test(msg));
+  }
+
+  /** The warnings about a blocked event loop. They are for reports: no test fails on them. */
+  longTurns(): string[] {
+    return this.lines.map(({ msg }) => msg).filter((msg) => LONG_TURN.test(msg));
+  }
+
+  /** Waits for a line that matches. */
+  async said(pattern: RegExp, timeoutMs?: number): Promise<string> {
+    const find = () => this.lines.find(({ msg }) => pattern.test(msg))?.msg ?? null;
+    return until(`a line like ${String(pattern)}`, find, timeoutMs);
+  }
+}

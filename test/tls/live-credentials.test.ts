@@ -1,0 +1,35 @@
+/** What the log says of certificates that end soon. */
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { CertsFolder } from "../../src/tls/certs/folder.ts";
+import { LiveCredentials } from "../../src/tls/live-credentials.ts";
+import { temporaryDirectory } from "../support/cluster.ts";
+
+const DAY_MS = 86_400_000;
+
+test("an authority that ends soon is named, unless the file has a newer one, too", async () => {
+  const path = temporaryDirectory();
+  onTestFinished(() => rmSync(path, { recursive: true }));
+  const [ca, cert, key] = ["ca.crt", "n1.crt", "n1.key"].map((name) => join(path, name)) as [
+    string,
+    string,
+    string,
+  ];
+  await new CertsFolder(path, 365, Date.now() - 3_640 * DAY_MS).makeAuthority();
+  const folder = new CertsFolder(path, 365);
+  await folder.certify({ name: "n1", hosts: ["127.0.0.1"] });
+  const warnings = async () => {
+    const told: string[] = [];
+    const log = { info: () => {}, error: () => {}, warn: (line: string) => void told.push(line) };
+    await LiveCredentials.open({ cert, key, ca, crl: null }, log);
+    return told;
+  };
+  expect(await warnings()).toEqual([
+    expect.stringMatching(/^the certificate .*ca\.crt expires in \d+ days: renew it$/),
+  ]);
+  const old = readFileSync(ca, "utf8");
+  await folder.renewAuthority();
+  writeFileSync(ca, `${old}${readFileSync(ca, "utf8")}`);
+  expect(await warnings()).toEqual([]);
+});
