@@ -2,6 +2,8 @@
 // the imports that vanish with the types.
 import about from "./package.json" with { type: "json" };
 
+const core = ["lib", "raft", "kv", "storage", "node"];
+
 /** Folder → the other folders it may import. Raft and kv never meet: Raft replicates bytes. */
 const allowed = {
   lib: [],
@@ -20,15 +22,59 @@ const allowed = {
   grpc: ["lib", "http2", "request", "net"],
   etcd: ["lib", "kv", "raft", "watch", "request", "net", "cluster", "service", "grpc", "etcd-data"],
   "etcd-data": ["lib", "kv"],
-  certs: ["lib"],
-  // A backup is a snapshot file, which the command checks. An import reads one of etcd.
-  cli: ["lib", "client", "storage", "certs", "kv", "etcd", "etcd-data"],
+  process: ["lib", "node", "storage"],
+  config: ["lib", "kv", "raft", "storage", "node", "cluster", "service", "etcd", "process"],
+  tls: ["lib", "raft", "net", "client", "process", "config"],
+  metrics: ["lib", "service", "http", "grpc", "etcd", "process"],
+  backup: [...core, "request", "service", "etcd-data", "process", "config"],
+  bootstrap: [
+    ...core,
+    "net",
+    "transport",
+    "request",
+    "cluster",
+    "client",
+    "etcd-data",
+    "process",
+    "config",
+    "tls",
+    "backup",
+  ],
+  // The wiring of a running node. It may import everything except the command line.
+  server: [
+    ...core,
+    "net",
+    "transport",
+    "request",
+    "cluster",
+    "service",
+    "http",
+    "grpc",
+    "etcd",
+    "process",
+    "config",
+    "tls",
+    "metrics",
+    "backup",
+    "bootstrap",
+  ],
+  cli: [
+    ...core,
+    "client",
+    "cluster",
+    "etcd",
+    "etcd-data",
+    "process",
+    "config",
+    "tls",
+    "backup",
+    "bootstrap",
+    "server",
+  ],
   // It is what other programs import, and must stand alone.
   client: [],
   ui: [],
 };
-/** The shell that puts everything together. It may import all. */
-const top = "^src/(server/|main\\.ts$)";
 
 const arrows = Object.entries(allowed).map(([from, to]) => ({
   name: `${from}-imports-only-${to.join("-") || "itself"}`,
@@ -38,7 +84,12 @@ const arrows = Object.entries(allowed).map(([from, to]) => ({
 }));
 
 /** The only files that may import Node's own modules or packages. */
-const shells = `${top}|^src/(certs|cli|client|etcd|etcd-data|grpc|http|net|transport)/|/node-[^/]+\\.ts$`;
+const shells = [
+  "^src/(main|bin)\\.ts$",
+  "^src/(backup|bootstrap|cli|config|metrics|process|server|tls)/",
+  "^src/(client|etcd|etcd-data|grpc|http|net|transport)/",
+  "/node-[^/]+\\.ts$",
+];
 /** Pure packages, each let into one place of the core. */
 const purePackages = [
   { home: "^src/kv/", name: "sorted-btree" },
@@ -54,7 +105,7 @@ export default {
       name: "every-folder-has-arrows",
       comment: "A new folder under src needs a line in `allowed`.",
       severity: "error",
-      from: { path: "^src/[^/]+/", pathNot: [`^src/(${Object.keys(allowed).join("|")})/`, top] },
+      from: { path: "^src/[^/]+/", pathNot: `^src/(${Object.keys(allowed).join("|")})/` },
       to: {},
     },
     {
@@ -69,7 +120,7 @@ export default {
       comment: "Only the replicated core and the disk may. test/tidy.test.ts bans process.exit.",
       severity: "error",
       from: { path: "^src/(etcd|grpc|http|http2|net|request|transport)/" },
-      to: { path: "^src/(server/|lib/guard\\.ts$)|^(node:)?process$" },
+      to: { path: "^src/(process/|lib/guard\\.ts$)|^(node:)?process$" },
     },
     {
       name: "no-cycles",
@@ -133,8 +184,6 @@ export default {
   options: {
     parser: "swc",
     doNotFollow: { path: "node_modules" },
-    // They run whole programs, and their `await using` is more than the parser's walker knows.
-    exclude: { path: "^test/(cli|server|integration|docker|chaos)/" },
     enhancedResolveOptions: {
       exportsFields: ["exports"],
       conditionNames: ["import", "node", "default", "types"],

@@ -1,8 +1,12 @@
 /** What a backup holds, whether it is one of Quorate or a snapshot of etcd. */
+import { asIndex, asTerm } from "../raft/types.ts";
 import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { FrozenState } from "../node/ports.ts";
 import type { SnapshotMeta } from "../raft/types.ts";
+
+/** Where data of etcd stands in the log. Members of etcd with equal data differ in their index. */
+export const ETCD_POSITION = { index: asIndex(1), term: asTerm(1) } as const;
 
 export interface BackupContent {
   /** The file that was read, which a target may have chosen. */

@@ -2,7 +2,7 @@
 import { inSlices, type OpenFile, readSnapshot } from "../etcd-data/files.ts";
 import type { ClusterTime } from "../raft/types.ts";
 import type { BackupContent, ReadOptions } from "./backup-content.ts";
-import { ETCD_POSITION } from "../bootstrap/first-state.ts";
+import { ETCD_POSITION } from "./backup-content.ts";
 
 /**
  * Checks the whole file. Values are read from it again when the state is written, so they are never

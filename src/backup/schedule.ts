@@ -7,15 +7,13 @@ import { Readable } from "node:stream";
 import { AssertionError } from "../lib/assert.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import type { NodeId } from "../raft/types.ts";
-import type { Backup } from "../service/backups.ts";
+import type { Backup, Backups } from "../service/backups.ts";
 import { ownCall } from "../request/call.ts";
-import type { Parts } from "../server/assemble.ts";
 import type { Config } from "../config/config.ts";
 import { durationMs } from "../config/values.ts";
 import { clientMemoryBytes } from "../config/sizing.ts";
-import { publicClusterId } from "../server/members/cluster-id.ts";
 import type { Log } from "../process/log.ts";
-import { oneAtATime } from "../lib/single-flight.ts";
+import { oneAtATime } from "../process/single-flight.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
 /** How often a node looks at the target, unless the backups come more often. */
@@ -29,14 +27,27 @@ const CHECK_MS = 1_000;
 /** A target that takes nothing for so long has failed. */
 const STALL_MS = 2 * 60_000;
 
+/** What the schedule needs from its node. */
+export interface BackupSource {
+  readonly backups: Pick<Backups, "begin" | "last">;
+  /** See `rankOf`. */
+  rank(): number | null;
+  /** Null until the first command has set it. */
+  clusterId(): string | null;
+}
+
 interface Options {
   readonly config: Config;
   readonly log: Log;
 }
 
 /** Returns how to stop. */
-export function startBackups(parts: Parts, target: BackupTarget, options: Options): () => void {
-  return new BackupSchedule(parts, target, options).start();
+export function startBackups(
+  source: BackupSource,
+  target: BackupTarget,
+  options: Options,
+): () => void {
+  return new BackupSchedule(source, target, options).start();
 }
 
 /**
@@ -54,7 +65,7 @@ export function rankOf(
 }
 
 class BackupSchedule {
-  readonly #parts: Parts;
+  readonly #source: BackupSource;
   readonly #options: Options;
   readonly #target: BackupTarget;
   readonly #everyMs: number;
@@ -63,8 +74,8 @@ class BackupSchedule {
   /** By the monotonic clock, as the other one may be put back. */
   #retryAt = 0;
 
-  constructor(parts: Parts, target: BackupTarget, options: Options) {
-    this.#parts = parts;
+  constructor(source: BackupSource, target: BackupTarget, options: Options) {
+    this.#source = source;
     this.#options = options;
     this.#target = target;
     this.#everyMs = durationMs(options.config.backupEvery);
@@ -101,20 +112,21 @@ class BackupSchedule {
   }
 
   async #makeIfDue(): Promise<void> {
-    const last = (await this.#stored()).at(-1);
-    const rank = this.#rank();
+    // A backup with a provisional id would never be pruned, and `quorate restore` would find
+    // backups of two clusters.
+    const cluster = this.#source.clusterId();
+    if (cluster === null) return;
+    const last = (await this.#stored(cluster)).at(-1);
+    const rank = this.#source.rank();
     if (rank === null) return;
-    // The first command sets the id of the cluster. A backup with another id would never be pruned,
-    // and `quorate restore` would find backups of two clusters.
-    if (this.#parts.store.commands === 0) return;
     // Where the nodes before this one cannot make a backup, its turn comes an interval later.
     const dueMs = this.#everyMs * (rank + 1);
     const sinceMs =
       last === undefined ? nodeClock.now() - this.#startedAt + this.#everyMs : Date.now() - last.at;
     if (sinceMs < dueMs) return;
-    await this.#make(rank);
+    await this.#make(cluster, rank);
     const { config, log } = this.#options;
-    const stored = await this.#stored();
+    const stored = await this.#stored(cluster);
     const made = stored.at(-1);
     log.info(`backup to ${this.#target.text}: ${made?.name} has ${made?.bytes} bytes`);
     for (const { name } of stored.slice(0, -config.backupKeep)) await this.#prune(name);
@@ -131,9 +143,7 @@ class BackupSchedule {
   }
 
   /** The backups of this cluster, the oldest first. */
-  async #stored(): Promise<readonly StoredBackup[]> {
-    const { service } = this.#parts;
-    const cluster = publicClusterId(this.#parts);
+  async #stored(cluster: string): Promise<readonly StoredBackup[]> {
     const all = await this.#target.list();
     // One from the future, by a clock that was wrong, would keep the cluster from making more.
     const latest = Date.now() + this.#everyMs;
@@ -143,23 +153,15 @@ class BackupSchedule {
     const stored = all.filter(isOwn).toSorted((one, other) => one.at - other.at);
     const last = stored.at(-1);
     const to = this.#target.text;
-    service.backups.last = last === undefined ? null : { at: last.at, bytes: last.bytes, to };
+    this.#source.backups.last = last === undefined ? null : { at: last.at, bytes: last.bytes, to };
     return stored;
   }
 
-  #rank(): number | null {
-    const { self, leaders, opened, peers } = this.#parts;
-    const { voters } = opened.node.currentMembers().configuration;
-    const runs = (id: NodeId) => id === self.id || peers.get(id)?.answers !== false;
-    return rankOf(self.id, leaders.leader, voters.filter(runs));
-  }
-
   /** Makes a backup. Resolves when it is complete, and rejects if it has failed. */
-  async #make(rank: number): Promise<void> {
-    const { service } = this.#parts;
-    const name = backupName(publicClusterId(this.#parts), Date.now());
+  async #make(cluster: string, rank: number): Promise<void> {
+    const name = backupName(cluster, Date.now());
     const read = { consistency: "linearizable", maxStaleMs: null, minRevision: null } as const;
-    const backup = await service.backups.begin({ ...ownCall(BEGIN_MS), ...read });
+    const backup = await this.#source.backups.begin({ ...ownCall(BEGIN_MS), ...read });
     const givenUp = new AbortController();
     let takenAt = performance.now();
     async function* pieces(): AsyncGenerator<Uint8Array> {
@@ -169,7 +171,7 @@ class BackupSchedule {
       }
     }
     const timer = setInterval(() => {
-      const isReplaced = (this.#rank() ?? rank) > rank;
+      const isReplaced = (this.#source.rank() ?? rank) > rank;
       const why = isReplaced ? "another node has taken over the backup" : lagOf(backup, takenAt);
       if (why !== null) givenUp.abort(new Error(why));
     }, CHECK_MS);

@@ -9,7 +9,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { NodeId } from "../raft/types.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
-import type { Parts } from "../server/assemble.ts";
+import type { KvStore } from "../kv/store.ts";
+import type { HttpTransport } from "../transport/http-transport.ts";
+import type { LocalIdentity } from "./local-identity.ts";
 import type { Log } from "../process/log.ts";
 
 const PAUSE_MS = 200;
@@ -18,9 +20,15 @@ const REPORT_MS = 10_000;
 /** A member that has found a difference stays for so long, so that the others find it too. */
 const LINGER_MS = 3_000;
 
+interface ConvertedMember {
+  readonly self: LocalIdentity;
+  readonly transport: HttpTransport;
+  readonly store: KvStore;
+}
+
 /** Rejects with StorageError if a member has other data, and with AbortError. */
 export async function awaitEqualData(
-  { self, transport, store }: Pick<Parts, "self" | "transport" | "store">,
+  { self, transport, store }: ConvertedMember,
   { log, signal }: { readonly log: Log; readonly signal: AbortSignal },
 ): Promise<void> {
   const missing = new Set(self.bootstrap.voters.filter((id) => id !== self.id));

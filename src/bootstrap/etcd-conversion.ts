@@ -28,7 +28,8 @@ import { snapshotPosition } from "../storage/snapshot-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import type { Log } from "../process/log.ts";
-import { ETCD_POSITION, writeFirstState } from "./first-state.ts";
+import { ETCD_POSITION } from "../backup/backup-content.ts";
+import { writeFirstState } from "./first-state.ts";
 import { durable, withDisk } from "./offline-disk.ts";
 import { etcdFounder } from "./etcd-founder.ts";
 

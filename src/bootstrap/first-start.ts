@@ -8,7 +8,6 @@ import {
   keepsEtcdId,
 } from "../cluster/node-member-ids.ts";
 import { fittedProfile } from "../raft/profile.ts";
-import { profileOf } from "../server/members/own-profile.ts";
 import { peerUrlsOf } from "../raft/change.ts";
 import type { Config } from "../config/config.ts";
 import {
@@ -36,7 +35,7 @@ import {
   tellUnusedJoin,
 } from "./join.ts";
 import type { Log } from "../process/log.ts";
-import { newIncarnation } from "./local-identity.ts";
+import { profileOf, newIncarnation } from "./local-identity.ts";
 
 /** The time between two rounds of questions. */
 const PAUSE_MS = 200;

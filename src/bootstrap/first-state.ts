@@ -1,15 +1,12 @@
 /** Fills an empty data directory with a state that comes from elsewhere. */
 import { type NodeIdentity, writeIdentity } from "../node/identity.ts";
 import type { Write } from "../raft/message.ts";
-import { asIndex, asTerm, type SnapshotMeta } from "../raft/types.ts";
+import type { SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { openStorage } from "../storage/open.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { durable } from "./offline-disk.ts";
-
-/** Where data of etcd stands in the log. Members of etcd with equal data differ in their index. */
-export const ETCD_POSITION = { index: asIndex(1), term: asTerm(1) } as const;
 
 export interface FirstState {
   readonly identity: NodeIdentity;

@@ -21,7 +21,7 @@ import { listen, withTls } from "./listen.ts";
 import type { Log } from "../process/log.ts";
 import type { Security } from "../tls/security.ts";
 import { JoinTroubles } from "./join-errors.ts";
-import { profileOf } from "../server/members/own-profile.ts";
+import { profileOf } from "./local-identity.ts";
 
 export interface PeerJoinOptions {
   readonly config: Config;

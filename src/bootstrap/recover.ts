@@ -2,7 +2,13 @@
 import { existsSync } from "node:fs";
 import { decodeCommand, decodeType } from "../kv/commands/command.ts";
 import { malformedIn } from "../lib/bytes.ts";
-import { type NodeIdentity, PEERS_FILE, readIdentity, writeIdentity } from "../node/identity.ts";
+import {
+  QUARANTINE_FILE,
+  type NodeIdentity,
+  PEERS_FILE,
+  readIdentity,
+  writeIdentity,
+} from "../node/identity.ts";
 import { type Entry, makeEntry } from "../raft/entry.ts";
 import {
   configurationOf,
@@ -20,7 +26,6 @@ import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { isOwner, newClusterId, type Owner } from "./first-start.ts";
 import { newIncarnation } from "./local-identity.ts";
-import { QUARANTINE_FILE } from "../server/quarantine.ts";
 import { inspectSnapshot } from "./inspect.ts";
 import { durable, withDisk } from "./offline-disk.ts";
 import { bumpEntry } from "./restore.ts";

@@ -1,5 +1,5 @@
 /** How commands end: exit codes, the errors that stand for them, and signals. */
-import { constants } from "node:os";
+import { ENDING_SIGNALS, exitCodeOf } from "../process/signals.ts";
 
 export const EXIT = {
   done: 0,
@@ -46,13 +46,6 @@ export class Interrupted extends Error {
     this.exitCode = exitCodeOf(signal);
   }
 }
-
-/** The exit code that shells use for a program that a signal has ended. */
-export function exitCodeOf(signal: NodeJS.Signals): number {
-  return 128 + constants.signals[signal];
-}
-
-export const ENDING_SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 /** Does `work`, which gets an AbortSignal. Ctrl-C and the like abort it, with Interrupted. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {

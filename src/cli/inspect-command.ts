@@ -35,7 +35,8 @@ export function addInspectCommand(program: Command): void {
     .action((path: string, { from, to, ...flags }: Flags) => {
       return offline(flags, async (output) => {
         // Imported here, as the other commands start faster without it.
-        const { inspect, show } = await import("../bootstrap/inspect.ts");
+        const { inspect } = await import("../bootstrap/inspect.ts");
+        const { show } = await import("./inspect-output.ts");
         const found = inspect(path);
         const last = to ?? found.entries.at(-1)?.index ?? 0;
         show(found, { from: from ?? last - ENTRIES + 1, to: last }, output);

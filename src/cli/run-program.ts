@@ -2,7 +2,8 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { isatty } from "node:tty";
-import { CommandError, ENDING_SIGNALS, EXIT, exitCodeOf } from "./exit.ts";
+import { exitCodeOf, ENDING_SIGNALS } from "../process/signals.ts";
+import { CommandError, EXIT } from "./exit.ts";
 
 export interface ProgramOptions {
   /** Added to the environment of this process. Undefined values are removed from it. */

@@ -1,6 +1,7 @@
 /**
- * Finds the files of `/docs` and `/ui`. In the bundled program, `dev/build/bundle.ts` puts another module
- * in the place of this one, which contains the files: it then needs no packages and no folder.
+ * Finds the files of `/docs` and `/ui`. In the bundled program, `dev/build/bundle.ts` puts another
+ * module in the place of this one, which contains the files: it then needs no packages and no
+ * folder.
  */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";

@@ -36,6 +36,8 @@ export interface NodeIdentity {
 export const IDENTITY_FILE = "identity.json";
 /** The file of `PeerBook`. */
 export const PEERS_FILE = "peers.json";
+/** The node is in quarantine while this file exists, even if it is empty. */
+export const QUARANTINE_FILE = "quarantine.txt";
 
 /**
  * The data directory's identity; null: the directory is new. Throws DamageError if the file is

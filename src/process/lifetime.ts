@@ -1,5 +1,5 @@
 /** Runs the server until a signal or an error ends it: exit codes, and the last line of the log. */
-import { ENDING_SIGNALS, exitCodeOf } from "../cli/exit.ts";
+import { exitCodeOf, ENDING_SIGNALS } from "./signals.ts";
 import { NewerError } from "../lib/bytes.ts";
 import { ApplyError } from "../node/apply-error.ts";
 import { StorageError } from "../storage/storage-error.ts";

@@ -11,7 +11,7 @@ import { ServiceError } from "../request/errors.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
 import { LogSink } from "../process/log-sink.ts";
-import { throttled } from "./report.ts";
+import { throttled } from "../process/throttle.ts";
 
 export interface AuditOptions {
   /** The name of the node. */

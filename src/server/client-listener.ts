@@ -14,14 +14,14 @@ import type { TlsOptions } from "../net/tls.ts";
 import type { Gate } from "../service/gate.ts";
 import type { Config } from "../config/config.ts";
 import { addressText, asAddress, isLoopback } from "../config/values.ts";
-import { profileOf } from "./members/own-profile.ts";
+import { profileOf } from "../bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { drainable, listen, withTls } from "../bootstrap/listen.ts";
 import type { Log } from "../process/log.ts";
 import { metricsListener } from "./metrics-listener.ts";
 import { addProbeMetrics } from "../metrics/probe-metrics.ts";
 import { addGrpcMetrics, addHttpMetrics } from "../metrics/request-metrics.ts";
-import { throttled } from "./report.ts";
+import { throttled } from "../process/throttle.ts";
 import { rpcMethodsOf } from "../etcd/call.ts";
 import type { RequestLayer } from "../request/scope.ts";
 

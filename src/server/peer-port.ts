@@ -14,7 +14,7 @@ import type { Config } from "../config/config.ts";
 import type { Log } from "../process/log.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
-import { throttled } from "./report.ts";
+import { throttled } from "../process/throttle.ts";
 
 /** A process that was heard within this time may still run. */
 export function inUseMs({ electionMs }: Config): number {

@@ -2,6 +2,7 @@
  * Quarantine: a node with a wrong state answers no client, and takes no part in the cluster. A file
  * keeps it so after a restart, which would read snapshots of the wrong state.
  */
+import { QUARANTINE_FILE } from "../node/identity.ts";
 import { byteString, bytesOf } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
@@ -10,10 +11,8 @@ import { type Answered, DivergenceCheck } from "../cluster/divergence.ts";
 import { replaceFile } from "../storage/disk.ts";
 import type { Parts } from "./assemble.ts";
 import type { Log } from "../process/log.ts";
-import { throttled } from "./report.ts";
+import { throttled } from "../process/throttle.ts";
 
-/** The node is in quarantine while this file exists, even if it is empty. */
-export const QUARANTINE_FILE = "quarantine.txt";
 /** Limits the text from the file, which may be damaged. */
 const REASON_CHARACTERS_MAX = 80;
 const CURE =

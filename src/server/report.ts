@@ -1,4 +1,5 @@
 /** The lines that a running node logs about its state. */
+import { throttled } from "../process/throttle.ts";
 import type { SnapshotEvent } from "../node/snapshots.ts";
 import { unreachable } from "../lib/assert.ts";
 import type { CurrentConfiguration } from "../node/node.ts";
@@ -84,18 +85,4 @@ export class SlowDisk {
 
 function who({ id, term, role, leader }: RaftStatus): string {
   return `${id}@${term} ${role === "follower" ? `follower(${leader ?? "-"})` : role}`;
-}
-
-/** Calls `run` at most once in `pauseMs`, and drops the calls in between. */
-export function throttled<Args extends readonly unknown[]>(
-  run: (...args: Args) => void,
-  pauseMs = 10_000,
-): (...args: Args) => void {
-  let last = Number.NEGATIVE_INFINITY;
-  return (...args) => {
-    const now = performance.now();
-    if (now - last < pauseMs) return;
-    last = now;
-    run(...args);
-  };
 }

@@ -9,7 +9,7 @@ import { failStop } from "../process/lifetime.ts";
 import { clientMemoryBytes } from "../config/sizing.ts";
 import type { Log } from "../process/log.ts";
 import type { Metrics } from "../metrics/registry.ts";
-import { throttled } from "./report.ts";
+import { throttled } from "../process/throttle.ts";
 
 export function guardOf(log: Log, report: GuardDeps["report"]): Guard {
   return new Guard({ failStop: (error) => failStop(log, error), report });

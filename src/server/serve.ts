@@ -1,4 +1,5 @@
 /** Starts a node, step by step, and stops it. */
+import { backupSourceOf } from "./backup-source.ts";
 import type { Config } from "../config/config.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import { Turns } from "../lib/turns.ts";
@@ -240,7 +241,7 @@ function startReports(
     ...(isToJoin(config) ? [awaitLeader(parts, log)] : []),
     ...(autoCompaction === null ? [] : [startAutoCompaction(compaction, autoCompaction)]),
     nodeClock.every(CLIENT_URLS_MS, askAll),
-    ...(backupTarget === null ? [] : [startBackups(parts, backupTarget, options)]),
+    ...(backupTarget === null ? [] : [startBackups(backupSourceOf(parts), backupTarget, options)]),
     ...(statusSeconds > 0 ? [nodeClock.every(1_000 * statusSeconds, tellStatus)] : []),
   ];
 }

@@ -5,7 +5,7 @@ import { shortage } from "../cluster/space.ts";
 import { HEADROOM_STEP_MS, type Headroom } from "../storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "../process/log.ts";
-import { throttled } from "./report.ts";
+import { throttled } from "../process/throttle.ts";
 
 /** Between two warnings. */
 const PAUSE_MS = 60_000;

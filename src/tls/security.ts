@@ -4,7 +4,7 @@ import type { TlsOptions } from "../net/tls.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Config } from "../config/config.ts";
 import type { Log } from "../process/log.ts";
-import { throttled } from "../server/report.ts";
+import { throttled } from "../process/throttle.ts";
 import { autoFiles } from "./auto-tls.ts";
 import { opensslCiphers, TLS_1_3_SUITES } from "../config/cipher-suites.ts";
 import { connectorWith } from "./connector.ts";

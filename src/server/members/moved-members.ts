@@ -9,7 +9,7 @@ import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
 import type { Parts } from "../assemble.ts";
 import type { Log } from "../../process/log.ts";
-import { oneAtATime } from "../../lib/single-flight.ts";
+import { oneAtATime } from "../../process/single-flight.ts";
 import { isFoundedBy, ofAnotherCluster, withToken } from "../../bootstrap/first-start.ts";
 import { clusterAt, foundingIdOf, isToJoin } from "../../bootstrap/join.ts";
 

@@ -7,8 +7,8 @@ import type { Gate } from "../../service/gate.ts";
 import type { Parts } from "../assemble.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";
-import { oneAtATime } from "../../lib/single-flight.ts";
-import { throttled } from "../report.ts";
+import { oneAtATime } from "../../process/single-flight.ts";
+import { throttled } from "../../process/throttle.ts";
 
 /** How often a node checks whether the configuration has its address. */
 const LOOK_MS = 1_000;

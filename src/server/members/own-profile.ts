@@ -1,26 +1,20 @@
 /** Publishes the name and the URLs of this node in the configuration of the cluster. */
+import { profileOf } from "../../bootstrap/local-identity.ts";
 import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import { isDone } from "../../raft/change.ts";
 import { isJoint, memberOf } from "../../raft/membership.ts";
-import { fittedProfile } from "../../raft/profile.ts";
-import type { Profile } from "../../raft/types.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Config } from "../../config/config.ts";
-import { oneAtATime } from "../../lib/single-flight.ts";
+import { oneAtATime } from "../../process/single-flight.ts";
 import type { LocalIdentity } from "../../bootstrap/local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
 const LOOK_MS = 1_000;
 const CHANGE_MS = 5_000;
-
-/** What the settings say. The id of the member comes from the cluster. */
-export function profileOf({ etcdName, name, peerUrls, clientUrls }: Config): Profile {
-  return fittedProfile({ name: etcdName ?? name, peerUrls, clientUrls });
-}
 
 interface Publisher {
   readonly self: Pick<LocalIdentity, "id" | "epoch">;

@@ -1,4 +1,7 @@
-/** In the bundled program, `dev/build/bundle.ts` replaces this module by one that contains the text. */
+/**
+ * In the bundled program, `dev/build/bundle.ts` replaces this module by one that contains the
+ * text.
+ */
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 

@@ -1,0 +1,18 @@
+/** Connects the backup schedule to a node. */
+import { type BackupSource, rankOf } from "../backup/schedule.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Parts } from "./assemble.ts";
+import { publicClusterId } from "./members/cluster-id.ts";
+
+export function backupSourceOf(parts: Parts): BackupSource {
+  const { self, leaders, opened, peers, service, store } = parts;
+  const isRunning = (id: NodeId): boolean => id === self.id || peers.get(id)?.answers !== false;
+  return {
+    backups: service.backups,
+    rank() {
+      const { voters } = opened.node.currentMembers().configuration;
+      return rankOf(self.id, leaders.leader, voters.filter(isRunning));
+    },
+    clusterId: () => (store.commands === 0 ? null : publicClusterId(parts)),
+  };
+}
