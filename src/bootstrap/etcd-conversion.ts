@@ -34,7 +34,7 @@ import { durable, withDisk } from "./offline-disk.ts";
 import { etcdFounder } from "./etcd-founder.ts";
 
 export interface ConversionOptions {
-  readonly config: Pick<Config, "dataDir" | "walDir" | "isEtcd" | "forcesNewCluster">;
+  readonly config: Pick<Config, "dataDir" | "walDir" | "convertsEtcdData" | "forcesNewCluster">;
   readonly log: Pick<Log, "info" | "warn">;
   readonly signal: AbortSignal;
 }
@@ -58,9 +58,10 @@ interface EtcdData {
  * StorageError or StartError if the node must not start, and with the reason of the signal.
  */
 export async function convertEtcdData(options: ConversionOptions): Promise<void> {
-  const { dataDir, walDir, isEtcd } = options.config;
+  const { dataDir, walDir, convertsEtcdData } = options.config;
   const paths = etcdPathsOf(dataDir, walDir);
-  if (!existsSync(paths.database) || !(isEtcd || existsSync(join(dataDir, ORIGIN_FILE)))) return;
+  if (!existsSync(paths.database) || !(convertsEtcdData || existsSync(join(dataDir, ORIGIN_FILE))))
+    return;
   let file: OpenFile | null = null;
   try {
     if (isInUse(paths.database)) {

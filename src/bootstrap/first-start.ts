@@ -106,7 +106,7 @@ export async function identityFor(
   }
   checkIsEmpty(disk, dataDir);
   if (!isToJoin(config) && disk.list().includes(JOIN_FILE)) throw wasToJoin(dataDir);
-  let identity = config.isEtcd && founders === 1 ? withEtcdIds(fresh, config) : fresh;
+  let identity = config.derivesEtcdIds && founders === 1 ? withEtcdIds(fresh, config) : fresh;
   if (join.length > 0) identity = await joinCluster(disk, config, asker);
   else if (isToJoin(config)) identity = await asker.joinByPeers(await incarnationOf(disk));
   await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
@@ -165,19 +165,20 @@ function checkOwner(found: NodeIdentity, config: Config): void {
 }
 
 /** The settings that say which node an operator means. */
-export type Owner = Pick<Config, "name"> & Partial<Pick<Config, "etcdName" | "isEtcd" | "peerUrl">>;
+export type Owner = Pick<Config, "name"> &
+  Partial<Pick<Config, "etcdName" | "allowsRename" | "peerUrl">>;
 
 /**
  * A node's id differs from its name if another member had that name. A member of etcd can also get
  * another name, as long as it stays at its address: a copy elsewhere must not pass for it.
  */
 export function isOwner({ id, bootstrap }: NodeIdentity, config: Owner): boolean {
-  const { name, etcdName, isEtcd = false, peerUrl = "" } = config;
+  const { name, etcdName, allowsRename = false, peerUrl = "" } = config;
   if (id === name) return true;
   const member = memberOf(bootstrap, id);
   if (member === undefined) return false;
   const isAtUrl = peerUrlsOf(member).includes(peerUrl);
-  return member.profile?.name === (etcdName ?? name) || (isEtcd && isAtUrl);
+  return member.profile?.name === (etcdName ?? name) || (allowsRename && isAtUrl);
 }
 
 export function ofAnotherCluster({ cluster }: NodeIdentity, dataDir: string): StorageError {

@@ -26,11 +26,11 @@ export function newIncarnation(): string {
 export function ownPeerUrl(
   self: Pick<NodeIdentity, "id" | "bootstrap">,
   configuration: Configuration,
-  { isEtcd, peerUrl, peerListen }: Config,
+  { keepsRecordedPeerUrl, peerUrl, peerListen }: Config,
 ): string {
   const [first, now] = [self.bootstrap, configuration].map((each) => memberOf(each, self.id));
   // The log of a node that has just joined may name an earlier member of the same name.
-  if (!isEtcd || now === undefined || now.epoch !== first?.epoch) return peerUrl;
+  if (!keepsRecordedPeerUrl || now === undefined || now.epoch !== first?.epoch) return peerUrl;
   const isServed = peerListen.some((at) => peerUrl.endsWith(`//${addressText(at)}`));
   const isLeftOver = peerUrl === ETCD_PEER_URL || (peerUrl === first.peerUrl && !isServed);
   return isLeftOver ? now.peerUrl : peerUrl;

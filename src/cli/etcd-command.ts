@@ -26,8 +26,8 @@ export function addEtcdCommand(program: Command): void {
 export function etcdArguments({ argv, argv0 }: Pick<NodeJS.Process, "argv" | "argv0">) {
   const [, script = "", ...args] = argv;
   // The single executable has its name in `argv0`.
-  const isEtcd = [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
-  if (isEtcd) return args;
+  const isNamedEtcd = [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
+  if (isNamedEtcd) return args;
   return args[0] === "etcd" ? args.slice(1) : null;
 }
 

@@ -16,6 +16,7 @@ import {
   type ListenAddress,
   listenText,
 } from "./values.ts";
+import { type Compatibility, NATIVE_BEHAVIOR } from "./compatibility.ts";
 import { portsWithTls, tlsSettingsProblem } from "./tls-settings.ts";
 import {
   flagOf,
@@ -41,9 +42,7 @@ interface Derived {
 }
 
 /** What only `quorate etcd` sets. */
-export interface EtcdMode {
-  /** Whether the node was started as `quorate etcd`. */
-  readonly isEtcd: boolean;
+export interface EtcdMode extends Compatibility {
   /** The name that clients of etcd see, which can be any text. Null: it is `name`. */
   readonly etcdName: string | null;
   /** The directory of etcd's log, if that is not in the data directory. */
@@ -52,7 +51,12 @@ export interface EtcdMode {
   readonly forcesNewCluster: boolean;
 }
 
-const NOT_ETCD: EtcdMode = { isEtcd: false, etcdName: null, walDir: null, forcesNewCluster: false };
+const NOT_ETCD: EtcdMode = {
+  ...NATIVE_BEHAVIOR,
+  etcdName: null,
+  walDir: null,
+  forcesNewCluster: false,
+};
 
 export type Config = Omit<Values, keyof Derived> & Derived & EtcdMode;
 

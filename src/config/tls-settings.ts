@@ -5,7 +5,7 @@ import { opensslCiphers } from "./cipher-suites.ts";
 /** The part of Config that is read here. */
 interface TlsSettings extends Omit<Values, "clientUrl" | "peerUrl"> {
   readonly peerUrl: string;
-  readonly isEtcd: boolean;
+  readonly peerSchemeSelectsTls: boolean;
 }
 
 type Listener = Values["clientListen"][number];
@@ -82,7 +82,8 @@ function rulesForLimits(config: TlsSettings): readonly Rule[] {
 }
 
 function rulesForUrls(config: TlsSettings): readonly Rule[] {
-  const { peerUrl, allowPlain, isEtcd, clientListen, peerListen, metricsListen } = config;
+  const { peerUrl, allowPlain, peerSchemeSelectsTls, clientListen, peerListen, metricsListen } =
+    config;
   const { clients, peers } = portsWithTls(config);
   const hasTls = (listeners: readonly Listener[]) => listeners.some(({ isTls }) => isTls);
   const isHttps = peerUrl.startsWith("https:");
@@ -98,7 +99,7 @@ function rulesForUrls(config: TlsSettings): readonly Rule[] {
     [isHttps && !peers, `the peer URL ${peerUrl} needs TLS: add --peer-cert-file, or use http://`],
     [
       // etcd allows it, as a proxy may be in between.
-      !isHttps && !acceptsPlain && !isEtcd,
+      !isHttps && !acceptsPlain && !peerSchemeSelectsTls,
       `the peer URL ${peerUrl} is plain HTTP, but the peer port requires TLS: use https://, or ` +
         "add --allow-plain while the cluster moves to TLS",
     ],

@@ -17,8 +17,10 @@ export interface BackendOptions {
 }
 
 export interface MemberSettings {
-  /** Whether the node was started as `quorate etcd`. */
-  readonly isEtcd: boolean;
+  /** Whether the health service reports SERVING without a leader too. */
+  readonly hasEtcdProbes: boolean;
+  /** Whether adding a member requires a running quorum of the enlarged cluster. */
+  readonly checksQuorumOnAdd: boolean;
   readonly maxLearners: number;
   /** Of this node, which may not have published it yet. */
   readonly profile?: Profile;
@@ -59,7 +61,7 @@ export class Backend {
 
   constructor({ gate, cluster, settings, warn }: BackendOptions) {
     this.gate = gate;
-    this.settings = settings ?? { isEtcd: false, maxLearners: 1 };
+    this.settings = settings ?? { hasEtcdProbes: false, checksQuorumOnAdd: false, maxLearners: 1 };
     this.warn = warn ?? (() => {});
     this.#cluster = cluster;
   }

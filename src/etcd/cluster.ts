@@ -127,7 +127,7 @@ async function checkAdd(
   const { voters, members: all } = members.current().configuration;
   if (voters.length > 1 && !isStable(backend, healthyMs)) throw failure("unhealthy");
   // A new voter is a learner until it has caught up, so Quorate itself needs no more than that.
-  if (!backend.settings.isEtcd) return;
+  if (!backend.settings.checksQuorumOnAdd) return;
   const joining = all.filter(({ isJoining }) => isJoining);
   const started = voters.length + joining.filter(({ incarnation }) => incarnation !== "").length;
   const planned = voters.length + joining.length + 1;

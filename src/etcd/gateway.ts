@@ -24,7 +24,7 @@ export interface GatewayOptions extends CallDeps, MonitoringRoutesOptions {
   /** The largest request of gRPC. */
   readonly messageBytesMax: number;
   /** Whether larger requests are refused, as in etcd, even if their bodies can be received. */
-  readonly isEtcd: boolean;
+  readonly limitsRequests: boolean;
   /** Shared with gRPC, as etcd's gateway is a client of it. */
   readonly traffic: Traffic;
   /** Resolves to the body, or to the reason why it was not received. */
@@ -106,7 +106,7 @@ const BODY_BYTES_MIN = 8 * MIB;
 
 /** Adds the routes to the HTTP server, whose hooks have checked the requests. */
 export function addGateway(app: FastifyInstance, options: GatewayOptions): void {
-  const bytesMax = options.isEtcd ? options.messageBytesMax : Number.POSITIVE_INFINITY;
+  const bytesMax = options.limitsRequests ? options.messageBytesMax : Number.POSITIVE_INFINITY;
   const format: MessageFormat = {
     decode: (schema, bytes) => requestIn(schema, bytes, bytesMax),
     convert: jsonBodyOf,

@@ -15,7 +15,7 @@ const LOOK_MS = 1_000;
 /** As in etcd, only the server as a whole has a status: its name is empty. */
 export function healthHandlers({ gate, settings }: Backend): Handlers<typeof Health> {
   // etcd is SERVING without a leader too, and liveness probes rely on that.
-  const isServing = () => (settings.isEtcd ? gate.isOpen : gate.isReady);
+  const isServing = () => (settings.hasEtcdProbes ? gate.isOpen : gate.isReady);
   const now = () => (isServing() ? Status.SERVING : Status.NOT_SERVING);
   return {
     async check({ service }) {

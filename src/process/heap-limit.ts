@@ -61,8 +61,8 @@ function commandIn(args: readonly string[]): string | undefined {
 /** The environment for the new process; null: the present one is to stay. */
 export function environmentFor(launch: Launch): Launch["env"] | null {
   const { names, args, execArgv, env } = launch;
-  const isEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
-  if (!isEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
+  const isNamedEtcd = names.some((name) => /^etcd(\.js)?$/.test(basename(name)));
+  if (!isNamedEtcd && !COMMANDS.has(commandIn(args) ?? "")) return null;
   const options = env["NODE_OPTIONS"] ?? "";
   if ([options, ...execArgv].some((text) => HEAP_OPTION.test(text))) return null;
   if (launch.heapLimitBytes >= launch.machineBytes) return null;

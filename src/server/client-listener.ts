@@ -49,7 +49,7 @@ export class ClientListener {
       warn: (line) => options.log.warn(line),
       settings: { ...config, profile: profileOf(config) },
     });
-    if (config.isEtcd) gate.isLearner = () => backend.isLearner;
+    if (config.restrictsLearners) gate.isLearner = () => backend.isLearner;
     const healthyMs = config.strictReconfigCheck ? HEALTHY_MS : 0;
     const methods = etcdApi(backend, { progressMs: config.watchProgressMs, healthyMs });
     const access = new CallAccess(gate);
@@ -76,7 +76,7 @@ export class ClientListener {
       requests,
       receiveBody,
       messageBytesMax,
-      isEtcd: config.isEtcd,
+      limitsRequests: config.limitsGatewayRequests,
       traffic: grpc.traffic,
       metrics: () => metrics.text(),
     });
@@ -123,7 +123,8 @@ function httpServer(
       clientUrl,
       version,
       etcdVersion: ETCD_VERSION,
-      isEtcd: config.isEtcd,
+      hasEtcdProbes: config.hasEtcdProbes,
+      hasEtcdVersionFields: config.hasEtcdVersionFields,
       cluster,
       longTurn: () => monitoring.longTurns.longest,
       loopDelay: monitoring.longTurns.delay,
@@ -145,16 +146,16 @@ function accessRules({
   clientUrls,
   allowHost,
   allowOrigin,
-  isEtcd,
+  hasStrictHostList,
+  mayAnyOriginWrite,
 }: Config): AccessRules {
   const listening = clientListen.map(asAddress);
   const advertised = clientUrls.map((url) => new URL(url));
   const own = [...listening.map((at) => new URL(`http://${addressText(at)}`)), ...advertised];
   return {
     hosts: [...own.map(({ hostname }) => hostname), ...allowHost],
-    // etcd's --host-whitelist makes no exception for private names.
-    allowPrivateHosts: !isEtcd && listening.some(({ host }) => !isLoopback(host)),
+    allowPrivateHosts: !hasStrictHostList && listening.some(({ host }) => !isLoopback(host)),
     origins: [...advertised.map(({ origin }) => origin), ...allowOrigin],
-    mayAnyOriginWrite: isEtcd,
+    mayAnyOriginWrite,
   };
 }

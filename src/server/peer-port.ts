@@ -69,7 +69,7 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
     requests,
     onStream(from) {
       // Scripts that start etcd wait for this line.
-      if (config.isEtcd)
+      if (config.logsEtcdMessages)
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),

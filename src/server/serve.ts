@@ -233,8 +233,7 @@ function startReports(
   return [
     announceReady(() => options.gate.service !== null && parts.leaders.leader !== null, log),
     publishProfile(parts, config),
-    // In etcd only an operator changes the peer URL of a member.
-    ...(config.isEtcd ? [] : [keepPeerUrl(parts, log)]),
+    ...(config.keepsRecordedPeerUrl ? [] : [keepPeerUrl(parts, log)]),
     watchMembers(parts, options),
     watchSpace(parts, options),
     nodeClock.every(SCRUB_STEP_MS, () => opened.scrub.step()),

@@ -139,7 +139,7 @@ function connectorsWith(credentials: LiveCredentials, config: Config, log: Log) 
       verifies: !config.peerAutoTls,
       check: peerCheck(credentials, config),
       // In etcd the scheme of a peer URL decides, which lets members move to TLS one by one.
-      allowPlain: config.isEtcd || mayConnectPlain(config, config.peerListen),
+      allowPlain: config.peerSchemeSelectsTls || mayConnectPlain(config, config.peerListen),
       name,
       timeoutMs,
       onProblem,

@@ -29,7 +29,7 @@ function directoryOf(
   const dataDir = temporaryFolder();
   const fixture = fixtureOf(version);
   fixture.unpack(folder, dataDir);
-  const config = { dataDir, walDir: null, isEtcd: true, forcesNewCluster: false };
+  const config = { dataDir, walDir: null, convertsEtcdData: true, forcesNewCluster: false };
   const disk = new NodeFolder(dataDir);
   return {
     ...fixture,

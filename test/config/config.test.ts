@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { expect, test } from "vitest";
 import { InputError } from "../../src/lib/node-text.ts";
+import { NATIVE_BEHAVIOR } from "../../src/config/compatibility.ts";
 import { flagsOf } from "../../src/config/config.ts";
 import { settingsByFlag, variableOf } from "../../src/config/settings.ts";
 import { configWith } from "./configuration.ts";
@@ -98,7 +99,7 @@ test("without any setting, a single node on loopback", () => {
     logLevel: "info",
     logFormat: "auto",
     statusSeconds: 10,
-    isEtcd: false,
+    ...NATIVE_BEHAVIOR,
     walDir: null,
   });
 });

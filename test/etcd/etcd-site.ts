@@ -39,7 +39,7 @@ async function serveEtcd(
   const backend = new Backend({
     gate,
     cluster: () => "test",
-    settings: { isEtcd, maxLearners: 1 },
+    settings: { hasEtcdProbes: isEtcd, checksQuorumOnAdd: isEtcd, maxLearners: 1 },
   });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
   const shared = { methods, requests, access: new CallAccess(gate) };
@@ -48,7 +48,11 @@ async function serveEtcd(
     messageBytesMax: messageBytesFor(0),
     scheduler: requests.scheduler,
   });
-  const gateway = { messageBytesMax: messageBytesFor(0), isEtcd, traffic: site.grpc.traffic };
+  const gateway = {
+    messageBytesMax: messageBytesFor(0),
+    limitsRequests: isEtcd,
+    traffic: site.grpc.traffic,
+  };
   addGateway(app, {
     ...shared,
     ...gateway,

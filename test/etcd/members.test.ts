@@ -22,7 +22,7 @@ async function start(names: readonly string[], options: LabOptions = {}, healthy
   const leader = await lab.leader();
   const gate = new Gate();
   gate.serve(leader.service);
-  const settings = { isEtcd: true, maxLearners: 1 };
+  const settings = { checksQuorumOnAdd: true, maxLearners: 1 };
   const backend = new Backend({ gate, cluster: () => "c1", settings });
   const handlers = { ...clusterHandlers(backend, healthyMs), ...maintenanceHandlers(backend) };
   const ask = (method: string, request: object) => handlers[method](request, { call: within() });

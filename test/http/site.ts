@@ -70,7 +70,8 @@ export class Site {
         loopDelay: new Histogram(1),
         overview: () => this.#overviews?.read() ?? null,
         etcdVersion: "3.7.4",
-        isEtcd,
+        hasEtcdProbes: isEtcd,
+        hasEtcdVersionFields: isEtcd,
       },
       statsOf: (method, url) => {
         this.routes.push({ method, url });

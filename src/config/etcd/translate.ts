@@ -6,6 +6,7 @@ import { VALUE_BYTES_MAX } from "../../kv/mvcc/key.ts";
 import { TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
 import { readTextFile, variableText } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
+import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type Given, invalidValue } from "../config.ts";
 import { flagOf, type Key, keys, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
@@ -57,7 +58,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
   translateLog(to);
   const walDir = to.get("wal-dir")?.text;
   const mode = {
-    isEtcd: true,
+    ...ETCD_BEHAVIOR,
     etcdName: name,
     walDir: walDir === undefined ? null : resolve(walDir),
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,

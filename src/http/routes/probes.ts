@@ -12,7 +12,7 @@ import { type NodeRoute, nodeRoute } from "../route.ts";
 
 export function probeRoutes(
   gate: Gate,
-  { isEtcd = false }: { readonly isEtcd?: boolean },
+  { hasEtcdProbes = false }: { readonly hasEtcdProbes?: boolean },
 ): readonly NodeRoute[] {
   const shared = {
     isPublic: true,
@@ -20,7 +20,7 @@ export function probeRoutes(
     texts: { exclude: "the name of a check to leave out; may be repeated" },
     // `probeQueryOf` reads the rest.
     checkedUrl: (url: string) =>
-      isEtcd ? "" : url.replace(/(?<=[?&])exclude(=[^&]*)?(?=&|$)/g, ""),
+      hasEtcdProbes ? "" : url.replace(/(?<=[?&])exclude(=[^&]*)?(?=&|$)/g, ""),
   } as const;
   const asEtcd = async (probe: Probe, request: FastifyRequest): Promise<Answer> => {
     return { headers: TEXT, ...(await runProbe(gate, { probe }, probeQueryOf(urlOf(request)))) };
@@ -39,7 +39,7 @@ export function probeRoutes(
       },
       example: { url: "/readyz?verbose" },
       answer(request, { verbose }) {
-        if (isEtcd) return asEtcd("readyz", request);
+        if (hasEtcdProbes) return asEtcd("readyz", request);
         const { excluded } = probeQueryOf(urlOf(request));
         return readiness(readinessWithout(gate, excluded), { isVerbose: verbose === true });
       },

@@ -17,8 +17,10 @@ export interface About {
   readonly version: string;
   /** The version of etcd whose API this node also has. */
   readonly etcdVersion: string;
-  /** Whether the node was started as `quorate etcd`. */
-  readonly isEtcd?: boolean;
+  /** Whether the probes use etcd's checks and parameters. */
+  readonly hasEtcdProbes?: boolean;
+  /** Whether `/version` has exactly the fields of etcd. */
+  readonly hasEtcdVersionFields?: boolean;
   /** The name of the cluster; null: the node is not part of one yet. */
   readonly cluster: () => string | null;
   /** The longest turn of the event loop in the last minutes; null: none was long. */
@@ -29,11 +31,10 @@ export interface About {
   readonly overview: () => Promise<Overview> | null;
 }
 
-/** Under `quorate etcd` it has exactly the fields of etcd. */
-function versionOf({ version: own, etcdVersion, isEtcd }: About) {
+function versionOf({ version: own, etcdVersion, hasEtcdVersionFields }: About) {
   const etcdcluster = etcdVersion.replace(/\d+$/, "0");
   const ofEtcd = { etcdserver: etcdVersion, etcdcluster, storage: etcdcluster };
-  return isEtcd ? ofEtcd : { version: own, api: "v1", ...ofEtcd };
+  return hasEtcdVersionFields ? ofEtcd : { version: own, api: "v1", ...ofEtcd };
 }
 
 export function statusRoutes(gate: Gate, about: About): readonly NodeRoute[] {

@@ -31,7 +31,8 @@ export function heedInitialCluster({ self, peers }: Parts, config: Config, log: 
   const isOfMembers = others.some(isMember);
   const isKnown = isOfMembers || isFoundedBy(self, initialCluster, withToken(config));
   // In etcd the list means nothing once the member has data, and it need not have the right names.
-  if (!isKnown && !config.isEtcd && !isToJoin(config)) throw ofAnotherCluster(self, dataDir);
+  if (!isKnown && !config.ignoresStaleInitialCluster && !isToJoin(config))
+    throw ofAnotherCluster(self, dataDir);
   for (const [id, peerUrl] of others) peers.suggest(id, peerUrl);
   const unknown = others.filter((one) => !isMember(one)).map(([id]) => id);
   if (unknown.length === 0) return;
@@ -49,7 +50,7 @@ export function heedInitialCluster({ self, peers }: Parts, config: Config, log: 
  */
 export function findMembers(
   parts: Parts,
-  { join, joinToken: token, isEtcd }: Config,
+  { join, joinToken: token, keepsRecordedPeerUrl }: Config,
   dispatcher: Dispatcher,
 ): () => void {
   const { self, leaders, peers, opened } = parts;
@@ -57,7 +58,10 @@ export function findMembers(
   const { signal } = new AbortController();
   const isFound = () => {
     const member = memberOf(opened.node.currentMembers().configuration, self.id);
-    return leaders.leader !== null && (member?.peerUrl === self.peerUrl || (isEtcd && !!member));
+    return (
+      leaders.leader !== null &&
+      (member?.peerUrl === self.peerUrl || (keepsRecordedPeerUrl && !!member))
+    );
   };
   const look = async (): Promise<void> => {
     if (isFound()) return;

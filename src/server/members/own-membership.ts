@@ -69,7 +69,7 @@ export async function resignLeadership({ opened, service }: Parts, log: Log): Pr
  */
 export function onRemoval(
   target: () => { readonly parts: Parts | null; readonly gate: Gate },
-  { config, log }: { readonly config: Pick<Config, "isEtcd">; readonly log: Log },
+  { config, log }: { readonly config: Pick<Config, "exitsWhenRemoved">; readonly log: Log },
 ) {
   const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
   const onRemoved = (why: string) => {
@@ -83,7 +83,7 @@ export function onRemoval(
     parts?.service.watches.close();
     parts?.opened.node.retire();
     parts?.service.depart();
-    if (!config.isEtcd) return;
+    if (!config.exitsWhenRemoved) return;
     // Scripts wait for these lines of etcd.
     log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");
     log.warn("data-dir used by this member must be removed");

@@ -31,7 +31,7 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
     if (store.format < FORMAT_3 || configuration.members.length === 1) return false;
     const member = memberOf(configuration, self.id);
     // A node that has moved records its peer URL first, so a new client URL shows that it is done.
-    const isInPlace = config.isEtcd || member?.peerUrl === config.peerUrl;
+    const isInPlace = config.keepsRecordedPeerUrl || member?.peerUrl === config.peerUrl;
     if (member?.epoch !== self.epoch || !isInPlace) return false;
     return !isJoint(configuration) && !isDone(configuration, change);
   };

@@ -37,7 +37,7 @@ test("the defaults are those of etcd", () => {
   expect(run("")).toMatchObject({
     warnings: [],
     config: {
-      isEtcd: true,
+      convertsEtcdData: true,
       name: "default",
       dataDir: file("default.etcd"),
       clientListen: [{ host: "localhost", port: 2379, isTls: false }],
