@@ -1,0 +1,185 @@
+/**
+ * The data directory of `quorate etcd`. As in etcd, `member/` holds all of the member's data.
+ *
+ * ```
+ * member/quorate/             the node's files
+ * member/quorate/layout.json  the layout version; written once etcd can no longer start
+ * member/snap                 the guard: a text file where etcd needs a directory
+ * member/etcd/                etcd's snap/ and wal/, as they were at the conversion
+ * ```
+ */
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+} from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { type EtcdPaths, etcdPathsOf } from "../etcd-data/data-dir.ts";
+import { isLockedByAnother } from "../storage/node-lock.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { type DurableFiles, durableFiles, replace, unusedPath } from "./durable-files.ts";
+
+export const LAYOUT_VERSION = 2;
+export const LAYOUT_FILE = "layout.json";
+
+/** The last log segment by name. It is a directory, so etcd fails to open its log. */
+const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";
+/** Receives the segments of a log directory that cannot be moved into `member/`. */
+const RETIRED_SEGMENTS = "before-quorate";
+
+const GUARD_TEXT = `This member runs Quorate, and its data is in the directory "quorate".
+This file keeps etcd from starting here with outdated or empty data. Do not remove it.
+To back up the member, use "etcdctl snapshot save".
+To go back to etcd, restore a snapshot: see docs/ETCD.md in Quorate's manual.
+`;
+
+export interface MemberPaths {
+  readonly dataDir: string;
+  readonly member: string;
+  /** The directory of Quorate's files. */
+  readonly quorate: string;
+  /** etcd's files, where etcd uses them. */
+  readonly etcd: EtcdPaths;
+  /** etcd's files after `retireEtcdData`. A log outside `member/` stays on its own disk. */
+  readonly retired: EtcdPaths;
+  /** etcd's directory `snap`, and later the guard. */
+  readonly snap: string;
+  readonly layoutFile: string;
+  /** Exists while `retireEtcdData` is unfinished. */
+  readonly walBlocker: string;
+}
+
+export function memberPathsOf(dataDir: string, walDir: string | null = null): MemberPaths {
+  const etcd = etcdPathsOf(dataDir, walDir);
+  const { member } = etcd;
+  const [quorate, retired] = [join(member, "quorate"), join(member, "etcd")];
+  return {
+    dataDir,
+    member,
+    quorate,
+    etcd,
+    retired: {
+      member: retired,
+      database: join(retired, "snap", "db"),
+      wal: isMovable(etcd) ? join(retired, "wal") : join(etcd.wal, RETIRED_SEGMENTS),
+    },
+    snap: join(member, "snap"),
+    layoutFile: join(quorate, LAYOUT_FILE),
+    walBlocker: join(etcd.wal, WAL_BLOCKER),
+  };
+}
+
+/** Whether the log is a plain directory in `member/`, rather than a link or another disk. */
+function isMovable({ member, wal }: EtcdPaths): boolean {
+  if (resolve(wal) !== resolve(member, "wal")) return false;
+  if (!existsSync(wal)) return true;
+  const stats = lstatSync(wal);
+  return stats.isDirectory() && stats.dev === statSync(member).dev;
+}
+
+export interface RetireOptions {
+  /** Called once etcd can no longer start. If it throws, nothing is moved and etcd can start. */
+  readonly verify?: () => void;
+  readonly files?: DurableFiles;
+}
+
+/**
+ * The point of no return: moves etcd's data aside, if there is any, and leaves the guard. Call it
+ * when Quorate's first state is durable and before the node's first write, with `paths.quorate`
+ * locked. It is idempotent, and the next start finishes it after a crash.
+ *
+ * A directory cannot be replaced by a file atomically, and etcd would start between the two steps,
+ * perhaps without its keys. So its log is blocked first.
+ */
+export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}): void {
+  const { files = durableFiles, verify } = options;
+  if (isDirectory(paths.snap)) {
+    if (!isRetiring(paths)) blockEtcd(paths, files, verify);
+    files.mkdir(paths.retired.member);
+    // After a crash, a failed start of etcd may have created another one.
+    files.rename(paths.snap, unusedPath(dirname(paths.retired.database)));
+  }
+  files.mkdir(paths.member);
+  if (!existsSync(paths.snap)) replace(files, paths.snap, GUARD_TEXT);
+  retireLog(paths, files);
+  files.mkdir(paths.quorate);
+  if (!existsSync(paths.layoutFile)) {
+    replace(files, paths.layoutFile, `${JSON.stringify({ version: LAYOUT_VERSION })}\n`);
+  }
+  files.remove(paths.walBlocker);
+  if (isMovable(paths.etcd) && namesIn(paths.etcd.wal).length === 0) files.remove(paths.etcd.wal);
+}
+
+/** Whether `retireEtcdData` has passed the point of no return, and has not finished. */
+export function isRetiring(paths: MemberPaths): boolean {
+  return existsSync(paths.walBlocker);
+}
+
+function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void): void {
+  // An earlier conversion may have left these.
+  for (const path of [paths.retired.member, paths.retired.wal]) {
+    if (existsSync(path)) files.rename(path, unusedPath(path));
+  }
+  const check = () => {
+    checkEtcdIsStopped(paths);
+    verify?.();
+  };
+  // The first check keeps the blocker away from a running etcd. The second closes the race.
+  check();
+  if (existsSync(dirname(paths.etcd.wal))) {
+    files.mkdir(paths.etcd.wal);
+    files.mkdir(paths.walBlocker);
+  }
+  try {
+    check();
+  } catch (error) {
+    files.remove(paths.walBlocker);
+    throw error;
+  }
+}
+
+function retireLog(paths: MemberPaths, files: DurableFiles): void {
+  const names = namesIn(paths.etcd.wal).filter((name) => /\.(wal|tmp|broken)$/.test(name));
+  for (const name of names.filter((each) => each !== WAL_BLOCKER)) {
+    if (!existsSync(paths.retired.wal)) {
+      files.mkdir(dirname(paths.retired.wal));
+      files.mkdir(paths.retired.wal);
+    }
+    files.rename(join(paths.etcd.wal, name), join(paths.retired.wal, name));
+  }
+}
+
+/** Throws StorageError if etcd holds the lock on its database. */
+export function checkEtcdIsStopped({ dataDir, etcd }: MemberPaths): void {
+  if (existsSync(etcd.database) && isLocked(etcd.database)) {
+    throw new StorageError(`etcd is still running on ${dataDir}: stop it first`);
+  }
+}
+
+/** Not every system has the program `flock`, or shows all locks in /proc. */
+function isLocked(path: string): boolean {
+  const fd = openSync(path, "r");
+  try {
+    const { dev, ino } = fstatSync(fd, { bigint: true });
+    const device = [(dev >> 8n) & 0xfffn, (dev & 0xffn) | ((dev >> 12n) & 0xfff00n)];
+    const place = [...device.map((part) => part.toString(16).padStart(2, "0")), ino].join(":");
+    const locks = existsSync("/proc/locks") ? readFileSync("/proc/locks", "latin1") : "";
+    return locks.includes(` ${place} `) || isLockedByAnother(fd);
+  } finally {
+    closeSync(fd);
+  }
+}
+
+export function isDirectory(path: string): boolean {
+  return existsSync(path) && statSync(path).isDirectory();
+}
+
+/** Sorted. Empty if there is no such directory. */
+export function namesIn(path: string): string[] {
+  return isDirectory(path) ? readdirSync(path).toSorted() : [];
+}
