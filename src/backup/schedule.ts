@@ -6,6 +6,7 @@
 import { Readable } from "node:stream";
 import { AssertionError } from "../lib/assert.ts";
 import { nodeClock } from "../lib/node-clock.ts";
+import type { Jobs } from "../process/jobs.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Backup, Backups } from "../service/backups.ts";
 import { ownCall } from "../request/call.ts";
@@ -13,7 +14,6 @@ import type { Config } from "../config/config.ts";
 import { durationMs } from "../config/values.ts";
 import { clientMemoryBytes } from "../config/sizing.ts";
 import type { Log } from "../process/log.ts";
-import { oneAtATime } from "../process/single-flight.ts";
 import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 
 /** How often a node looks at the target, unless the backups come more often. */
@@ -39,15 +39,11 @@ export interface BackupSource {
 interface Options {
   readonly config: Config;
   readonly log: Log;
+  readonly jobs: Jobs;
 }
 
-/** Returns how to stop. */
-export function startBackups(
-  source: BackupSource,
-  target: BackupTarget,
-  options: Options,
-): () => void {
-  return new BackupSchedule(source, target, options).start();
+export function startBackups(source: BackupSource, target: BackupTarget, options: Options): void {
+  new BackupSchedule(source, target, options).start();
 }
 
 /**
@@ -70,7 +66,6 @@ class BackupSchedule {
   readonly #target: BackupTarget;
   readonly #everyMs: number;
   readonly #startedAt = nodeClock.now();
-  readonly #stopped = new AbortController();
   /** By the monotonic clock, as the other one may be put back. */
   #retryAt = 0;
 
@@ -81,15 +76,9 @@ class BackupSchedule {
     this.#everyMs = durationMs(options.config.backupEvery);
   }
 
-  /** Returns how to stop. */
-  start(): () => void {
-    const lookMs = Math.min(LOOK_MS, this.#everyMs / 2);
-    const look = oneAtATime(() => this.#look());
-    const stopLooking = nodeClock.every(lookMs, look);
-    return () => {
-      stopLooking();
-      this.#stopped.abort();
-    };
+  start(): void {
+    const intervalMs = Math.min(LOOK_MS, this.#everyMs / 2);
+    this.#options.jobs.every("the backup schedule", intervalMs, () => this.#look());
   }
 
   async #look(): Promise<void> {
@@ -98,7 +87,7 @@ class BackupSchedule {
       await this.#makeIfDue();
     } catch (error) {
       if (error instanceof AssertionError) throw error;
-      if (!this.#stopped.signal.aborted) this.#fail(error as NodeJS.ErrnoException);
+      if (!this.#options.jobs.signal.aborted) this.#fail(error as NodeJS.ErrnoException);
     }
   }
 
@@ -176,7 +165,7 @@ class BackupSchedule {
       if (why !== null) givenUp.abort(new Error(why));
     }, CHECK_MS);
     try {
-      const signal = AbortSignal.any([givenUp.signal, this.#stopped.signal]);
+      const signal = AbortSignal.any([givenUp.signal, this.#options.jobs.signal]);
       const source = Readable.from(pieces(), { objectMode: false });
       await this.#target.write(name, source, signal);
     } finally {

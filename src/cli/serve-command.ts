@@ -47,6 +47,12 @@ export async function start(
   warnings: readonly string[],
   reword = (message: string) => message,
 ): Promise<never> {
+  const { clients, peers } = portsWithTls(config);
+  const hasTls = clients || peers;
+  // Systemd sends SIGHUP to reload, and there is no terminal that could hang up.
+  const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
+  // SIGHUP must not end a node that is still starting. It has not read its certificates yet.
+  if (hasTls || isService) process.on("SIGHUP", () => {});
   // Imported here, as the client commands start faster without it.
   const [
     { setV8Flags },
@@ -80,10 +86,6 @@ export async function start(
       throw error;
     });
   };
-  const { clients, peers } = portsWithTls(config);
-  const hasTls = clients || peers;
-  // Systemd sends SIGHUP to reload, and there is no terminal that could hang up.
-  const isService = process.env["SYSTEMD_EXEC_PID"] === String(process.pid);
   if (isService && !hasTls) {
     process.on("SIGHUP", () => log.info("SIGHUP: there are no certificates to reload"));
   }

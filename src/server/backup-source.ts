@@ -1,7 +1,7 @@
 /** Connects the backup schedule to a node. */
 import { type BackupSource, rankOf } from "../backup/schedule.ts";
 import type { NodeId } from "../raft/types.ts";
-import type { Parts } from "./assemble.ts";
+import type { Parts } from "./parts.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 
 export function backupSourceOf(parts: Parts): BackupSource {

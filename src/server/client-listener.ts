@@ -25,7 +25,7 @@ import { throttled } from "../process/throttle.ts";
 import { rpcMethodsOf } from "../etcd/call.ts";
 import type { RequestLayer } from "../request/scope.ts";
 
-export interface ClientListenerOptions extends Pick<About, "cluster"> {
+export interface ClientListenerOptions {
   readonly config: Config;
   readonly log: Log;
   readonly requests: RequestLayer;
@@ -38,11 +38,13 @@ const HEALTHY_MS = 5_000;
 
 export class ClientListener {
   readonly #http: ClientServer;
+  #clusterId: About["cluster"] = () => null;
   #metrics: Listener | null = null;
   readonly #drain: (timeoutMs: number) => Promise<void>;
 
   constructor(gate: Gate, options: ClientListenerOptions) {
-    const { config, requests, cluster } = options;
+    const { config, requests } = options;
+    const cluster = (): string | null => this.#clusterId();
     const backend = new Backend({
       gate,
       cluster,
@@ -67,7 +69,7 @@ export class ClientListener {
       if (gate.service === null) return null;
       return [{ labels: { server_id: backend.idOf(backend.name).toString(16) }, value: 1 }];
     });
-    this.#http = httpServer(gate, options, grpc);
+    this.#http = httpServer(gate, { ...options, cluster }, grpc);
     const { app, receiveBody } = this.#http;
     addGateway(app, {
       methods,
@@ -91,6 +93,11 @@ export class ClientListener {
     await listen(this.#metrics, withTls(metricsListen, tls), "--metrics-listen");
   }
 
+  /** The cluster id is unknown until the node is open. */
+  reportClusterId(clusterId: () => string): void {
+    this.#clusterId = clusterId;
+  }
+
   /** Closes all connections at once. */
   cut(): void {
     this.#http.listener.cut();
@@ -107,9 +114,11 @@ export class ClientListener {
   }
 }
 
+type HttpServerOptions = ClientListenerOptions & Pick<About, "cluster">;
+
 function httpServer(
   gate: Gate,
-  { config, log, requests, connectionsMax, monitoring, cluster }: ClientListenerOptions,
+  { config, log, requests, connectionsMax, monitoring, cluster }: HttpServerOptions,
   grpc: GrpcServer,
 ): ClientServer {
   const { name, clientUrl } = config;

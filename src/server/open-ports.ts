@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { decodeType } from "../kv/commands/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import { replaceFile, RESERVE } from "../storage/disk.ts";
-import type { Parts } from "./assemble.ts";
+import type { Parts } from "./parts.ts";
 import { type Config, ConfigError } from "../config/config.ts";
 import { asAddress, isLoopback } from "../config/values.ts";
 import { StartError } from "../process/lifetime.ts";

@@ -7,7 +7,8 @@ import { memberOf } from "../raft/membership.ts";
 import type { CallRefused, Claim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 import type { PeerHandlers } from "../transport/peer-calls.ts";
-import { type Parts, vouch } from "./assemble.ts";
+import type { Parts } from "./parts.ts";
+import { vouch } from "./peer-transport.ts";
 
 export interface PeerTarget {
   readonly clientUrl: string;

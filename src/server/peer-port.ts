@@ -5,14 +5,13 @@ import { Proofs } from "../cluster/proofs.ts";
 import { showsPutBack } from "../cluster/put-back.ts";
 import { FORMAT } from "../kv/format.ts";
 import { memberOf } from "../raft/membership.ts";
-import type { RequestLayer } from "../request/scope.ts";
 import type { Claim } from "../transport/call-schemas.ts";
 import type { Admission, Sender } from "../transport/identity.ts";
 import { createPeerServer, type PeerServer, peerServerLimits } from "../transport/peer-server.ts";
-import { type Parts, vouch } from "./assemble.ts";
+import type { Parts } from "./parts.ts";
+import { vouch } from "./peer-transport.ts";
 import type { Config } from "../config/config.ts";
-import type { Log } from "../process/log.ts";
-import type { Monitoring } from "./monitoring/monitoring.ts";
+import type { Context } from "./context.ts";
 import { peerHandlers, type PeerTarget } from "./peer-handlers.ts";
 import { throttled } from "../process/throttle.ts";
 
@@ -21,17 +20,30 @@ export function inUseMs({ electionMs }: Config): number {
   return 2 * electionMs;
 }
 
-export interface PeerPortOptions extends Pick<PeerTarget, "isRunning"> {
-  readonly config: Config;
-  readonly log: Log;
-  readonly requests: RequestLayer;
-  readonly connectionsMax: number;
-  readonly monitoring: Monitoring;
+export interface PeerPort extends PeerServer {
+  /**
+   * Lets peers reach Raft. Until then the port only answers questions about this node.
+   * `onRollback` runs if a peer then shows that the data directory is an older copy.
+   */
+  activate(onRollback: () => void): void;
+}
+
+export function createPeerPort(parts: Parts, context: Context): PeerPort {
+  let onRollback: (() => void) | null = null;
+  const server = peerServer(parts, context, {
+    isRunning: () => onRollback !== null,
+    onPutBack: () => onRollback?.(),
+  });
+  return { ...server, activate: (handler) => void (onRollback = handler) };
+}
+
+interface Activation extends Pick<PeerTarget, "isRunning"> {
   readonly onPutBack: () => void;
 }
 
-export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
-  const { config, log, requests, monitoring, connectionsMax, isRunning, onPutBack } = options;
+function peerServer(parts: Parts, context: Context, activation: Activation): PeerServer {
+  const { config, log, requests, monitoring, connections } = context;
+  const { isRunning, onPutBack } = activation;
   const { self, book, opened, peers, transport } = parts;
   peers.listen();
   const { node } = opened;
@@ -73,13 +85,13 @@ export function peerServer(parts: Parts, options: PeerPortOptions): PeerServer {
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
-    limits: { ...peerServerLimits, connectionsMax },
+    limits: { ...peerServerLimits, connectionsMax: connections.peers },
     onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
   });
 }
 
 type AdmissionParts = Pick<
-  PeerTarget & PeerPortOptions,
+  PeerTarget & Activation & Context,
   "proofs" | "isInUse" | "onPutBack" | "log"
 >;
 

@@ -9,7 +9,7 @@ import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { type Answered, DivergenceCheck } from "../cluster/divergence.ts";
 import { replaceFile } from "../storage/disk.ts";
-import type { Parts } from "./assemble.ts";
+import type { Parts } from "./parts.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
 

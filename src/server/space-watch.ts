@@ -1,5 +1,5 @@
 /** Warns the operator when memory or disk space runs out. */
-import { nodeClock } from "../lib/node-clock.ts";
+import type { Jobs } from "../process/jobs.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { shortage } from "../cluster/space.ts";
 import { HEADROOM_STEP_MS, type Headroom } from "../storage/headroom.ts";
@@ -19,14 +19,15 @@ export interface WatchedSpace {
 
 export interface WatchSpaceOptions {
   readonly log: Log;
+  readonly jobs: Jobs;
   readonly monitoring: { readonly eventLog: EventLog };
 }
 
-/** Checks the free space once a second. Returns how to stop that. */
+/** Checks the free space once a second. */
 export function watchSpace(
   { opened, service }: WatchedSpace,
-  { log, monitoring }: WatchSpaceOptions,
-): () => void {
+  { log, monitoring, jobs }: WatchSpaceOptions,
+): void {
   const { headroom } = opened;
   const { eventLog } = monitoring;
   const warn = (line: string) => log.warn(line);
@@ -34,7 +35,7 @@ export function watchSpace(
   const warnOfNode = throttled(warn, PAUSE_MS);
   const warnOfCluster = throttled(warn, PAUSE_MS);
   let wasLow = false;
-  return nodeClock.every(HEADROOM_STEP_MS, () => {
+  jobs.every("the free space check", HEADROOM_STEP_MS, () => {
     headroom.look();
     const { isLow } = headroom;
     if (isLow !== wasLow) {

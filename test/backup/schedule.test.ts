@@ -1,8 +1,8 @@
 /** When a node tries to make a backup, though its target fails or its clock is put back. */
+import { testJobs } from "../support/jobs.ts";
 import { backupSourceOf } from "../../src/server/backup-source.ts";
-import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { Turns } from "../../src/lib/turns.ts";
-import type { Parts } from "../../src/server/assemble.ts";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { Parts } from "../../src/server/parts.ts";
 import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { startBackups } from "../../src/backup/schedule.ts";
 import type { Config } from "../../src/config/config.ts";
@@ -18,16 +18,12 @@ test("after a failure the next try comes, also if the clock is put back meanwhil
   const target = { text: "there", list } as unknown as BackupTarget;
   const log = { warn: vi.fn() } as unknown as Log;
   const config = { backupEvery: "10m" } as Config;
-  const turns = new Turns(
-    () => 0,
-    () => 0,
-  );
   const parts = {
     self: { cluster: "f0f0" },
     store: { commands: 1 },
     service: {},
   } as unknown as Parts;
-  onTestFinished(startBackups(backupSourceOf(parts), target, { config, log, turns }));
+  startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
   expect(list).toHaveBeenCalledTimes(1);
   expect(log.warn).toHaveBeenCalledWith("backup to there failed: it is full; retrying in 300 s");
@@ -55,7 +51,7 @@ test("an old backup that cannot be removed does not stop the pruning", async () 
   const warn = vi.fn();
   const log = { warn, info() {} } as unknown as Log;
   const config = { backupEvery: "10m", backupKeep: 1 } as Config;
-  onTestFinished(startBackups(backupSourceOf(parts), target, { config, log, turns: {} as Turns }));
+  startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
   expect(remove.mock.calls).toEqual([[locked], [old]]);
   expect(warn.mock.calls).toEqual([[`cannot remove the old backup there/${locked}: it is locked`]]);
@@ -77,7 +73,7 @@ test("a new cluster makes no backup before it knows the id that names its backup
   } as unknown as Parts;
   const log = { warn: vi.fn(), info() {} } as unknown as Log;
   const config = { backupEvery: "10m", backupKeep: 1 } as Config;
-  onTestFinished(startBackups(backupSourceOf(parts), target, { config, log }));
+  startBackups(backupSourceOf(parts), target, { config, log, jobs: testJobs() });
   await vi.advanceTimersByTimeAsync(61_000);
   Object.assign(store, { commands: 1, clusterIds: { founding: "f0f0", drawn: "abcd" } });
   await vi.advanceTimersByTimeAsync(60_000);

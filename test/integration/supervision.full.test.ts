@@ -27,7 +27,11 @@ const OUTPUTS = {
 } as const;
 
 /** A node that is a cluster of its own, once it has taken a write. */
-async function lonelyNode(output: keyof typeof OUTPUTS, name: string) {
+async function lonelyNode(
+  output: keyof typeof OUTPUTS,
+  name: string,
+  onSpawn = (_pid: number) => {},
+) {
   const [client = 0, peer = 0] = await freePorts(2);
   const dataDir = join(folder, name);
   const flags = {
@@ -43,6 +47,7 @@ async function lonelyNode(output: keyof typeof OUTPUTS, name: string) {
     stdio: "ignore",
   });
   started.push(child);
+  onSpawn(child.pid as number);
   const exited = once(child, "exit");
   const url = `http://127.0.0.1:${client}`;
   const isReady = async () => (await fetch(`${url}/readyz`).catch(() => null))?.ok === true;
@@ -71,6 +76,23 @@ test("systemd reloads it: it goes on, also without certificates", async () => {
   child.kill("SIGHUP");
   const journal = () => readFileSync(join(folder, "journal"), "utf8");
   await until("it has heard that", () => journal().includes("no certificates to reload"));
+  child.kill("SIGTERM");
+  expect(await exited).toEqual([0, null]);
+});
+
+test("the unit's reload command does not end a node that is still starting", async () => {
+  const unit = readFileSync(new URL("../../deploy/systemd/quorate.service", import.meta.url));
+  const [, script = ""] = /^ExecReload=\/bin\/sh -c "(.*)"$/m.exec(String(unit)) ?? [];
+  expect(script).toContain("kill -HUP");
+  const loop = `for _ in $(seq 100); do ${script.replaceAll("$$", "$$")}; sleep 0.01; done`;
+  let reloads;
+  const { child, exited } = await lonelyNode("the journal of systemd", "reloaded", (pid) => {
+    reloads = once(
+      spawn("sh", ["-c", loop], { env: { ...process.env, MAINPID: `${pid}` } }),
+      "exit",
+    );
+  });
+  await reloads;
   child.kill("SIGTERM");
   expect(await exited).toEqual([0, null]);
 });

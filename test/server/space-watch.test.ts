@@ -1,4 +1,5 @@
 /** What the log of a node says where memory or disk runs out. */
+import { testJobs } from "../support/jobs.ts";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { watchSpace } from "../../src/server/space-watch.ts";
 
@@ -10,17 +11,17 @@ test("a node whose disk is low says so at once, also after a warning of the clus
   const lines: string[] = [];
   const headroom = { isLow: false, needed: 9, space: { free: 1, total: 10 }, look() {} };
   const storeStatus = () => ({ usedBytes: 1, quota: { bytes: 10, isDiskLow: true } });
-  const stop = watchSpace(
+  watchSpace(
     { opened: { headroom }, service: { storeStatus } } as never,
     {
       log: { warn: (line: string) => void lines.push(line) },
+      jobs: testJobs(),
       monitoring: { eventLog: { add() {} } },
     } as never,
   );
   vi.advanceTimersByTime(2_500);
   headroom.isLow = true;
   vi.advanceTimersByTime(2_500);
-  stop();
   expect(lines).toEqual([
     expect.stringMatching(/^the disk of a member is nearly full, /),
     expect.stringMatching(/^this node's disk or its --disk-quota-bytes is nearly used up: /),

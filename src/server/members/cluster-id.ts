@@ -6,7 +6,7 @@
  */
 import { decodeCommand, decodeType } from "../../kv/commands/command.ts";
 import { type ClusterIds, FORMAT, formatOf } from "../../kv/format.ts";
-import type { Parts } from "../assemble.ts";
+import type { Parts } from "../parts.ts";
 import { pendingCommands } from "../pending-commands.ts";
 
 /** It is the founding id if none was drawn, or if the state is a copy of another cluster's. */

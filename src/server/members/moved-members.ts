@@ -2,14 +2,13 @@
 import type { Dispatcher } from "undici";
 import { asCallError } from "../../cluster/leader-calls.ts";
 import type { Config } from "../../config/config.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
+import type { Jobs } from "../../process/jobs.ts";
 import { memberOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { PeerCallError } from "../../transport/peer-link.ts";
 import type { NodeReport } from "../../transport/report-codec.ts";
-import type { Parts } from "../assemble.ts";
+import type { Parts } from "../parts.ts";
 import type { Log } from "../../process/log.ts";
-import { oneAtATime } from "../../process/single-flight.ts";
 import { isFoundedBy, ofAnotherCluster, withToken } from "../../bootstrap/first-start.ts";
 import { clusterAt, foundingIdOf, isToJoin } from "../../bootstrap/join.ts";
 
@@ -41,18 +40,21 @@ export function heedInitialCluster({ self, peers }: Parts, config: Config, log: 
   );
 }
 
+interface DiscoveryOptions {
+  readonly config: Config;
+  readonly jobs: Jobs;
+  readonly dispatcher: Dispatcher;
+}
+
 /**
  * Asks other nodes for the addresses of all members: those that it knows at their peer URLs, and
  * all at their client URLs, which tell nothing without a token if the cluster has users. It does so
  * while this node knows no leader, or the configuration has another address of it. Two members that
  * have moved may know only the address of a third one. Two that have swapped addresses must find
- * each other to change both at once. Returns how to stop.
+ * each other to change both at once.
  */
-export function findMembers(
-  parts: Parts,
-  { join, joinToken: token, keepsRecordedPeerUrl }: Config,
-  dispatcher: Dispatcher,
-): () => void {
+export function findMembers(parts: Parts, { config, jobs, dispatcher }: DiscoveryOptions): void {
+  const { join, joinToken: token, keepsRecordedPeerUrl } = config;
   const { self, leaders, peers, opened } = parts;
   // It never fires: the requests time out soon after the node has stopped.
   const { signal } = new AbortController();
@@ -78,7 +80,7 @@ export function findMembers(
       for (const { name, peer_url: peerUrl } of answer.members) peers.suggest(name, peerUrl);
     }
   };
-  return nodeClock.every(ASK_MS, oneAtATime(look));
+  jobs.every("member discovery", ASK_MS, look);
 }
 
 /** The addresses of all members, as this one knows them. Empty: it does not answer. */

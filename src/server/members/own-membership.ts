@@ -1,13 +1,13 @@
 /** What a node does about its own membership: when its address changes, it stops, or is removed. */
-import { nodeClock } from "../../lib/node-clock.ts";
+import type { Jobs } from "../../process/jobs.ts";
 import { memberOf } from "../../raft/membership.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { Gate } from "../../service/gate.ts";
-import type { Parts } from "../assemble.ts";
+import type { Parts } from "../parts.ts";
+import type { PeerEvents } from "../peer-transport.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";
-import { oneAtATime } from "../../process/single-flight.ts";
 import { throttled } from "../../process/throttle.ts";
 
 /** How often a node checks whether the configuration has its address. */
@@ -19,11 +19,11 @@ const TRANSFER_MS = 2_000;
 /** On a busy machine, the first transfer may take too long. */
 const TRANSFERS = 2;
 
-/**
- * Changes the address of this node in the configuration, if its operator has changed --peer-url.
- * Returns how to stop.
- */
-export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): () => void {
+/** Changes the address of this node in the configuration, if --peer-url has changed. */
+export function keepPeerUrl(
+  { self, service, opened, peers }: Parts,
+  { log, jobs }: { readonly log: Log; readonly jobs: Jobs },
+): void {
   let failures = 0;
   const tell = throttled((why: string) => {
     log.warn(`the cluster has not yet recorded that this node is at ${self.peerUrl}: ${why}`);
@@ -45,7 +45,7 @@ export function keepPeerUrl({ self, service, opened, peers }: Parts, log: Log): 
       if (failures > 1) tell(error.message);
     }
   };
-  return nodeClock.every(LOOK_MS, oneAtATime(look));
+  jobs.every("the peer URL update", LOOK_MS, look);
 }
 
 /** Transfers leadership before this node stops, so that nobody has to wait for an election. */
@@ -63,31 +63,33 @@ export async function resignLeadership({ opened, service }: Parts, log: Log): Pr
   }
 }
 
-/**
- * `onRemoved` takes the node out of service after the cluster has removed it. `finished` resolves
- * then if the node is to exit, as etcd does. `parts`: null before the node has started.
- */
-export function onRemoval(
-  target: () => { readonly parts: Parts | null; readonly gate: Gate },
+interface Removable {
+  readonly parts: Parts;
+  readonly gate: Gate;
+  readonly peerEvents: PeerEvents;
+}
+
+/** Takes the node out of service when the cluster removes it. Resolves if it should then exit. */
+export function retireOnRemoval(
+  { parts, gate, peerEvents }: Removable,
   { config, log }: { readonly config: Pick<Config, "exitsWhenRemoved">; readonly log: Log },
-) {
+): Promise<void> {
   const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
-  const onRemoved = (why: string) => {
-    const { parts, gate } = target();
+  peerEvents.on("removed", (why) => {
     if (gate.removed !== null) return;
     const line =
       "this node was removed from the cluster: stop it, and move its data directory aside before " +
       "it joins again";
     gate.removed = line;
     log.error(`${line} (${why})`);
-    parts?.service.watches.close();
-    parts?.opened.node.retire();
-    parts?.service.depart();
+    parts.service.watches.close();
+    parts.opened.node.retire();
+    parts.service.depart();
     if (!config.exitsWhenRemoved) return;
     // Scripts wait for these lines of etcd.
     log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");
     log.warn("data-dir used by this member must be removed");
     finish();
-  };
-  return { onRemoved, finished };
+  });
+  return finished;
 }

@@ -2,14 +2,13 @@
 import { profileOf } from "../../bootstrap/local-identity.ts";
 import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
-import { nodeClock } from "../../lib/node-clock.ts";
+import type { Jobs } from "../../process/jobs.ts";
 import { isDone } from "../../raft/change.ts";
 import { isJoint, memberOf } from "../../raft/membership.ts";
 import { ownCall } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { Config } from "../../config/config.ts";
-import { oneAtATime } from "../../process/single-flight.ts";
 import type { LocalIdentity } from "../../bootstrap/local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
@@ -22,8 +21,10 @@ interface Publisher {
   readonly store: Pick<KvStore, "format">;
 }
 
-/** Returns how to stop. */
-export function publishProfile({ self, service, store }: Publisher, config: Config): () => void {
+export function publishProfile(
+  { self, service, store }: Publisher,
+  { config, jobs }: { readonly config: Config; readonly jobs: Jobs },
+): void {
   const change = { type: "describe", id: self.id, profile: profileOf(config) } as const;
   const isDue = () => {
     const { configuration } = service.members.current();
@@ -35,7 +36,7 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
     if (member?.epoch !== self.epoch || !isInPlace) return false;
     return !isJoint(configuration) && !isDone(configuration, change);
   };
-  const look = oneAtATime(async () => {
+  const job = jobs.every("the profile update", LOOK_MS, async () => {
     if (!isDue()) return;
     try {
       await service.members.change([change], ownCall(CHANGE_MS));
@@ -44,6 +45,5 @@ export function publishProfile({ self, service, store }: Publisher, config: Conf
       if (!(error instanceof ServiceError)) throw error;
     }
   });
-  service.whenCaughtUp(look);
-  return nodeClock.every(LOOK_MS, look);
+  service.whenCaughtUp(job.run);
 }

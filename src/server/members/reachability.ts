@@ -1,10 +1,11 @@
 /** Warns if members of a cluster do not reach each other. */
 import type { Config } from "../../config/config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
+import type { Jobs } from "../../process/jobs.ts";
 import { hostIn } from "../../lib/node-tls.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { MemberView } from "../../cluster/cluster-view.ts";
-import type { Parts } from "../assemble.ts";
+import type { Parts } from "../parts.ts";
 import type { EventLog } from "../monitoring/event-log.ts";
 import { addressText, isLoopback } from "../../config/values.ts";
 import type { Log } from "../../process/log.ts";
@@ -49,15 +50,15 @@ export function silentLine({ name, peerUrl }: Known): string {
   );
 }
 
-/** Tells of silent members while this node leads. Returns how to stop. */
+/** Tells of silent members while this node leads. */
 export function watchMembers(
   { service }: Parts,
-  { log, config, monitoring }: WatchMembersOptions,
-): () => void {
+  { log, config, monitoring, jobs }: WatchMembersOptions,
+): void {
   const { eventLog } = monitoring;
   const quiet = new SilentMembers(QUIET_ELECTIONS * config.electionMs);
   const silent = new SilentMembers(SILENT_MS);
-  return nodeClock.every(LOOK_MS, () => {
+  jobs.every("the reachability check", LOOK_MS, () => {
     const { members } = service.members.view();
     for (const member of silent.look(members).silent) log.warn(silentLine(member));
     const news = quiet.look(members);
@@ -68,20 +69,20 @@ export function watchMembers(
 
 export interface WatchMembersOptions {
   readonly log: Log;
+  readonly jobs: Jobs;
   readonly config: Config;
   readonly monitoring: { readonly eventLog: EventLog };
 }
 
-/** Warns if a node that has joined hears of no leader. Returns how to stop. */
-export function awaitLeader({ self, leaders }: Parts, log: Log): () => void {
+/** Warns if a node that has joined hears of no leader. */
+export function awaitLeader({ self, leaders }: Parts, { log, jobs }: WatchMembersOptions): void {
   const from = nodeClock.now();
-  const stop = nodeClock.every(LOOK_MS, () => {
-    if (leaders.leader !== null) return stop();
+  const job = jobs.every("the wait for a leader", LOOK_MS, () => {
+    if (leaders.leader !== null) return job.cancel();
     if (nodeClock.now() - from < SILENT_MS) return;
     log.warn(`no leader has reached this node: can the others reach ${self.peerUrl}?`);
-    stop();
+    job.cancel();
   });
-  return stop;
 }
 
 /** A warning if the settings say that other nodes cannot reach this one. */

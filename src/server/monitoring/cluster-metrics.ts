@@ -2,7 +2,7 @@
 import { NO_QUOTA } from "../../kv/quota.ts";
 import type { FollowerStatus } from "../../raft/status.ts";
 import type { PeerStats } from "../../transport/http-transport.ts";
-import type { Parts } from "../assemble.ts";
+import type { Parts } from "../parts.ts";
 import type { Config } from "../../config/config.ts";
 import type { Metrics, Sample } from "../../metrics/registry.ts";
 

@@ -7,7 +7,7 @@ import type { Turns } from "../../lib/turns.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { type Overview, Overviews } from "../../cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../cluster/self-report.ts";
-import type { Parts } from "../assemble.ts";
+import type { Parts } from "../parts.ts";
 import { EventLog } from "./event-log.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";

@@ -1,9 +1,10 @@
 /** Whom a node asks for the addresses of the members, while it knows no leader. */
+import { testJobs } from "../../support/jobs.ts";
 import { MockAgent } from "undici";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
 import { foundingConfiguration } from "../../../src/raft/membership.ts";
 import type { NodeId } from "../../../src/raft/types.ts";
-import type { Parts } from "../../../src/server/assemble.ts";
+import type { Parts } from "../../../src/server/parts.ts";
 import type { Config } from "../../../src/config/config.ts";
 import { findMembers } from "../../../src/server/members/moved-members.ts";
 import { Peers } from "../../../src/cluster/peers.ts";
@@ -30,7 +31,8 @@ test("the token for joining does not go to the address of a removed member", asy
   } as unknown as Parts;
   const network = new MockAgent({ enableCallHistory: true });
   network.disableNetConnect();
-  onTestFinished(findMembers(parts, { join: [], joinToken: "t" } as unknown as Config, network));
+  const config = { join: [], joinToken: "t" } as unknown as Config;
+  findMembers(parts, { config, jobs: testJobs(), dispatcher: network });
   const asked = () =>
     new Set(
       network

@@ -1,0 +1,63 @@
+/** Starts Raft and all recurring work of a node. */
+import { startBackups } from "../backup/schedule.ts";
+import { isToJoin } from "../bootstrap/join.ts";
+import { announceReady } from "../process/ready.ts";
+import { startAutoCompaction } from "../service/auto-compaction.ts";
+import type { Gate } from "../service/gate.ts";
+import { SCRUB_STEP_MS } from "../storage/scrub.ts";
+import { backupSourceOf } from "./backup-source.ts";
+import type { Context } from "./context.ts";
+import { findMembers } from "./members/moved-members.ts";
+import { keepPeerUrl } from "./members/own-membership.ts";
+import { publishProfile } from "./members/own-profile.ts";
+import { awaitLeader, watchMembers } from "./members/reachability.ts";
+import type { Parts } from "./parts.ts";
+import { startDivergenceCheck } from "./quarantine.ts";
+import { statusLine } from "./report.ts";
+import { watchSpace } from "./space-watch.ts";
+
+/** How often the other nodes are asked for their client URLs. */
+const CLIENT_URLS_INTERVAL_MS = 5_000;
+
+export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context): void {
+  const { log, jobs, monitoring } = context;
+  jobs.onStop(monitoring.longTurns.start());
+  jobs.onStop(parts.opened.node.start());
+  jobs.onStop(parts.service.start());
+  jobs.onStop(startDivergenceCheck(parts, log));
+  jobs.onStop(announceReady(() => gate.service !== null && parts.leaders.leader !== null, log));
+  startMembershipJobs(parts, context);
+  startMaintenanceJobs(parts, context);
+}
+
+function startMembershipJobs(parts: Parts, context: Context): void {
+  const { config, jobs, security } = context;
+  const { peers } = parts;
+  findMembers(parts, { config, jobs, dispatcher: security.dispatcher });
+  jobs
+    .every("the refresh of client URLs", CLIENT_URLS_INTERVAL_MS, () => {
+      for (const { id } of peers.members) void peers.ask(id);
+    })
+    .run();
+  publishProfile(parts, context);
+  if (!config.keepsRecordedPeerUrl) keepPeerUrl(parts, context);
+  watchMembers(parts, context);
+  if (isToJoin(config)) awaitLeader(parts, context);
+}
+
+function startMaintenanceJobs(parts: Parts, context: Context): void {
+  const { config, log, jobs, backupTarget } = context;
+  const { opened, service } = parts;
+  watchSpace(parts, context);
+  jobs.every("the scrub", SCRUB_STEP_MS, () => opened.scrub.step());
+  if (config.autoCompaction !== null) {
+    const deps = { ...parts, node: opened.node, scheduler: service.scheduler };
+    jobs.onStop(startAutoCompaction(deps, config.autoCompaction));
+  }
+  if (backupTarget !== null) startBackups(backupSourceOf(parts), backupTarget, context);
+  if (config.statusSeconds > 0) {
+    jobs.every("the status line", 1_000 * config.statusSeconds, () => {
+      log.info(statusLine(opened.node.status(), service.storeStatus()));
+    });
+  }
+}

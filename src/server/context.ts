@@ -1,0 +1,68 @@
+/** The first stage of startup: everything that depends only on the settings. */
+import { openTarget } from "../backup/open-target.ts";
+import type { BackupTarget } from "../backup/target.ts";
+import type { Config } from "../config/config.ts";
+import { connectionsFor, largeQuotaLine } from "../config/sizing.ts";
+import { clientServerLimits } from "../http/limits.ts";
+import { Turns } from "../lib/turns.ts";
+import { affordable, fewFilesLine, filesMax } from "../process/descriptors.ts";
+import { processorMs } from "../process/event-loop-monitor.ts";
+import { Jobs } from "../process/jobs.ts";
+import type { Log } from "../process/log.ts";
+import type { RequestLayer } from "../request/scope.ts";
+import type { SignedTokens } from "../service/auth/credentials.ts";
+import { openSecurity, type Security } from "../tls/security.ts";
+import { peerServerLimits } from "../transport/peer-server.ts";
+import { unreachableLine } from "./members/reachability.ts";
+import { Monitoring } from "./monitoring/monitoring.ts";
+import { createRequestLayer } from "./requests.ts";
+import { openSignedTokens } from "./signed-tokens.ts";
+
+export interface StartOptions {
+  readonly config: Config;
+  readonly log: Log;
+  /** Fires when startup should be aborted. */
+  readonly signal: AbortSignal;
+}
+
+export interface Context extends StartOptions {
+  readonly security: Security;
+  /** Null: tokens are random. */
+  readonly signedTokens: SignedTokens | null;
+  /** Null: there are no scheduled backups. */
+  readonly backupTarget: BackupTarget | null;
+  /** The connection limits of the two ports. */
+  readonly connections: { readonly clients: number; readonly peers: number };
+  readonly turns: Turns;
+  readonly monitoring: Monitoring;
+  readonly requests: RequestLayer;
+  readonly jobs: Jobs;
+}
+
+/** Loads certificates and keys, and warns about doubtful settings. Rejects with StartError. */
+export async function createContext(options: StartOptions): Promise<Context> {
+  const { config, log } = options;
+  const security = await openSecurity(config, log);
+  const backupTarget = config.backupTo === null ? null : await openTarget(config.backupTo);
+  const signedTokens = await openSignedTokens(config.authToken);
+  const files = filesMax();
+  const wanted = {
+    clients: Math.min(clientServerLimits.connectionsMax, connectionsFor()),
+    peers: peerServerLimits.connectionsMax,
+  };
+  const warnings = [unreachableLine(config), fewFilesLine(wanted, files), largeQuotaLine(config)];
+  for (const warning of warnings) if (warning !== null) log.warn(warning);
+  const turns = new Turns(() => performance.now(), processorMs);
+  const monitoring = new Monitoring({ config, log, security }, turns);
+  return {
+    ...options,
+    security,
+    signedTokens,
+    backupTarget,
+    connections: affordable(wanted, files),
+    turns,
+    monitoring,
+    requests: createRequestLayer(log, turns, monitoring.metrics),
+    jobs: new Jobs((name) => turns.begin(name)),
+  };
+}

@@ -1,0 +1,112 @@
+/** The startup stages that lock the data directory and establish the identity of the node. */
+import { awaitEqualData } from "../bootstrap/etcd-agreement.ts";
+import { convertEtcdData } from "../bootstrap/etcd-conversion.ts";
+import { identityFor, permissionToStart } from "../bootstrap/first-start.ts";
+import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
+import { hasToJoin } from "../bootstrap/join.ts";
+import { LocalIdentity } from "../bootstrap/local-identity.ts";
+import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
+import { keepsEtcdId } from "../cluster/node-member-ids.ts";
+import { join } from "../node/identity.ts";
+import { recoveringIdentity } from "../node/repair.ts";
+import { failStop } from "../process/lifetime.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Gate } from "../service/gate.ts";
+import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import type { Context } from "./context.ts";
+import { RECOVERING_LINE } from "./damage.ts";
+import type { Parts } from "./parts.ts";
+import { inUseMs } from "./peer-port.ts";
+import { hello } from "./peer-transport.ts";
+import { SlowDisk } from "./report.ts";
+import { warnOfFullDisk } from "./space-watch.ts";
+
+/** Converts etcd's data, and applies `--force-new-cluster`. */
+export async function prepareData(context: Context): Promise<void> {
+  await convertEtcdData(context);
+  if (context.config.forcesNewCluster) await forceNewCluster(context.config, context.log);
+}
+
+/** Locks the data directory. Rejects with StorageError if another process has it. */
+export function openDisk({ config, log, monitoring, turns }: Context): Promise<NodeDisk> {
+  const slowDisk = new SlowDisk(log, config.electionMs);
+  return openNodeDisk({
+    path: config.dataDir,
+    fail: (_error, what) => failStop(log, new StorageError(what)),
+    onSync: (ms) => {
+      turns.begin("the work after a disk write");
+      slowDisk.onSync(ms);
+      monitoring.fsyncs.observe(performance.now(), ms);
+    },
+    bytesMax: config.diskQuotaBytes,
+    onFull: warnOfFullDisk(log),
+  });
+}
+
+interface IdentityInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
+  readonly disk: NodeDisk;
+  readonly gate: Gate;
+}
+
+/** Reads the identity, creates one, or joins a cluster to get one. Joining has no time limit. */
+export async function resolveIdentity(
+  { disk, gate, releasePeerPort }: IdentityInput,
+  context: Context,
+): Promise<LocalIdentity> {
+  const { config, log, signal, security } = context;
+  if (hasToJoin(disk, config)) gate.waitsFor = "a member to accept this node";
+  const identity = await identityFor(disk, config, {
+    log,
+    signal,
+    dispatcher: security.dispatcher,
+    token: config.joinToken,
+    joinByPeers: (incarnation) => joinByPeers(incarnation, { ...context, releasePeerPort }),
+  });
+  gate.waitsFor = null;
+  return new LocalIdentity(identity, config.peerUrl);
+}
+
+/**
+ * Completes the first start with a new data directory. A founder asks the other members whether it
+ * had another directory before. A node that has joined need not ask, as the cluster has added it
+ * with this incarnation.
+ */
+export async function confirmFirstStart(parts: Parts, context: Context): Promise<void> {
+  const { disk, self, opened } = parts;
+  const { log, signal } = context;
+  const hasJoined = self.since !== null && self.since > 0;
+  if (!hasJoined && keepsEtcdId(self.cluster)) await awaitEqualData(parts, { log, signal });
+  const verdict = hasJoined ? "new" : await askFounders(parts, context);
+  let { identity } = self;
+  if (verdict === "lost" && self.since !== null) {
+    log.error("the data directory is empty, but this node has run before: its data is lost");
+    log.warn(RECOVERING_LINE);
+    identity = recoveringIdentity(identity, self.incarnation);
+    opened.raft.startRecovering(self.incarnation);
+  }
+  await new Promise<void>((resolve) => join(disk, identity, resolve));
+  self.become({ ...identity, joined: true });
+}
+
+function askFounders(
+  { self, transport }: Parts,
+  { config, log, signal }: Context,
+): Promise<"new" | "lost"> {
+  const onWaiting = (): void => {
+    const others = self.bootstrap.members.filter(({ id }) => id !== self.id);
+    const list = others.map(({ id, peerUrl }) => `${id} (${peerUrl})`).join(", ");
+    log.info(
+      `waiting for the other members before the first start: ${list}. If the membership has ` +
+        "changed since the cluster was created, start this node with --join",
+    );
+  };
+  const questions = {
+    identity: self.identity,
+    voters: self.bootstrap.voters,
+    hello: (peer: NodeId) => hello(transport, peer),
+    onWaiting,
+    inUseMs: inUseMs(config),
+  };
+  return permissionToStart(questions, signal);
+}

@@ -1,0 +1,95 @@
+/** The outgoing connections of a node to its peers. */
+import { EventEmitter } from "node:events";
+import { Peers } from "../cluster/peers.ts";
+import type { Random } from "../lib/random.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { Claim, HelloReply } from "../transport/call-schemas.ts";
+import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
+import type { RefusalCode } from "../transport/identity.ts";
+import { PeerCallError } from "../transport/peer-link.ts";
+import type { Context } from "./context.ts";
+import { isNewsOfLoss } from "./damage.ts";
+import type { Parts } from "./parts.ts";
+
+/** What the operator can do about a refusal. */
+const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
+  // Both nodes log this, as neither can know which of them is the new one.
+  CLUSTER_MISMATCH: "one side was recreated without the other, or restored from another backup",
+  NAME_IN_USE: "stop the other process; if it has exited, this node will be admitted soon",
+  WRONG_INCARNATION: "stop the other process; if it is gone, remove this member and join it again",
+};
+
+/** The timeout of a request to another node for who it is, or for a confirmation. */
+const HELLO_TIMEOUT_MS = 1_000;
+
+/** What the responses of peers reveal. The node subscribes before it sets any peer address. */
+export type PeerEvents = EventEmitter<{
+  unreachable: [peer: NodeId];
+  /** The data directory of this node is an older copy. */
+  rolledBack: [];
+  /** The cluster has removed this node. It may be emitted more than once. */
+  removed: [reason: string];
+}>;
+
+export interface PeerTransport extends Pick<Parts, "transport" | "peers"> {
+  readonly peerEvents: PeerEvents;
+}
+
+/** A connection opens when the address of its peer is known. */
+export function createPeerTransport(
+  { self, book, disk }: Pick<Parts, "self" | "book" | "disk">,
+  random: Random,
+  { config, log, security }: Context,
+): PeerTransport {
+  const peerEvents: PeerEvents = new EventEmitter();
+  const peers = new Peers(
+    self.id,
+    (urls) => transport.setPeers(urls),
+    (peer) => hello(transport, peer),
+  );
+  const transport: HttpTransport = new HttpTransport({
+    self,
+    limits: transportLimits(config.heartbeatMs),
+    random,
+    readAt: (name, range, done) => disk.readAt(name, range, done),
+    ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
+    epochOf: (peer) => peers.get(peer)?.epoch ?? null,
+    knownOf: (peer) => book.get(peer),
+    onUnreachable: (peer) => peerEvents.emit("unreachable", peer),
+    onRefused: (peer, code, text) => {
+      const advice = ADVICE[code] === undefined ? "" : `: ${ADVICE[code]}`;
+      // A node with --allow-plain may still try the http:// of a member that has moved to TLS.
+      const hasMoved = code === "TLS_REQUIRED" && (peers.get(peer)?.candidates.length ?? 0) > 1;
+      // INCARNATION_PENDING is normal when two nodes meet for the first time.
+      const isExpected = hasMoved || code === "INCARNATION_PENDING";
+      log[isExpected ? "debug" : "error"](`refused: ${text}${advice}`);
+      if (code === "REMOVED") peerEvents.emit("removed", text);
+      if (isNewsOfLoss(code, self)) peerEvents.emit("rolledBack");
+      if (code === "NOT_ME" || code === "CLUSTER_MISMATCH" || hasMoved) peers.mistook(peer);
+    },
+  });
+  return { transport, peers, peerEvents };
+}
+
+/** Asks a node who it is. Resolves to null if it does not answer. */
+export function hello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
+  return answerOf(transport.calls.hello(peer, null, HELLO_TIMEOUT_MS));
+}
+
+/** Asks a node whether the claim is true. False: it is not, or there is no answer. */
+export async function vouch(
+  transport: HttpTransport,
+  peer: NodeId,
+  claim: Claim,
+): Promise<boolean> {
+  return (await answerOf(transport.calls.vouch(peer, claim, HELLO_TIMEOUT_MS))) ?? false;
+}
+
+async function answerOf<Reply>(asked: Promise<Reply>): Promise<Reply | null> {
+  try {
+    return await asked;
+  } catch (error) {
+    if (error instanceof PeerCallError) return null;
+    throw error;
+  }
+}

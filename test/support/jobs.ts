@@ -1,0 +1,9 @@
+/** A job runner that stops with the test. */
+import { onTestFinished } from "vitest";
+import { Jobs } from "../../src/process/jobs.ts";
+
+export function testJobs() {
+  const jobs = new Jobs();
+  onTestFinished(() => jobs.stop());
+  return jobs;
+}
