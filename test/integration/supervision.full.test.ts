@@ -85,7 +85,7 @@ test("the unit's reload command does not end a node that is still starting", asy
   const [, script = ""] = /^ExecReload=\/bin\/sh -c "(.*)"$/m.exec(String(unit)) ?? [];
   expect(script).toContain("kill -HUP");
   const loop = `for _ in $(seq 100); do ${script.replaceAll("$$", "$$")}; sleep 0.01; done`;
-  let reloads;
+  let reloads = Promise.resolve<unknown>(null);
   const { child, exited } = await lonelyNode("the journal of systemd", "reloaded", (pid) => {
     reloads = once(
       spawn("sh", ["-c", loop], { env: { ...process.env, MAINPID: `${pid}` } }),
