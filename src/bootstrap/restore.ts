@@ -64,7 +64,7 @@ async function restoreFrom(
   const { name, peerUrl, initialCluster } = config;
   const founders = initialCluster ?? new Map([[name, peerUrl]]);
   const frozen = store.freeze();
-  // A snapshot of etcd is read as it is written, and keeps the newest format.
+  // A snapshot of etcd is read as it is written, and always has format 3.
   const lowered = "view" in frozen ? loweredChunks(frozen.view, frozen.fields) : null;
   // Nodes of the old cluster may have the same addresses, so the new cluster needs another id.
   const state = `${backedUp.index} ${store.revision} ${store.digest}`;

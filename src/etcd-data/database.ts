@@ -1,7 +1,7 @@
 /** Reads and checks the database of etcd 3.4 to 3.7, and turns it into a state of Quorate. */
 import { createHash } from "node:crypto";
 import { Digest } from "../kv/digest.ts";
-import { FORMAT } from "../kv/format.ts";
+import { FORMAT_3 } from "../kv/format.ts";
 import { IdempotencyTable } from "../kv/idempotency.ts";
 import { VALUE_BYTES_MAX } from "../kv/mvcc/key.ts";
 import { type Lease, Leases } from "../kv/leases.ts";
@@ -129,7 +129,8 @@ export class EtcdDatabase {
     const isCurrent = revision === this.keys.revision;
     return {
       ...fields,
-      format: FORMAT,
+      // Every release must build the same state from one file. The leader raises the format.
+      format: FORMAT_3,
       clusterIds: null,
       alarms: [],
       quota: NO_QUOTA,

@@ -11,13 +11,16 @@ import type { LeaseId } from "./mvcc/version.ts";
  * The newest format that this version reads and writes. The first new part after a release needs
  * the next one.
  */
-export const FORMAT = 3;
+export const FORMAT = 4;
 
 /**
  * The first format with alarms, imports, large transactions, bcrypt hashes, inherited quotas,
  * `ClusterIds`, and profiles of members (src/raft/profile.ts).
  */
 export const FORMAT_3 = 3;
+
+/** The format of version 0.3.0. docs/STORAGE.md lists what it adds. */
+export const FORMAT_4 = 4;
 
 /** Writes a command, and notes the oldest format that has all of its parts. */
 export class CommandWriter extends ByteWriter {

@@ -60,7 +60,9 @@ const FORMAT_3: Rules = {
   keepsSessions: true,
 };
 
-const RULES = [FORMAT_1, FORMAT_2, FORMAT_3];
+const FORMAT_4: Rules = { ...FORMAT_3 };
+
+const RULES = [FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4];
 
 export function rulesOfFormat(format: number): Rules {
   return must(RULES[format - 1], "a format without rules");

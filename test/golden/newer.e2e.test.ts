@@ -84,7 +84,7 @@ const STATE_OF_FORMAT_7 = Uint8Array.of(1, 7, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0
 
 describe("U4: bytes of the future", () => {
   test.each<[string, () => unknown]>([
-    ["a command of another format", () => decodeCommand(Uint8Array.of(4, 3, 1))],
+    ["a command of another format", () => decodeCommand(Uint8Array.of(5, 3, 1))],
     ["a command of another op", () => decodeCommand(Uint8Array.of(2, 99))],
     ["a command with other flags", () => decodeCommand(Uint8Array.of(1, 2, 2, 0, 1, 0x6b))],
     ["another condition", () => decodeCommand(Uint8Array.of(1, 2, 0, 1, 6, 1, 0x6b))],

@@ -61,7 +61,7 @@ const FORMAT_1 = {
   userTokensMax: 1_000,
   countsUsers: false,
   keepsSessions: false,
-  // Only format 3 uses these.
+  // Only formats from 3 on use these.
   overlapsPerKey: 32,
   largeTxnPartsMax: 16_384,
   largeTxnDepthMax: 128,
@@ -82,7 +82,6 @@ const FORMAT_2 = {
   responseOverheadBytes: 250,
   responseLabelBytesMax: 385,
 };
-/** Unreleased: its values may change until it is released. */
 const FORMAT_3 = {
   ...FORMAT_2,
   txnReadBytesMax: 16 * MIB,
@@ -92,47 +91,48 @@ const FORMAT_3 = {
   countsUsers: true,
   keepsSessions: true,
 };
+/** Unreleased: its values may change until it is released. */
+const FORMAT_4 = { ...FORMAT_3 };
 
 /** Numbers in src/kv that are not in rules.ts, and why they are no rules. */
 const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
-    "command.ts: HAS_LEASE",
+    "commands/command.ts: HAS_LEASE",
     "digest.ts: C1 C2 C3 ADD_FIRST ADD_SECOND TWO_32 WHOLE_BYTES_MAX",
-    "format.ts: FORMAT FORMAT_3",
-    "oldest-format.ts: LOWERED_FORMAT",
-    "operation.ts: RETURN_PREVIOUS VALUE_STAYS",
-    "query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
+    "format.ts: FORMAT FORMAT_3 FORMAT_4",
+    "commands/operation.ts: RETURN_PREVIOUS VALUE_STAYS",
+    "mvcc/query.ts: KEYS_ONLY COUNT_ONLY ORDERED BOUNDED OF_THE_PAST REVERSE SINGLE FROM UP_TO",
   ],
   "they change the use of memory and time, but no result": [
-    "command.ts: SMALL_BYTES",
-    "history.ts: BLOCK",
-    "key-index.ts: WAYPOINT_INTERVAL",
-    "keyspace.ts: DELETED_SINGLY_MAX PAUSE_KEYS",
+    "commands/command.ts: SMALL_BYTES",
+    "mvcc/history.ts: BLOCK",
+    "mvcc/key-index.ts: WAYPOINT_INTERVAL",
+    "mvcc/keyspace.ts: DELETED_SINGLY_MAX PAUSE_KEYS",
     "store.ts: SETTLED_AT_ONCE PURGE_PER_COMMAND",
-    "version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
-    "value-store.ts: KIB MIB FILL_MAX FILL_SPREAD SHARED_BYTES_MAX SLAB_BYTES_MIN",
-    "value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_SHARE",
+    "mvcc/version-tree.ts: ENTRIES_MAX ENTRIES_FEW",
+    "mvcc/value-store.ts: KIB MIB FILL_MAX FILL_SPREAD SHARED_BYTES_MAX SLAB_BYTES_MIN",
+    "mvcc/value-store.ts: STRING_BYTES_MAX UNUSED_BYTES_MIN UNUSED_SHARE",
   ],
   "they are local to a node": [
     "auth/password-hash.ts: BCRYPT_COST_MAX BCRYPT_COST_MIN",
-    "range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",
-    "result.ts: RESULT_BYTES",
-    "txn-reader.ts: SEEK_STEPS",
-    "retention.ts: SAMPLE_MS SAMPLES_MAX",
+    "mvcc/range.ts: SLICE_STEPS BYTES_PER_STEP CHANGED_KEY_STEPS CHANGED_KEYS_MAX",
+    "commands/result.ts: RESULT_BYTES",
+    "commands/txn-reader.ts: SEEK_STEPS",
+    "mvcc/retention.ts: SAMPLE_MS SAMPLES_MAX",
     "state-hash.ts: CHECKPOINTS_MAX CHECKPOINT_INTERVAL",
   ],
 };
 
 test("every format has the rules that are recorded for it", () => {
   const all = Array.from({ length: FORMAT }, (_, at) => ({ ...FIXED, ...rulesOfFormat(at + 1) }));
-  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3]);
+  expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4]);
 });
 
 test("every other numeric constant of the state machine is known to be no rule", () => {
   const folder = join(import.meta.dirname, "../../src/kv");
   // Snapshots have a format number of their own.
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(
-    (file) => file.endsWith(".ts") && !/^(rules|snapshot)\.ts$/.test(file),
+    (file) => file.endsWith(".ts") && file !== "rules.ts" && !file.startsWith("snapshot/"),
   );
   const found = files.flatMap((file) => {
     const text = readFileSync(join(folder, file), "utf8");

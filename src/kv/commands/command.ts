@@ -2,7 +2,7 @@
  * The bytes of commands.
  *
  * ```
- * command    = format (u8, 1 to 3: see format.ts), op (u8), then by op:
+ * command    = format (u8, 1 to 4: see format.ts), op (u8), then by op:
  *   1 put      flags (u8), [lease,] conditions, key (sized), [value (sized)]
  *   2 delete   flags (u8), conditions, key (sized)
  *   3 compact  revision (varint)

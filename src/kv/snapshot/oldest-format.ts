@@ -1,7 +1,7 @@
 /** Lowers the format of a state that begins a new cluster, so that earlier releases can read it. */
 import { ByteReader, bytesOf } from "../../lib/bytes.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
-import { FORMAT_3 } from "../format.ts";
+import { FORMAT_3, FORMAT_4 } from "../format.ts";
 import { NO_QUOTA } from "../quota.ts";
 import { decodeResult } from "../commands/result.ts";
 import { FIXED } from "../rules.ts";
@@ -12,17 +12,25 @@ import { hasOwnOrigin, isLive } from "../mvcc/version.ts";
 export const LOWERED_FORMAT = 2;
 
 /**
- * The chunks of the state in `LOWERED_FORMAT`; null: it has no later format, or needs it. The
+ * The chunks of the state in the oldest format that holds it; null: it has that format already. The
  * digest does not cover the format, and the ids that are dropped belong to the old cluster. Members
  * may be restored by different releases, so all of them must decide this in the same way.
  */
 export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Uint8Array> | null {
-  if (fields.format !== FORMAT_3 || needsFormat3(fields) || hasImportedHistory(view)) return null;
-  return encodeSnapshot(view, { ...fields, format: LOWERED_FORMAT, clusterIds: null });
+  if (fields.format <= LOWERED_FORMAT) return null;
+  const format = oldestFormatOf(view, fields);
+  if (format >= fields.format) return null;
+  return encodeSnapshot(view, { ...fields, format, clusterIds: null });
+}
+
+/** Anything that a format adds to the state needs a check here. */
+function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
+  if (fields.format > FORMAT_4) return fields.format;
+  return needsFormat3(fields) || hasImportedHistory(view) ? FORMAT_3 : LOWERED_FORMAT;
 }
 
 function needsFormat3({ alarms, quota, users, responses }: FrozenFields): boolean {
-  // Only in format 3 can a first quota be larger than the default, to fit the data.
+  // Only from format 3 on can a first quota be larger than the default, to fit the data.
   if (alarms.length > 0 || quota.isInherited || quota.bytes === NO_QUOTA.bytes) return true;
   if (users.some((each) => each.type === "user" && isOnlyBcrypt(each.passwordHash))) return true;
   // Format 2 counts sessions against the limits of tokens.

@@ -245,7 +245,7 @@ describe("limits", () => {
   const k = [1, 0x6b];
   test.each<[string, number[]]>([
     ["nothing", []],
-    ["a format of the future", [4, 3, 1]],
+    ["a format of the future", [5, 3, 1]],
     ["no format", [0, 3, 1]],
     ["op 0", [1, 0, 1]],
     ["an op of the future", [2, 16, 1]],

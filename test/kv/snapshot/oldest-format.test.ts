@@ -1,4 +1,4 @@
-/** Which states a restore writes in the format of the previous release. */
+/** Which states a restore writes in the format of an earlier release. */
 import { expect, test } from "vitest";
 import { loweredChunks } from "../../../src/kv/snapshot/oldest-format.ts";
 import { KvStore } from "../../../src/kv/store.ts";
@@ -19,10 +19,10 @@ const imported = (revision: number, version: number) => {
 const session = (_, at: number) =>
   auth({ type: "addToken", hash: `${at}`, user: "ann", purpose: null, ttlMs: 60_000 });
 
-function storeAfter(commands: readonly object[]): KvStore {
+function storeAfter(commands: readonly object[], format: number): KvStore {
   const store = new KvStore();
   const clusterIds = { founding: "f", drawn: "d" };
-  apply(store, { type: "format", format: 3, clusterIds }, put("a", "1"), ...commands);
+  apply(store, { type: "format", format, clusterIds }, put("a", "1"), ...commands);
   return store;
 }
 
@@ -38,9 +38,9 @@ test.for(
     [{ type: "bump", revision: 0 }, put("a", "2")],
     [user(`scrypt$salt$hash$${BCRYPT}`), session(null, 0), once(txn())],
     [imported(50, 7), put("a", "2"), put("a", "3"), compact(52)],
-  ].map((commands) => ({ commands })),
-)("format 2 holds all of this state: %#", ({ commands }) => {
-  const store = storeAfter([QUOTA, ...commands]);
+  ].flatMap((commands) => [3, 4].map((format) => ({ commands, format }))),
+)("format 2 holds all of this state: %#", ({ commands, format }) => {
+  const store = storeAfter([QUOTA, ...commands], format);
   const copy = restored(lowered(store));
   expect([copy.format, copy.clusterIds, copy.digest]).toEqual([2, null, store.digest]);
   expect(sums(chunksOf(copy).slice(1))).toEqual(sums(chunksOf(store).slice(1)));
@@ -61,6 +61,10 @@ test.for(
     "a gap at the end": [QUOTA, imported(50, 0)],
     "an imported version": [QUOTA, imported(3, 7)],
   }),
-)("a state with %s keeps format 3", ([, commands]) => {
-  expect(lowered(storeAfter(commands))).toBeNull();
+)("a state with %s needs format 3", ([, commands]) => {
+  expect(lowered(storeAfter(commands, 3))).toBeNull();
+  const store = storeAfter(commands, 4);
+  const copy = restored(lowered(store));
+  expect([copy.format, copy.digest]).toEqual([3, store.digest]);
+  expect(sums(chunksOf(copy).slice(1))).toEqual(sums(chunksOf(store).slice(1)));
 });
