@@ -1,7 +1,8 @@
 /** Founds a cluster with the members of an etcd cluster, so that clients see the same ids. */
 import { distinctNodeId, nodeIdAt, nodeIdFor } from "../cluster/member-names.ts";
 import { clusterKeeping, hexId } from "../cluster/node-member-ids.ts";
-import type { EtcdCluster, EtcdMember } from "../etcd-data/data-dir.ts";
+import type { EtcdCluster } from "../etcd-data/data-dir.ts";
+import type { EtcdMember } from "../etcd-data/member-records.ts";
 import { originIn } from "../lib/node-url.ts";
 import { printable } from "../lib/text.ts";
 import type { NodeIdentity } from "../node/identity.ts";

@@ -8,31 +8,21 @@
  * ```
  */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
-import { z } from "zod";
-import { MalformedError, type Uint64 } from "../lib/bytes.ts";
+import { dirname, join } from "node:path";
 import { BoltReader, type ByteSource } from "./bolt-reader.ts";
 import type { EtcdDatabase } from "./database.ts";
 import { openFile } from "./files.ts";
 import type { Steps } from "./key-scan.ts";
-import { type LogSummary, summarize } from "./log-summary.ts";
+import { summarize } from "./log-summary.ts";
+import { decodeRaftSnapshot, type EtcdMember, type RaftSnapshot } from "./member-records.ts";
+import { MembershipLog } from "./membership.ts";
 import { UnsupportedError } from "./obstacles.ts";
-import { Fields } from "./protobuf.ts";
-import { membersIn, walRecords } from "./wal.ts";
+import { walRecords } from "./wal.ts";
 
 export interface EtcdPaths {
   readonly member: string;
   readonly database: string;
   readonly wal: string;
-}
-
-export interface EtcdMember {
-  readonly id: bigint;
-  /** Empty: it was added, and has not started. */
-  readonly name: string;
-  readonly peerUrls: readonly string[];
-  readonly clientUrls: readonly string[];
-  readonly isLearner: boolean;
 }
 
 export interface EtcdCluster {
@@ -44,16 +34,6 @@ export interface EtcdCluster {
   readonly term: number;
   readonly hasV2Keys: boolean;
 }
-
-const memberJson = z.object({
-  name: z.string().default(""),
-  peerURLs: z.array(z.string()).min(1),
-  clientURLs: z.array(z.string()).default([]),
-  isLearner: z.boolean().default(false),
-});
-const v2KeysJson = z.object({
-  Root: z.object({ Children: z.object({ 1: z.object({ Children: z.looseObject({}) }) }) }),
-});
 
 export function etcdPathsOf(dataDir: string, walDir: string | null): EtcdPaths {
   const member = join(dataDir, "member");
@@ -83,9 +63,12 @@ export function* readCluster(paths: EtcdPaths, database: EtcdDatabase): Steps<Et
         `directory with quorate restore ${paths.database}`,
     );
   }
-  const log = yield* summarize(walRecords(opened(paths.wal, files)), database);
-  const snapshot = readSnap(paths, log);
-  const members = membersOf(database, log, snapshot.members);
+  const membership = new MembershipLog({
+    bolt: database.bolt,
+    readSnapshot: ({ term, index }) => readSnapFile(paths, term, index),
+  });
+  const records = membership.collect(walRecords(opened(paths.wal, files)));
+  const log = yield* summarize(records, database);
   // After a crash the commit index on disk is out of date, and later entries may be acknowledged.
   const hasCrashed = names.some((name) => name.endsWith(".tmp"));
   const needed = hasCrashed ? Math.max(log.commit, log.lastIndex) : log.commit;
@@ -97,7 +80,8 @@ export function* readCluster(paths: EtcdPaths, database: EtcdDatabase): Steps<Et
     );
   }
   const [clusterId, memberId] = [BigInt(log.clusterId), BigInt(log.memberId)];
-  const hasV2Keys = log.hasV2Writes || snapshot.hasV2Keys;
+  const { members } = membership.at(log.committed);
+  const hasV2Keys = log.hasV2Writes || membership.snapshotAt(log.committed)?.hasV2Keys === true;
   return { clusterId, memberId, members, term: log.term, hasV2Keys };
 }
 
@@ -112,57 +96,9 @@ function* opened(folder: string, names: readonly string[]): Generator<ByteSource
   }
 }
 
-/** The ids of the members at the newest snapshot. */
-function readSnap(
-  paths: EtcdPaths,
-  { snapshot }: LogSummary,
-): { readonly members: readonly Uint64[]; readonly hasV2Keys: boolean } {
-  const { term = 0, index = 0, members = [] } = snapshot ?? {};
+/** Null: there is no such file. */
+function readSnapFile(paths: EtcdPaths, term: number, index: number): RaftSnapshot | null {
   const name = [term, index].map((number) => number.toString(16).padStart(16, "0")).join("-");
-  const path = join(paths.member, "snap", `${name}.snap`);
-  if (!existsSync(path)) return { members, hasV2Keys: false };
-  const content = new Fields(readFileSync(path)).message(2);
-  const v2Keys = v2KeysJson.safeParse(jsonIn(content.bytes(1))).data?.Root.Children[1].Children;
-  return {
-    members: membersIn(content.message(2).message(1)),
-    hasV2Keys: Object.keys(v2Keys ?? {}).length > 0,
-  };
-}
-
-/**
- * The database lists the members. But a restore by etcd 3.4 leaves those of the old cluster there,
- * and adds the new ones only when they start. So Raft's records decide which ids count.
- */
-function membersOf(
-  database: EtcdDatabase,
-  log: LogSummary,
-  atSnapshot: readonly Uint64[],
-): EtcdMember[] {
-  const { bolt } = database;
-  const later = log.added.filter(({ index }) => index > (log.snapshot?.index ?? 0));
-  const ids = new Set([...atSnapshot, ...later.map(({ id }) => id)]);
-  const members = [...ids].flatMap((id) => {
-    const hex = id.toString(16);
-    const isRestored = atSnapshot.includes(id) && bolt.get("members_removed", hex) === null;
-    const added = isRestored ? log.added.find((each) => each.id === id) : undefined;
-    const json = bolt.get("members", hex) ?? added?.json;
-    return json === undefined ? [] : [decodeMember(id, json)];
-  });
-  return members.toSorted((a, b) => (a.id < b.id ? -1 : 1));
-}
-
-function decodeMember(id: Uint64, json: Uint8Array): EtcdMember {
-  const { data } = memberJson.safeParse(jsonIn(json));
-  if (data === undefined) throw new MalformedError(`the record of member ${id.toString(16)}`);
-  const { name, peerURLs, clientURLs, isLearner } = data;
-  return { id: BigInt(id), name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner };
-}
-
-/** Null: it is not JSON. */
-function jsonIn(bytes: Uint8Array): unknown {
-  try {
-    return JSON.parse(Buffer.from(bytes).toString());
-  } catch {
-    return null;
-  }
+  const path = join(dirname(paths.database), `${name}.snap`);
+  return existsSync(path) ? decodeRaftSnapshot(readFileSync(path)) : null;
 }

@@ -5,18 +5,11 @@
  * with a change, so even after a clean stop the log may go on with entries that changed nothing.
  */
 import type { Key } from "../kv/mvcc/key.ts";
-import { ByteReader, MalformedError, type Uint64 } from "../lib/bytes.ts";
+import { ByteReader, MalformedError } from "../lib/bytes.ts";
 import type { EtcdDatabase } from "./database.ts";
 import type { Steps } from "./key-scan.ts";
 import { Fields } from "./protobuf.ts";
 import { Entry, type WalRecord } from "./wal.ts";
-
-export interface AddedMember {
-  readonly index: number;
-  readonly id: Uint64;
-  /** The member as JSON. */
-  readonly json: Uint8Array;
-}
 
 export interface LogSummary extends Omit<Extract<WalRecord, { type: "ids" }>, "type"> {
   readonly term: number;
@@ -24,10 +17,8 @@ export interface LogSummary extends Omit<Extract<WalRecord, { type: "ids" }>, "t
   readonly lastIndex: number;
   /** The database is complete up to this entry. */
   readonly completeTo: number;
-  /** The newest committed snapshot; null: the log has none. */
-  readonly snapshot: Extract<WalRecord, { type: "snapshot" }> | null;
-  /** By committed entries, though etcd may have rejected them. */
-  readonly added: readonly AddedMember[];
+  /** The last entry that is known to be committed. */
+  readonly committed: number;
   readonly hasV2Writes: boolean;
 }
 
@@ -45,7 +36,6 @@ const Request = {
 const WITHOUT_DATA = new Set([
   1, 3, 10, 11, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302,
 ]);
-const MEMBER_ADDS = new Set([0, 3]);
 
 /** Throws MalformedError. */
 export function* summarize(
@@ -57,20 +47,13 @@ export function* summarize(
   let ids = null;
   let state = { term: 0, commit: 0 };
   let [lastIndex, completeTo, hasV2Writes] = [0, applied, false];
-  let added: AddedMember[] = [];
-  const snapshots = [];
   for (const record of records) {
     if (record.type === "ids") ids = record;
     if (record.type === "state") state = record;
-    if (record.type === "snapshot") snapshots.push(record);
     if (record.type !== "entry") continue;
     const { index, kind, data } = record;
-    if (index <= lastIndex) added = added.filter((each) => each.index < index);
     lastIndex = index;
     const fields = new Fields(data);
-    if (kind === Entry.memberChange && MEMBER_ADDS.has(fields.number(2))) {
-      added.push({ index, id: fields.uint64(3), json: new Uint8Array(fields.bytes(4)) });
-    }
     hasV2Writes ||= kind === Entry.request && isV2Write(fields);
     completeTo = Math.max(applied, Math.min(completeTo, index - 1));
     // An unapplied change of members shows when the members compare their data.
@@ -87,8 +70,7 @@ export function* summarize(
     commit,
     lastIndex,
     completeTo,
-    snapshot: snapshots.findLast(({ index }) => index <= Math.max(commit, applied)) ?? null,
-    added: added.filter(({ index }) => index <= Math.max(commit, applied)),
+    committed: Math.max(commit, applied),
     hasV2Writes,
   };
 }

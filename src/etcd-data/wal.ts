@@ -25,13 +25,13 @@ export type WalRecord =
       readonly data: Uint8Array;
     }
   | { readonly type: "state"; readonly term: number; readonly commit: number }
-  /** `members` is empty in etcd 3.4. */
-  | {
-      readonly type: "snapshot";
-      readonly index: number;
-      readonly term: number;
-      readonly members: Uint64[];
-    };
+  /** Its ConfState is empty in etcd 3.4. */
+  | ({ readonly type: "snapshot"; readonly index: number; readonly term: number } & ConfState);
+
+export interface ConfState {
+  readonly voters: readonly bigint[];
+  readonly learners: readonly bigint[];
+}
 
 /** The kinds of entries. */
 export const Entry = { request: 0, memberChange: 1 } as const;
@@ -89,15 +89,14 @@ function decodeRecord(type: number, fields: Fields): WalRecord {
     case RecordType.state:
       return { type: "state", term: fields.number(1), commit: fields.number(3) };
     case RecordType.snapshot: {
-      const members = membersIn(fields.message(3));
-      return { type: "snapshot", index: fields.number(1), term: fields.number(2), members };
+      const confState = decodeConfState(fields.message(3));
+      return { type: "snapshot", index: fields.number(1), term: fields.number(2), ...confState };
     }
     default:
       throw new MalformedError(`a record of type ${type}`);
   }
 }
 
-/** The voters and the learners of a raftpb.ConfState. */
-export function membersIn(confState: Fields): Uint64[] {
-  return [...confState.allUint64(1), ...confState.allUint64(2)];
+export function decodeConfState(fields: Fields): ConfState {
+  return { voters: fields.allUint64(1).map(BigInt), learners: fields.allUint64(2).map(BigInt) };
 }
