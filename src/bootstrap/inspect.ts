@@ -49,7 +49,7 @@ export function inspect(path: string): Inspected {
   }
 }
 
-function checkIsDirectory(path: string): void {
+export function checkIsDirectory(path: string): void {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (stats === undefined) throw new StorageError(`${path} does not exist`);
   if (!stats.isDirectory()) throw new StorageError(`${path} is a file, not a data directory`);

@@ -2,18 +2,15 @@
  * `quorate backup`: copies the whole state into a file, which exists only if the copy is complete,
  * or to standard output, where only the exit code says whether the copy is complete.
  */
-import { open, rename, rm, stat } from "node:fs/promises";
-import { dirname } from "node:path";
 import type { Command } from "commander";
-import { syncDirectory } from "../lib/node-files.ts";
 import { CommandError, EXIT, EXIT_CODES, interruptible } from "./exit.ts";
 import type { Output } from "./output.ts";
+import { type WritePiece, writeOutputFile } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { type CommonOptions, type Session, withCommonOptions, withSession } from "./session.ts";
 import { size } from "./units.ts";
 import type { Backup } from "../client/index.ts";
 import { MalformedError } from "../lib/bytes.ts";
-import { reason } from "../storage/node-files.ts";
 
 const NOTES = `
 Writes continue during the backup, and are not included. The data is verified before the file gets
@@ -57,46 +54,26 @@ async function print({ client, output }: Session, signal: AbortSignal): Promise<
   await receive(await client.backup({ signal }), { write, output });
 }
 
-/**
- * Writes a temporary file, and renames it. A pipe or a device is written directly, as the rename
- * would replace it. Rejects with CommandError, or as the client does.
- */
+/** Rejects with CommandError, or as the client does. */
 async function backUp(
   { client, output }: Session,
   file: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const isDirect = (await stat(file).catch(() => null))?.isFile() === false;
-  const temporary = `${file}.${process.pid}.tmp`;
-  // It contains all data, so only its owner may read it.
-  const handle = await onDisk(file, () =>
-    isDirect ? open(file, "w") : open(temporary, "wx", 0o600),
-  );
-  try {
+  const { revision, node, bytes } = await writeOutputFile(file, async (write) => {
     const backup = await client.backup({ signal });
-    const write = (piece: Uint8Array) => onDisk(file, () => handle.writeFile(piece));
-    const bytes = await receive(backup, { write, output });
-    await onDisk(file, async () => {
-      if (isDirect) return;
-      await handle.sync();
-      await rename(temporary, file);
-      await syncDirectory(dirname(file));
-    });
-    const { revision, node } = backup;
-    output.say(`${file} has revision ${revision}, from ${node}: ${size(bytes)}`, {
-      file,
-      revision,
-      bytes,
-      node,
-    });
-  } finally {
-    await handle.close();
-    if (!isDirect) await rm(temporary, { force: true });
-  }
+    return { ...backup, bytes: await receive(backup, { write, output }) };
+  });
+  output.say(`${file} has revision ${revision}, from ${node}: ${size(bytes)}`, {
+    file,
+    revision,
+    bytes,
+    node,
+  });
 }
 
 interface Target {
-  readonly write: (piece: Uint8Array) => Promise<void>;
+  readonly write: WritePiece;
   readonly output: Output;
 }
 
@@ -125,14 +102,5 @@ async function receive(
     throw new CommandError(text, EXIT.failed);
   } finally {
     progress.end();
-  }
-}
-
-/** Rejects with a CommandError if the system refuses the work. */
-async function onDisk<Result>(file: string, work: () => Promise<Result>): Promise<Result> {
-  try {
-    return await work();
-  } catch (error) {
-    throw new CommandError(`cannot write ${file}: ${reason(error)}`, EXIT.failed);
   }
 }

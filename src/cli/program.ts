@@ -30,6 +30,7 @@ import { normalizeVariables, variableWarnings } from "./variables.ts";
 import { addWatchCommand } from "./watch-command.ts";
 import { InputError } from "../lib/node-text.ts";
 import { addEtcdCommand, etcdArguments, runAsEtcd } from "./etcd-command.ts";
+import { addEtcdSnapshotCommand } from "./etcd-snapshot-command.ts";
 import { addInspectCommand } from "./inspect-command.ts";
 import { addRecoverCommand } from "./recover-command.ts";
 import { addRestoreCommand } from "./restore-command.ts";
@@ -60,6 +61,7 @@ const COMMANDS = [
   addRestoreCommand,
   addRecoverCommand,
   addInspectCommand,
+  addEtcdSnapshotCommand,
   addCompletionCommand,
   addManCommand,
 ];

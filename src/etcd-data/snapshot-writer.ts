@@ -5,20 +5,23 @@
  * on restores it.
  */
 import { createHash } from "node:crypto";
+import { lacksBcrypt } from "../kv/auth/password-hash.ts";
 import type { Key } from "../kv/mvcc/key.ts";
-import type { FrozenStore, KeysView } from "../kv/snapshot/writer.ts";
+import type { FrozenFields, FrozenStore, KeysView } from "../kv/snapshot/writer.ts";
 import { BTree, compareKeys } from "../kv/mvcc/tree.ts";
 import { hasOwnOrigin, isLive, type Version } from "../kv/mvcc/version.ts";
 import { bytesOf } from "../lib/bytes.ts";
 import { authDataOf, authRecordsOf, roleRecordOf, userRecordOf } from "./auth-records.ts";
 import { type NewRecord, type NewRecords, recordOf, writeBolt } from "./bolt-writer.ts";
 import { EXTRAS_BUCKET, extrasRecordsOf } from "./extras.ts";
+import { quoted } from "./obstacles.ts";
 import { keyRecordOf, leaseRecordOf, markerOf, revisionString } from "./records.ts";
 
 /** About a millisecond of work. */
 const PAUSE_STEPS = 512;
 const PIECE_BYTES_MAX = 128 * 1024;
 const PAUSE = new Uint8Array();
+const NAMED_USERS_MAX = 10;
 const EMPTY_BUCKETS = ["alarm", "cluster", "members", "members_removed"];
 
 interface Plan {
@@ -56,6 +59,19 @@ export function* etcdSnapshot(
     }
   }
   yield hash.digest();
+}
+
+/** Names the users who could not sign in to etcd with their password; null: there are none. */
+export function passwordWarning({ users }: FrozenFields): string | null {
+  const names = users.flatMap((each) => {
+    return each.type === "user" && lacksBcrypt(each.passwordHash) ? [quoted(each.name)] : [];
+  });
+  if (names.length === 0) return null;
+  return (
+    `etcd cannot verify the passwords of ${names.length} users in this snapshot, such as ` +
+    `${names.slice(0, NAMED_USERS_MAX).join(", ")}, because an earlier release stored them. ` +
+    "They are converted when the users sign in or get a new password. quorate restore keeps them"
+  );
 }
 
 /**

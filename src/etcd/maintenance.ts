@@ -1,8 +1,5 @@
 /** The service Maintenance. */
-import { quoted } from "../etcd-data/obstacles.ts";
-import { etcdSnapshot } from "../etcd-data/snapshot-writer.ts";
-import { lacksBcrypt } from "../kv/auth/password-hash.ts";
-import type { FrozenStore } from "../kv/snapshot/writer.ts";
+import { etcdSnapshot, passwordWarning } from "../etcd-data/snapshot-writer.ts";
 import { alarmTexts, serveAlarm } from "./alarms.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
@@ -18,7 +15,6 @@ import { failure } from "./errors.ts";
 
 /** The compaction revision that etcd names before the first compaction. */
 const NEVER = -1n;
-const NAMED_USERS_MAX = 10;
 /** The format of etcd's data that such a version has. */
 const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
 
@@ -112,7 +108,8 @@ async function sendSnapshot(
   exchange: Exchange<typeof SnapshotRequestSchema>,
 ): Promise<void> {
   const backup = await backend.service.backups.begin(readCallOf(exchange.call, true), (state) => {
-    warnOfPasswords(backend, state);
+    const warning = passwordWarning(state.fields);
+    if (warning !== null) backend.warn(warning);
     return etcdSnapshot(state);
   });
   for await (const blob of backup.pieces()) {
@@ -121,17 +118,4 @@ async function sendSnapshot(
   }
   backup.release();
   exchange.end(null);
-}
-
-function warnOfPasswords(backend: Backend, { fields }: FrozenStore): void {
-  const names = fields.users.flatMap((each) => {
-    return each.type === "user" && lacksBcrypt(each.passwordHash) ? [quoted(each.name)] : [];
-  });
-  if (names.length === 0) return;
-  backend.warn(
-    `etcd cannot verify the passwords of ${names.length} users in this snapshot, such as ` +
-      `${names.slice(0, NAMED_USERS_MAX).join(", ")}, because an earlier release stored them. ` +
-      "They are converted when the users sign in or get a new password. quorate restore keeps " +
-      "them",
-  );
 }

@@ -12,7 +12,7 @@ import { getHeapStatistics } from "node:v8";
 
 const MIB = 1024 * 1024;
 /** The commands that build a state in memory. */
-const COMMANDS = new Set(["serve", "etcd", "restore", "recover", "inspect"]);
+const COMMANDS = new Set(["serve", "etcd", "restore", "recover", "inspect", "etcd-snapshot"]);
 /** Options by which the operator limits the heap. */
 const HEAP_OPTION = /--max[-_](old[-_]space|heap)[-_]size/;
 /** The new process would lack a debugger that is attached, and most open files. */

@@ -1,0 +1,87 @@
+/** `quorate etcd-snapshot`: writes an etcd snapshot from the data directories of stopped members. */
+import type { Command } from "commander";
+import { interruptible } from "./exit.ts";
+import { outputOption } from "./global-options.ts";
+import { offline } from "./offline-command.ts";
+import type { Output, OutputFlags } from "./output.ts";
+import { type WritePiece, writeOutputFile } from "./output-file.ts";
+import { Progress } from "./progress.ts";
+import { warn } from "./session.ts";
+import { size } from "./units.ts";
+
+const NOTES = `
+Stop all members first, in any order. The snapshot has the whole log of the newest directory, and
+etcd 3.4 to 3.7 can restore it. The directories are not changed.
+
+If the directories are on different machines, run this command on each. Restore every member from
+the file with the highest term, and among those, the highest index. Do not compare revisions.
+
+Examples:
+  quorate etcd-snapshot back.db /var/lib/etcd
+  quorate etcd-snapshot back.db m1.etcd m2.etcd m3.etcd
+
+Exit codes: 0 success; 2 usage error; 3 failed, no file was written.`;
+
+export function addEtcdSnapshotCommand(program: Command): void {
+  program
+    .command("etcd-snapshot")
+    .description("Write an etcd snapshot from the newest of stopped members' data directories.")
+    .argument("<file>", "the output file, replaced only when the snapshot is complete")
+    .argument("<data-dir...>", "the data directories of one or more members")
+    .addOption(outputOption())
+    .addHelpText("after", NOTES)
+    .action((file: string, dataDirs: string[], flags: OutputFlags) => {
+      return offline(flags, (output) => saveSnapshot(file, dataDirs, output));
+    });
+}
+
+async function saveSnapshot(file: string, dataDirs: string[], output: Output): Promise<void> {
+  // Imported here, as the other commands start faster without them.
+  const { nameIn, readNewestState } = await import("../bootstrap/stopped-members.ts");
+  const { etcdSnapshot, passwordWarning } = await import("../etcd-data/snapshot-writer.ts");
+  const { member, store, unchecked } = await readNewestState(dataDirs);
+  const state = store.freeze();
+  const bytes = await interruptible((signal) => {
+    return writeOutputFile(file, (write) => copy(etcdSnapshot(state), { write, output, signal }));
+  });
+  const { dataDir, identity, configuration } = member;
+  const { term, index } = member.last;
+  const { revision, liveKeys: keys } = store;
+  const name = nameIn(configuration, identity.id);
+  output.say(
+    `${file} has the data of ${name} up to term ${term}, index ${index}: ` +
+      `revision ${revision}, ${keys} keys, ${size(bytes)}`,
+    { file, name, data_dir: dataDir, term, index, revision, keys, bytes, unchecked },
+  );
+  const passwords = passwordWarning(state.fields);
+  if (passwords !== null) warn(passwords);
+  if (unchecked.length === 0) return;
+  warn(
+    `${unchecked.join(", ")} may have later writes. Run this command on each member, and ` +
+      "restore the file with the highest term, and among those, the highest index",
+  );
+}
+
+interface Target {
+  readonly write: WritePiece;
+  readonly output: Output;
+  readonly signal: AbortSignal;
+}
+
+/** Returns the number of bytes. */
+async function copy(pieces: Iterable<Uint8Array>, target: Target): Promise<number> {
+  const progress = new Progress(target.output);
+  let bytes = 0;
+  try {
+    for (const piece of pieces) {
+      if (piece.length === 0) continue;
+      await target.write(piece);
+      target.signal.throwIfAborted();
+      bytes += piece.length;
+      progress.show(`${size(bytes)} written`);
+    }
+    return bytes;
+  } finally {
+    progress.end();
+  }
+}

@@ -1,0 +1,46 @@
+/** Writes a backup or a snapshot to a file that appears only when it is complete and durable. */
+import { open, rename, rm, stat } from "node:fs/promises";
+import { dirname } from "node:path";
+import { syncDirectory } from "../lib/node-files.ts";
+import { reason } from "../storage/node-files.ts";
+import { CommandError, EXIT } from "./exit.ts";
+
+export type WritePiece = (piece: Uint8Array) => Promise<void>;
+
+/**
+ * Writes a temporary file, and renames it. A pipe or a device is written directly, as the rename
+ * would replace it. Rejects with CommandError, or as `produce` does.
+ */
+export async function writeOutputFile<Result>(
+  file: string,
+  produce: (write: WritePiece) => Promise<Result>,
+): Promise<Result> {
+  const isDirect = (await stat(file).catch(() => null))?.isFile() === false;
+  const temporary = `${file}.${process.pid}.tmp`;
+  // It contains all data, so only its owner may read it.
+  const handle = await onDisk(file, () =>
+    isDirect ? open(file, "w") : open(temporary, "wx", 0o600),
+  );
+  try {
+    const result = await produce((piece) => onDisk(file, () => handle.writeFile(piece)));
+    await onDisk(file, async () => {
+      if (isDirect) return;
+      await handle.sync();
+      await rename(temporary, file);
+      await syncDirectory(dirname(file));
+    });
+    return result;
+  } finally {
+    await handle.close();
+    if (!isDirect) await rm(temporary, { force: true });
+  }
+}
+
+/** Rejects with a CommandError if the system refuses the work. */
+async function onDisk<Result>(file: string, work: () => Promise<Result>): Promise<Result> {
+  try {
+    return await work();
+  } catch (error) {
+    throw new CommandError(`cannot write ${file}: ${reason(error)}`, EXIT.failed);
+  }
+}
