@@ -20,6 +20,7 @@ import { verifySnapshot } from "../storage/snapshot-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { checkIsDirectory } from "./inspect.ts";
+import { isDirectory, memberPathsOf } from "./member-directory.ts";
 import { withDisk } from "./offline-disk.ts";
 
 export interface StoppedMember {
@@ -89,7 +90,8 @@ interface OpenMember {
 /** Locks the directory during `read`. */
 function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Result) {
   checkIsDirectory(dataDir);
-  return withDisk(dataDir, async (disk) => {
+  const { quorate } = memberPathsOf(dataDir);
+  return withDisk(isDirectory(quorate) ? quorate : dataDir, async (disk) => {
     try {
       return read(openMember(disk, dataDir));
     } catch (cause) {

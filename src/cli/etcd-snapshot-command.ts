@@ -1,4 +1,4 @@
-/** `quorate etcd-snapshot`: writes an etcd snapshot from the data directories of stopped members. */
+/** `quorate etcd-snapshot`: writes an etcd snapshot from the data of stopped members. */
 import type { Command } from "commander";
 import { interruptible } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
