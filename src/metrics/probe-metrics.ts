@@ -1,26 +1,36 @@
-/** The results of probes, with etcd's names. */
+/** The results of health probes, under etcd's names. */
 import type { ProbeCounts } from "../service/probe-counts.ts";
-import type { Metrics } from "./registry.ts";
+import { counter, gauge, type MetricTable } from "./registry.ts";
 
-export function addProbeMetrics(metrics: Metrics, counts: ProbeCounts): void {
-  const health = () => counts.all.find(({ type }) => type === "health");
-  const checks = () => counts.all.filter(({ type }) => type !== "health");
-  metrics.counter("etcd_server_health_success", "Successful requests to /health.", () => {
-    return health()?.successes ?? 0;
-  });
-  metrics.counter("etcd_server_health_failures", "Failed requests to /health.", () => {
-    return health()?.failures ?? 0;
-  });
-  metrics.gauge("etcd_server_healthcheck", "The last result of each check.", () => {
-    return checks().map(({ type, name, isOk }) => ({
+type Count = ProbeCounts["all"][number];
+
+function healthOf(counts: ProbeCounts): Count | undefined {
+  return counts.all.find(({ type }) => type === "health");
+}
+
+function checksOf(counts: ProbeCounts): readonly Count[] {
+  return counts.all.filter(({ type }) => type !== "health");
+}
+
+export const PROBE_METRICS: MetricTable<ProbeCounts> = {
+  etcd_server_health_success: counter(
+    "Successful requests to /health.",
+    (counts) => healthOf(counts)?.successes ?? 0,
+  ),
+  etcd_server_health_failures: counter(
+    "Failed requests to /health.",
+    (counts) => healthOf(counts)?.failures ?? 0,
+  ),
+  etcd_server_healthcheck: gauge("The last result of each check.", (counts) =>
+    checksOf(counts).map(({ type, name, isOk }) => ({
       labels: { type, name },
-      value: isOk ? 1 : 0,
-    }));
-  });
-  metrics.counter("etcd_server_healthchecks_total", "The results of each check.", () => {
-    return checks().flatMap(({ type, name, successes, failures }) => [
+      value: Number(isOk),
+    })),
+  ),
+  etcd_server_healthchecks_total: counter("The results of each check.", (counts) =>
+    checksOf(counts).flatMap(({ type, name, successes, failures }) => [
       { labels: { type, name, status: "success" }, value: successes },
       { labels: { type, name, status: "error" }, value: failures },
-    ]);
-  });
-}
+    ]),
+  ),
+};

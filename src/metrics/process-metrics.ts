@@ -1,34 +1,37 @@
-/** What the process uses, with the names that all programs have for it. */
+/** The standard process metrics of Prometheus clients. */
 import { readdir } from "node:fs/promises";
-import { filesMax } from "../process/descriptors.ts";
-import type { Metrics } from "./registry.ts";
+import { counter, gauge, type MetricTable } from "./registry.ts";
 
-export function addProcessMetrics(metrics: Metrics): void {
-  const startedAt = Math.round(performance.timeOrigin) / 1_000;
-  const files = filesMax();
-  metrics.gauge(
-    "process_start_time_seconds",
+interface ProcessLimits {
+  readonly filesMax: number;
+}
+
+export const PROCESS_METRICS: MetricTable<ProcessLimits> = {
+  process_start_time_seconds: gauge(
     "The time at which the process started.",
-    () => startedAt,
-  );
-  metrics.gauge("process_resident_memory_bytes", "The size of resident memory.", () =>
+    () => Math.round(performance.timeOrigin) / 1_000,
+  ),
+  process_resident_memory_bytes: gauge("The size of resident memory.", () =>
     process.memoryUsage.rss(),
-  );
-  metrics.counter("process_cpu_seconds_total", "The CPU time used.", () => {
-    const { user, system } = process.cpuUsage();
-    return (user + system) / 1e6;
-  });
-  metrics.gauge("process_max_fds", "The maximum number of open file descriptors.", () =>
-    Number.isFinite(files) ? files : null,
-  );
-  metrics.gauge("process_open_fds", "The number of open file descriptors.", openFiles);
-  metrics.gauge("os_fd_used", "The same as process_open_fds.", openFiles);
-  metrics.gauge("os_fd_limit", "The same as process_max_fds.", () =>
-    Number.isFinite(files) ? files : null,
-  );
-  metrics.gauge("nodejs_heap_size_used_bytes", "The size of the V8 heap in use.", () => {
-    return process.memoryUsage().heapUsed;
-  });
+  ),
+  process_cpu_seconds_total: counter("The CPU time used.", cpuSeconds),
+  process_max_fds: gauge("The maximum number of open file descriptors.", fileLimit),
+  process_open_fds: gauge("The number of open file descriptors.", openFiles),
+  os_fd_used: gauge("The same as process_open_fds.", openFiles),
+  os_fd_limit: gauge("The same as process_max_fds.", fileLimit),
+  nodejs_heap_size_used_bytes: gauge(
+    "The size of the V8 heap in use.",
+    () => process.memoryUsage().heapUsed,
+  ),
+};
+
+function cpuSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6;
+}
+
+function fileLimit({ filesMax }: ProcessLimits): number | null {
+  return Number.isFinite(filesMax) ? filesMax : null;
 }
 
 /** Null: this system does not tell. */

@@ -1,6 +1,6 @@
 /**
- * What Prometheus is told: each metric is read when it asks, so that requests pay for no labels.
- * `prom-client` writes the text.
+ * The Prometheus registry. Each metric is read at scrape time, so requests pay nothing for labels.
+ * `prom-client` formats the text.
  */
 import { type Metric, Registry } from "prom-client";
 import type { Histogram } from "../lib/histogram.ts";
@@ -16,7 +16,7 @@ export interface Sample {
 
 /** One value without labels, or several. Null: it is not known now. */
 type Reading = number | null | readonly Sample[];
-type Read<T> = () => T | Promise<T>;
+type Read<Source> = (source: Source) => Reading | Promise<Reading>;
 
 export interface Durations {
   readonly labels: Labels;
@@ -27,9 +27,18 @@ interface Line extends Sample {
   readonly metricName?: string;
 }
 
-/** As many doubling bounds as etcd has for its disk. */
+interface Definition<Source> {
+  readonly type: "gauge" | "counter" | "histogram";
+  readonly help: string;
+  readonly collect: (source: Source, name: string) => readonly Line[] | Promise<readonly Line[]>;
+}
+
+/** Metrics by name. */
+export type MetricTable<Source> = Readonly<Record<string, Definition<Source>>>;
+
+/** The number of histogram buckets, as in etcd's disk metrics. */
 const BOUNDS = 14;
-/** All who ask within this time share the bytes: to make them takes 5 ms, and strangers may ask. */
+/** Scrapes within this time share one response: it takes 5 ms, and needs no authentication. */
 const SHARED_MS = 500;
 
 export class Metrics {
@@ -39,31 +48,35 @@ export class Metrics {
     return Buffer.from(await this.#registry.metrics());
   });
 
-  gauge(name: string, help: string, read: Read<Reading>): void {
-    this.#add({ name, help, type: "gauge" }, async () => samplesOf(await read()));
+  /** Adds the metrics of a table. Each reads its value from `source`. */
+  register<Source>(table: MetricTable<Source>, source: Source): void {
+    for (const [name, { type, help, collect }] of Object.entries(table)) {
+      const get = async () => ({ name, help, type, values: await collect(source, name) });
+      // The registry only calls `get`. Its own histograms are slower, and cannot be filled later.
+      this.#registry.registerMetric({ name, help, type, get } as unknown as Metric);
+    }
   }
+}
 
-  counter(name: string, help: string, read: Read<Reading>): void {
-    this.#add({ name, help, type: "counter" }, async () => samplesOf(await read()));
-  }
+export function gauge<Source>(help: string, read: Read<Source>): Definition<Source> {
+  return { type: "gauge", help, collect: async (source) => samplesOf(await read(source)) };
+}
 
-  /** In seconds, as its name must say. */
-  histogram(name: string, help: string, read: () => Histogram | readonly Durations[]): void {
-    this.#add({ name, help, type: "histogram" }, () => {
-      const found = read();
-      const all = "observe" in found ? [{ labels: {}, histogram: found }] : found;
-      return all.flatMap((each) => linesOf(name, each));
-    });
-  }
+export function counter<Source>(help: string, read: Read<Source>): Definition<Source> {
+  return { ...gauge(help, read), type: "counter" };
+}
 
-  /** The registry only calls `get`. Its own histograms are slower, and cannot be filled later. */
-  #add(
-    about: { readonly name: string; readonly help: string; readonly type: string },
-    read: () => readonly Line[] | Promise<readonly Line[]>,
-  ): void {
-    const metric = { ...about, get: async () => ({ ...about, values: await read() }) };
-    this.#registry.registerMetric(metric as unknown as Metric);
-  }
+/** The unit is seconds. */
+export function histogram<Source>(
+  help: string,
+  read: (source: Source) => Histogram | readonly Durations[],
+): Definition<Source> {
+  const collect = (source: Source, name: string): readonly Line[] => {
+    const found = read(source);
+    const all = "observe" in found ? [{ labels: {}, histogram: found }] : found;
+    return all.flatMap((each) => linesOf(name, each));
+  };
+  return { type: "histogram", help, collect };
 }
 
 function samplesOf(reading: Reading): readonly Sample[] {

@@ -6,13 +6,53 @@ import { Code } from "../grpc/status.ts";
 import type { ClientServerOptions } from "../http/server.ts";
 import { Histogram } from "../lib/histogram.ts";
 import { FIRST_MS, RequestStats } from "../lib/request-stats.ts";
-import type { Labels, Metrics, Sample } from "./registry.ts";
+import {
+  counter,
+  histogram,
+  type Labels,
+  type Metrics,
+  type MetricTable,
+  type Sample,
+} from "./registry.ts";
 
 /** The requests of one kind, with the labels that tell it from others. */
 interface Kind {
   readonly labels: Labels;
   readonly stats: RequestStats;
 }
+
+const GRPC_CODES = Object.values(Code).map((code) => [code, nameOfCode(code)] as const);
+const NO_DURATIONS = new Histogram(FIRST_MS);
+
+const GRPC_METRICS: MetricTable<{ kinds: readonly Kind[]; server: GrpcServer }> = {
+  grpc_server_started_total: counter("The number of gRPC calls started.", ({ kinds }) =>
+    kinds.map(({ labels, stats }) => ({ labels, value: stats.started })),
+  ),
+  grpc_server_handled_total: counter("The number of gRPC calls completed.", ({ kinds }) =>
+    kinds.flatMap(({ labels, stats }) =>
+      GRPC_CODES.map(([code, name]) => ({
+        labels: { ...labels, grpc_code: name },
+        value: stats.ended.get(code) ?? 0,
+      })),
+    ),
+  ),
+  grpc_server_handling_seconds: histogram("The duration of gRPC calls.", ({ kinds }) =>
+    kinds.map(({ labels, stats }) => ({ labels, histogram: stats.durations ?? NO_DURATIONS })),
+  ),
+  etcd_network_client_grpc_received_bytes_total: counter(
+    "The bytes received from gRPC clients.",
+    ({ server }) => server.traffic.received,
+  ),
+  etcd_network_client_grpc_sent_bytes_total: counter(
+    "The bytes sent to gRPC clients.",
+    ({ server }) => server.traffic.sent,
+  ),
+};
+
+const HTTP_METRICS: MetricTable<readonly Kind[]> = {
+  quorate_http_requests_total: counter("The number of HTTP requests completed.", endedOf),
+  quorate_http_request_duration_seconds: histogram("The duration of HTTP requests.", durationsOf),
+};
 
 /** All series exist from the start, as `rate` misses the first count of a new one. */
 export function addGrpcMetrics(
@@ -29,50 +69,13 @@ export function addGrpcMetrics(
     };
     return { labels, stats };
   });
-  const codes = Object.values(Code).map((code) => [code, nameOfCode(code)] as const);
-  const none = new Histogram(FIRST_MS);
-  metrics.counter("grpc_server_started_total", "The number of gRPC calls started.", () => {
-    return kinds.map(({ labels, stats }) => ({ labels, value: stats.started }));
-  });
-  metrics.counter("grpc_server_handled_total", "The number of gRPC calls completed.", () => {
-    return kinds.flatMap(({ labels, stats }) => {
-      return codes.map(([code, name]) => {
-        return { labels: { ...labels, grpc_code: name }, value: stats.ended.get(code) ?? 0 };
-      });
-    });
-  });
-  metrics.histogram("grpc_server_handling_seconds", "The duration of gRPC calls.", () => {
-    return kinds.map(({ labels, stats }) => ({ labels, histogram: stats.durations ?? none }));
-  });
-  metrics.counter(
-    "etcd_network_client_grpc_received_bytes_total",
-    "The bytes received from gRPC clients.",
-    () => {
-      return server.traffic.received;
-    },
-  );
-  metrics.counter(
-    "etcd_network_client_grpc_sent_bytes_total",
-    "The bytes sent to gRPC clients.",
-    () => {
-      return server.traffic.sent;
-    },
-  );
+  metrics.register(GRPC_METRICS, { kinds, server });
 }
 
 /** Returns where the requests of each route are counted. */
 export function addHttpMetrics(metrics: Metrics): ClientServerOptions["statsOf"] {
   const kinds: Kind[] = [];
-  metrics.counter("quorate_http_requests_total", "The number of HTTP requests completed.", () => {
-    return endedOf(kinds);
-  });
-  metrics.histogram(
-    "quorate_http_request_duration_seconds",
-    "The duration of HTTP requests.",
-    () => {
-      return durationsOf(kinds);
-    },
-  );
+  metrics.register(HTTP_METRICS, kinds);
   return (method, route) => {
     const stats = new RequestStats();
     kinds.push({ labels: { method, route }, stats });

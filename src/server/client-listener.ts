@@ -19,7 +19,8 @@ import type { Monitoring } from "./monitoring/monitoring.ts";
 import { drainable, listen, withTls } from "../bootstrap/listen.ts";
 import type { Log } from "../process/log.ts";
 import { metricsListener } from "./metrics-listener.ts";
-import { addProbeMetrics } from "../metrics/probe-metrics.ts";
+import { gauge, type MetricTable } from "../metrics/registry.ts";
+import { PROBE_METRICS } from "../metrics/probe-metrics.ts";
 import { addGrpcMetrics, addHttpMetrics } from "../metrics/request-metrics.ts";
 import { throttled } from "../process/throttle.ts";
 import { rpcMethodsOf } from "../etcd/call.ts";
@@ -35,6 +36,13 @@ export interface ClientListenerOptions {
 
 /** As in etcd: `HealthInterval`. */
 const HEALTHY_MS = 5_000;
+
+const MEMBER_METRICS: MetricTable<{ gate: Gate; backend: Backend }> = {
+  etcd_server_id: gauge("The member id of this node, in hexadecimal.", ({ gate, backend }) => {
+    if (gate.service === null) return null;
+    return [{ labels: { server_id: backend.idOf(backend.name).toString(16) }, value: 1 }];
+  }),
+};
 
 export class ClientListener {
   readonly #http: ClientServer;
@@ -64,11 +72,8 @@ export class ClientListener {
       scheduler: requests.scheduler,
     });
     addGrpcMetrics(metrics, rpcMethods, grpc);
-    addProbeMetrics(metrics, gate.probeCounts);
-    metrics.gauge("etcd_server_id", "The member id of this node, in hexadecimal.", () => {
-      if (gate.service === null) return null;
-      return [{ labels: { server_id: backend.idOf(backend.name).toString(16) }, value: 1 }];
-    });
+    metrics.register(PROBE_METRICS, gate.probeCounts);
+    metrics.register(MEMBER_METRICS, { gate, backend });
     this.#http = httpServer(gate, { ...options, cluster }, grpc);
     const { app, receiveBody } = this.#http;
     addGateway(app, {

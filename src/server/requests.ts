@@ -8,8 +8,27 @@ import { RequestLayer } from "../request/scope.ts";
 import { failStop } from "../process/lifetime.ts";
 import { clientMemoryBytes } from "../config/sizing.ts";
 import type { Log } from "../process/log.ts";
-import type { Metrics } from "../metrics/registry.ts";
+import { counter, gauge, type Metrics, type MetricTable } from "../metrics/registry.ts";
 import { throttled } from "../process/throttle.ts";
+
+const REQUEST_METRICS: MetricTable<{ requests: RequestLayer; bytesMax: number }> = {
+  quorate_internal_errors_total: counter(
+    "The number of requests that failed with an internal error.",
+    ({ requests }) => requests.errorCount,
+  ),
+  quorate_open_requests: gauge(
+    "Requests and streams in progress.",
+    ({ requests }) => requests.open.taken,
+  ),
+  quorate_request_memory_bytes: gauge(
+    "The memory that requests hold.",
+    ({ requests }) => requests.memory.bytes,
+  ),
+  quorate_request_memory_limit_bytes: gauge(
+    "The memory budget for requests.",
+    ({ bytesMax }) => bytesMax,
+  ),
+};
 
 export function guardOf(log: Log, report: GuardDeps["report"]): Guard {
   return new Guard({ failStop: (error) => failStop(log, error), report });
@@ -28,25 +47,6 @@ export function createRequestLayer(log: Log, turns: Turns, metrics: Metrics): Re
       );
     }),
   });
-  metrics.counter(
-    "quorate_internal_errors_total",
-    "The number of requests that failed with an internal error.",
-    () => requests.errorCount,
-  );
-  metrics.gauge(
-    "quorate_open_requests",
-    "Requests and streams in progress.",
-    () => requests.open.taken,
-  );
-  metrics.gauge(
-    "quorate_request_memory_bytes",
-    "The memory that requests hold.",
-    () => requests.memory.bytes,
-  );
-  metrics.gauge(
-    "quorate_request_memory_limit_bytes",
-    "The memory budget for requests.",
-    () => bytesMax,
-  );
+  metrics.register(REQUEST_METRICS, { requests, bytesMax });
   return requests;
 }

@@ -1,6 +1,6 @@
 /** The text for Prometheus, which anyone may ask for. */
 import { afterEach, expect, test, vi } from "vitest";
-import { Metrics } from "../../src/metrics/registry.ts";
+import { gauge, Metrics } from "../../src/metrics/registry.ts";
 
 afterEach(() => void vi.useRealTimers());
 
@@ -8,7 +8,7 @@ test("who asks again and again gets the same bytes, and a moment later new ones"
   vi.useFakeTimers({ toFake: ["performance"] });
   const metrics = new Metrics();
   let readings = 0;
-  metrics.gauge("readings", "How often it was read.", () => ++readings);
+  metrics.register({ readings: gauge("How often it was read.", () => ++readings) }, null);
   const first = await metrics.text();
   expect(Buffer.from(first).toString()).toContain("\nreadings 1\n");
   expect(await metrics.text()).toBe(first);

@@ -1,4 +1,5 @@
 /** The metrics and events of a node, and the overview of the cluster that is made of them. */
+import { filesMax } from "../../process/descriptors.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
@@ -12,13 +13,46 @@ import { EventLog } from "./event-log.ts";
 import type { Config } from "../../config/config.ts";
 import type { Log } from "../../process/log.ts";
 import { LongTurns } from "../../process/event-loop-monitor.ts";
-import { addClusterMetrics } from "./cluster-metrics.ts";
-import { Metrics } from "../../metrics/registry.ts";
-import { addProcessMetrics } from "../../metrics/process-metrics.ts";
+import { CLUSTER_METRICS } from "./cluster-metrics.ts";
+import { counter, gauge, histogram, Metrics, type MetricTable } from "../../metrics/registry.ts";
+import { PROCESS_METRICS } from "../../metrics/process-metrics.ts";
 import type { Security } from "../../tls/security.ts";
 
 /** As etcd's first bound for them. */
 const FSYNC_FIRST_MS = 1;
+
+const SERVER_METRICS: MetricTable<Monitoring> = {
+  quorate_build_info: gauge("The version of Quorate.", () => [
+    { labels: { version: packageJson.version }, value: 1 },
+  ]),
+  etcd_server_version: gauge("The version of the etcd API that this node implements.", () => [
+    { labels: { server_version: ETCD_VERSION }, value: 1 },
+  ]),
+  etcd_cluster_version: gauge("As etcd_server_version, without the patch.", () => [
+    { labels: { cluster_version: ETCD_VERSION.replace(/\.\d+$/, "") }, value: 1 },
+  ]),
+  etcd_disk_wal_fsync_duration_seconds: histogram(
+    "The latency of writes to the disk.",
+    ({ fsyncs }) => fsyncs,
+  ),
+  etcd_disk_backend_commit_duration_seconds: histogram(
+    "Applying a batch of committed entries to the store, which is in memory.",
+    ({ applies }) => applies,
+  ),
+  quorate_event_loop_delay_seconds: histogram(
+    "The delay of the event loop.",
+    ({ longTurns }) => longTurns.delay,
+  ),
+  quorate_certificate_end_timestamp_seconds: gauge(
+    "The time at which a port's certificate expires.",
+    ({ certificateEnds }) =>
+      [...certificateEnds()].map(([port, at]) => ({ labels: { port }, value: at / 1_000 })),
+  ),
+  etcd_network_peer_received_bytes_total: counter(
+    "The bytes received from a peer.",
+    ({ received }) => [...received].map(([From, value]) => ({ labels: { From }, value })),
+  ),
+};
 
 export interface MonitoringOptions {
   readonly config: Config;
@@ -34,7 +68,8 @@ export class Monitoring {
   readonly applies = new Histogram(FSYNC_FIRST_MS);
   readonly metrics = new Metrics();
   /** The bytes that each peer has sent. */
-  readonly #received = new Map<NodeId, number>();
+  readonly received = new Map<NodeId, number>();
+  readonly certificateEnds: Security["certificateEnds"];
   readonly #config: Config;
   readonly longTurns: LongTurns;
   #overviews: Overviews | null = null;
@@ -44,11 +79,13 @@ export class Monitoring {
     this.eventLog.add(`${config.name} has started`);
     this.#config = config;
     this.longTurns = new LongTurns(turns, log, config.electionMs);
-    this.#addMetrics(security);
+    this.certificateEnds = security.certificateEnds;
+    this.metrics.register(PROCESS_METRICS, { filesMax: filesMax() });
+    this.metrics.register(SERVER_METRICS, this);
   }
 
   onReceived(from: NodeId, bytes: number): void {
-    this.#received.set(from, (this.#received.get(from) ?? 0) + bytes);
+    this.received.set(from, (this.received.get(from) ?? 0) + bytes);
   }
 
   /** The state of all nodes. Null: this node is starting. */
@@ -59,62 +96,15 @@ export class Monitoring {
   /** Begins to look at these parts. Returns what this node tells others of itself. */
   watch(parts: Parts): SelfReport {
     const { service, leaders, opened, transport } = parts;
-    addClusterMetrics(this.metrics, parts, this.#config);
+    this.metrics.register(CLUSTER_METRICS, {
+      ...parts,
+      hasBackups: this.#config.backupTo !== null,
+    });
     const processStatus = () => this.#processStatus(opened);
     const self = new SelfReport({ service, leaders, clock: nodeClock, processStatus });
     const { calls } = transport;
     this.#overviews = new Overviews({ service, self, calls, clock: nodeClock });
     return self;
-  }
-
-  #addMetrics({ certificateEnds }: MonitoringOptions["security"]): void {
-    const { metrics } = this;
-    addProcessMetrics(metrics);
-    metrics.gauge("quorate_build_info", "The version of Quorate.", () => {
-      return [{ labels: { version: packageJson.version }, value: 1 }];
-    });
-    metrics.gauge(
-      "etcd_server_version",
-      "The version of the etcd API that this node implements.",
-      () => {
-        return [{ labels: { server_version: ETCD_VERSION }, value: 1 }];
-      },
-    );
-    metrics.histogram(
-      "etcd_disk_wal_fsync_duration_seconds",
-      "The latency of writes to the disk.",
-      () => {
-        return this.fsyncs;
-      },
-    );
-    metrics.histogram(
-      "etcd_disk_backend_commit_duration_seconds",
-      "Applying a batch of committed entries to the store, which is in memory.",
-      () => this.applies,
-    );
-    metrics.gauge("etcd_cluster_version", "As etcd_server_version, without the patch.", () => {
-      return [{ labels: { cluster_version: ETCD_VERSION.replace(/\.\d+$/, "") }, value: 1 }];
-    });
-    metrics.histogram("quorate_event_loop_delay_seconds", "The delay of the event loop.", () => {
-      return this.longTurns.delay;
-    });
-    metrics.gauge(
-      "quorate_certificate_end_timestamp_seconds",
-      "The time at which a port's certificate expires.",
-      () => {
-        return [...certificateEnds()].map(([port, at]) => ({
-          labels: { port },
-          value: at / 1_000,
-        }));
-      },
-    );
-    metrics.counter(
-      "etcd_network_peer_received_bytes_total",
-      "The bytes received from a peer.",
-      () => {
-        return [...this.#received].map(([From, value]) => ({ labels: { From }, value }));
-      },
-    );
   }
 
   #processStatus({ headroom }: Parts["opened"]): ProcessStatus {
