@@ -16,8 +16,10 @@ MAKEFLAGS += --no-print-directory
 .DEFAULT_GOAL := help
 .PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity screenshots proto site site-preview npm docker
 
+##@ Setup
+
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 install: $(stamp) ## Install the pinned dependencies if they are missing or outdated
 
@@ -28,6 +30,8 @@ $(stamp): package-lock.json | npm
 
 npm:
 	@command -v npm >/dev/null || { echo "npm is missing: install Node.js 20 or later"; exit 1; }
+
+##@ Local cluster
 
 run: $(stamp) ## Run three nodes on ports 4001 to 4003 until Ctrl-C, keeping their data. For TLS: CERTS=certs
 	@node_modules/.bin/node dev/local-cluster/run.ts $(DIR) $(CLIENT_PORT) $(PEER_PORT) $(CERTS)
@@ -44,6 +48,8 @@ add-node: $(stamp) ## Add a node to the cluster of `make run`
 
 remove-node: $(stamp) ## Remove a node from the cluster of `make run`: make remove-node NODE=n3
 	@node_modules/.bin/node dev/local-cluster/tell.ts $(DIR) remove-node "$$NODE"
+
+##@ Cluster in containers
 
 up: docker ## Run three nodes in containers on ports 4001 to 4003
 	$(compose) up --build --detach
@@ -69,6 +75,11 @@ shrink: docker ## Remove the two nodes of `make grow`, and delete their data
 docker:
 	@docker info >/dev/null 2>&1 || { echo "cannot reach Docker: install or start it"; exit 1; }
 
+##@ Checks and tests
+
+format: $(stamp) ## Format the sources in place
+	npm run format
+
 quick: $(stamp) ## Check types, lint and unit tests of changed files: make quick SINCE=main
 	@node_modules/.bin/node dev/quick.ts $(SINCE)
 
@@ -84,7 +95,9 @@ test-e2e: $(stamp) ## Test real processes, the command line, the browser and con
 test-full: $(stamp) ## Run all tests, including chaos, power cuts, the model checker and packaging
 	npm run test:full
 
-# Each commit has seeds of its own, so that every run of a new one looks elsewhere.
+##@ Fault injection
+
+# The seeds depend on the commit, so each commit explores other runs.
 sim: $(stamp) ## Simulate clusters with injected faults: make sim SECONDS=600 JOBS=2
 	@node_modules/.bin/node test/sim/main.ts --seconds $(or $(SECONDS),60) --jobs $(or $(JOBS),1) \
 		--base "$(shell git rev-parse --short HEAD 2>/dev/null)-"
@@ -107,6 +120,8 @@ power: $(stamp) ## Simulate power failures on real file systems: make power CYCL
 	@node_modules/.bin/node test/chaos/power-main.ts --cycles $(or $(CYCLES),500) \
 		$(if $(SEED),--seed $(SEED))
 
+##@ Benchmarks
+
 bench: $(stamp) ## Benchmark three nodes against a bare Fastify server
 	@node_modules/.bin/node bench/main.ts
 
@@ -122,14 +137,12 @@ bench-protected: $(stamp) ## Measure the cost of TLS and authentication in Quora
 bench-capacity: $(stamp) ## Fill nodes with gigabytes: make bench-capacity ONLY=cluster MIB=512
 	@node_modules/.bin/node bench/capacity/main.ts
 
+##@ Documentation
+
 screenshots: $(stamp) ## Regenerate the screenshots in docs/images with Chromium
 	@node_modules/.bin/node dev/docs/screenshots.ts
 
-proto: $(stamp) ## Regenerate the code for src/etcd/proto/*.proto
-	npx --yes --package=@bufbuild/buf@1.76.0 --package=@bufbuild/protoc-gen-es@2.17.0 \
-		buf generate --template src/etcd/proto/buf.gen.yaml
-
-# Its packages are many, and nothing else needs them: they are not among those of package.json.
+# The site has its own package.json, because nothing else needs its many packages.
 docs/site/node_modules/.package-lock.json: docs/site/package-lock.json | npm
 	@npm ci --prefix docs/site --no-audit --no-fund --loglevel=error
 	@touch $@
@@ -140,8 +153,11 @@ site: docs/site/node_modules/.package-lock.json ## Build the documentation site 
 site-preview: site ## Serve the documentation site on port 4173 until Ctrl-C
 	@npm run --silent --prefix docs/site preview
 
-format: $(stamp) ## Format the sources in place
-	npm run format
+##@ Build and release
+
+proto: $(stamp) ## Regenerate the code for src/etcd/proto/*.proto
+	npx --yes --package=@bufbuild/buf@1.76.0 --package=@bufbuild/protoc-gen-es@2.17.0 \
+		buf generate --template src/etcd/proto/buf.gen.yaml
 
 build: $(stamp) ## Compile to dist/
 	npm run build
