@@ -238,7 +238,9 @@ test("status tells of every endpoint", async () => {
     }
     const one = await client.statusOf(first);
     expect(one).toMatchObject({ clientUrl: first, inDoubt: false, ready: true });
-    expect(one.loopDelayMs.max).toBeGreaterThanOrEqual(0);
+    const { p50, p99, max } = one.loopDelayMs;
+    expect(p50).toBeLessThanOrEqual(p99);
+    expect(p99).toBeLessThanOrEqual(max);
   });
 });
 

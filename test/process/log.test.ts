@@ -1,7 +1,15 @@
 /** The log: what lines look like, and that a reader who stopped reading holds up nobody (R14). */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, constants, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import {
+  closeSync,
+  constants,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readSync,
+  rmSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
@@ -82,8 +90,15 @@ test("a reader who stopped reading holds up nobody, and memory stays bounded", a
 });
 
 test("the last line does not wait for a reader who stopped reading", () => {
-  const { fd } = makePipe();
+  const { path, fd } = makePipe();
   const log = open(fd, false);
   for (let i = 0; i < 100; i++) log.info("x".repeat(1000));
   log.fatal("last");
+  // The call has returned although the pipe filled up before the last line.
+  const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
+  const buffer = Buffer.alloc(1024 * 1024);
+  const written = buffer.toString("utf8", 0, readSync(reader, buffer));
+  closeSync(reader);
+  expect(written).toContain("x".repeat(1000));
+  expect(written).not.toContain("last");
 });
