@@ -138,6 +138,7 @@ function listenerOf(
     app,
     http2: {
       ...grpc,
+      overdraftBytes: requests.memory.sizeOf("buffers") / 2,
       whenStarted: (run) => gate.whenStarted(run),
       report: (error, what) => requests.report(error, what),
     },

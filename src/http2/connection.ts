@@ -18,8 +18,8 @@ import {
   TABLE_BYTES,
   UINT31_MAX,
   uint32At,
-  WINDOW_BYTES,
 } from "./protocol.ts";
+import { ReceiveWindows, WindowBudget } from "./receive-windows.ts";
 import { WRITE_BYTES_MAX } from "./sender.ts";
 import type { Stream } from "./stream.ts";
 import { Streams } from "./streams.ts";
@@ -37,14 +37,14 @@ export interface Http2Limits {
 }
 
 export interface ConnectionHost {
+  /** Shared by the connections of a server. Without it, streams keep the default window. */
+  readonly windowBudget?: WindowBudget;
   /** A request has begun. Set the handler of its stream before returning. */
   onStream(stream: Stream): void;
   /** Asks for a call of `takeOutput`. `lazily`: a few milliseconds later is soon enough. */
   onOutput(when: "now" | "lazily"): void;
 }
 
-/** The windows of the streams bound what a client sends, so this one only has to stay open. */
-const CONNECTION_WINDOW_BYTES = 16 * 1024 * 1024;
 /** Only control frames pile up behind a write. This is enough for a reset of 20,000 streams. */
 const UNWRITTEN_BYTES_MAX = 2 * WRITE_BYTES_MAX;
 /** A longer time between two ticks is a pause of this process, and not the client's fault. */
@@ -62,12 +62,11 @@ export class Connection {
   private readonly writer = new FrameWriter();
   private readonly guard = new FloodGuard();
   private readonly blocks: HeaderBlocks;
+  private readonly windows: ReceiveWindows;
   private readonly streams: Streams;
   /** `announced`: the first GOAWAY is sent. `draining`: the second, with the last stream. */
   private state: "open" | "announced" | "draining" | "closed" = "open";
   private hasSettings = false;
-  /** Received since the last window update for the connection. */
-  private unacknowledgedBytes = 0;
   /** The bytes of the output that acknowledge a PING. */
   private lazyBytes = 0;
   private isWriting = false;
@@ -82,18 +81,19 @@ export class Connection {
     this.limits = limits;
     this.tickedAt = now;
     this.blocks = new HeaderBlocks(limits.headerBytesMax);
+    this.windows = new ReceiveWindows(writer, host.windowBudget ?? new WindowBudget(0));
     this.streams = new Streams({
       writer,
       guard,
+      windows: this.windows,
       streamsMax: limits.streamsMax,
       onStream: (stream) => host.onStream(stream),
       onOutput: () => host.onOutput("now"),
     });
-    writer.settings([
+    this.windows.start([
       [Setting.maxConcurrentStreams, limits.streamsMax],
       [Setting.maxHeaderListSize, limits.headerBytesMax],
     ]);
-    writer.windowUpdate(0, CONNECTION_WINDOW_BYTES - WINDOW_BYTES);
   }
 
   /** Whether `takeOutput` would return something once the current write has ended. */
@@ -165,6 +165,7 @@ export class Connection {
     if (elapsedMs.writing > limits.stallTimeoutMs) {
       return this.fail(ErrorCode.internal, "the client does not read");
     }
+    if (this.windows.onTime(ms)) this.host.onOutput("now");
     streams.onTime(ms, limits.stallTimeoutMs);
   }
 
@@ -185,6 +186,7 @@ export class Connection {
   destroy(): void {
     this.state = "closed";
     this.streams.closeAll();
+    this.windows.release();
     this.written();
     for (const run of this.streams.sender.takeCallbacks() ?? []) run();
     this.writer.take();
@@ -229,11 +231,7 @@ export class Connection {
   };
 
   private onData(frame: Frame): void {
-    this.unacknowledgedBytes += frame.payload.length;
-    if (this.unacknowledgedBytes >= CONNECTION_WINDOW_BYTES / 4) {
-      this.writer.windowUpdate(0, this.unacknowledgedBytes);
-      this.unacknowledgedBytes = 0;
-    }
+    this.windows.onData(frame.payload.length);
     this.streams.onData(frame);
   }
 
@@ -263,6 +261,7 @@ export class Connection {
     const isAck = (flags & Flag.ack) !== 0;
     demand(streamId === 0 && (this.hasSettings || !isAck), "unexpected SETTINGS");
     checkSize(frame, isAck ? 0 : payload.length - (payload.length % SETTING_BYTES));
+    if (isAck && this.windows.onSettingsAck()) return;
     this.guard.spend(SETTINGS_COST);
     if (isAck) return;
     let window: number | null = null;

@@ -1,12 +1,12 @@
 /**
  * Bounds the frames that cause work and lead to no response: PING, SETTINGS, PRIORITY,
- * CONTINUATION, empty and unknown frames, tiny window updates, and streams that are reset before
- * their response. They spend one allowance, which time and responses refill. So a busy client never
- * runs out: grpc-go sends a PING for each round trip in which it receives data.
+ * CONTINUATION, empty and unknown frames, tiny window updates, and new streams that are reset
+ * before their response. They spend one allowance, which time and responses refill. So a busy
+ * client never runs out: grpc-go sends a PING for each round trip in which it receives data.
  */
 import { ConnectionError, ErrorCode } from "./protocol.ts";
 
-/** A client may cancel this many waiting calls at once. Cancelling a running watch is free. */
+/** It grows by the most streams that were open at once, as a client may cancel them together. */
 const ALLOWANCE_MAX = 10_000;
 const REFILL_PER_MS = 1;
 /** A client may react to a frame with a PING and two window updates. */
@@ -18,6 +18,7 @@ export const SETTINGS_COST = 20;
 
 export class FloodGuard {
   private allowance = ALLOWANCE_MAX;
+  private peakStreams = 0;
 
   /** Throws ConnectionError if the allowance is used up. */
   spend(cost = 1): void {
@@ -29,6 +30,13 @@ export class FloodGuard {
   /** A window that a response was waiting for has grown. Throws ConnectionError. */
   onWaitedForWindow(increment: number): void {
     if (increment < TINY_BYTES) this.spend();
+  }
+
+  /** A stream has begun. A flood of resets gains nothing here, as it does not raise the peak. */
+  onOpened(openStreams: number): void {
+    if (openStreams <= this.peakStreams) return;
+    this.peakStreams += 1;
+    this.allowance += 1;
   }
 
   onSentData(bytes: number): void {
@@ -45,6 +53,6 @@ export class FloodGuard {
   }
 
   private refill(amount: number): void {
-    this.allowance = Math.min(ALLOWANCE_MAX, this.allowance + amount);
+    this.allowance = Math.min(ALLOWANCE_MAX + this.peakStreams, this.allowance + amount);
   }
 }

@@ -20,9 +20,11 @@ export interface Stream {
   handler: StreamHandler;
   readonly isRequestComplete: boolean;
   readonly isClosed: boolean;
+  /** The client has sent more than `openWindow` allowed, as its connection has a wide window. */
+  readonly isOverdrawn: boolean;
   /**
    * Lets the client send at least `bytes` more, and tops up the default window of 64 KiB if half of
-   * it is used. The window opens in no other way, so this is the back pressure on the client.
+   * it is used. This is the back pressure on the client: see receive-windows.ts.
    */
   openWindow(bytes?: number): void;
   /** `block` is from `encodeFields`. */
@@ -55,6 +57,7 @@ export interface StreamLink {
   discard(stream: StreamState): void;
   reset(stream: StreamState, code: ErrorCode): void;
   grant(stream: StreamState, bytes: number): void;
+  onLargeRequest(): void;
 }
 
 const EMPTY = new Uint8Array(0);
@@ -71,6 +74,7 @@ export class StreamState implements Stream {
   /** A part of the response has been sent. */
   hasResponded = false;
   receivedBytes = 0;
+  /** Counted from the default window, so it is negative if the stream is overdrawn. */
   receiveWindow = WINDOW_BYTES;
   /** The send window minus SETTINGS_INITIAL_WINDOW_SIZE, which can change. */
   sendCredit = 0;
@@ -88,6 +92,10 @@ export class StreamState implements Stream {
     this.link = link;
   }
 
+  get isOverdrawn(): boolean {
+    return this.receiveWindow < 0;
+  }
+
   dropHead(): void {
     this.head = NO_HEAD;
   }
@@ -95,6 +103,7 @@ export class StreamState implements Stream {
   openWindow(bytes = 0): void {
     if (this.isRequestComplete || this.isClosed) return;
     if (this.receiveWindow >= Math.max(bytes, WINDOW_BYTES / 2)) return;
+    if (bytes > Math.max(0, this.receiveWindow)) this.link.onLargeRequest();
     this.link.grant(this, Math.max(bytes, WINDOW_BYTES) - this.receiveWindow);
   }
 

@@ -6,6 +6,7 @@ import { checkSize, type Frame, unpadded } from "./frame-reader.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import type { HeaderBlock } from "./header-blocks.ts";
 import { ConnectionError, demand, ErrorCode, Flag, uint31At, WINDOW_BYTES } from "./protocol.ts";
+import type { ReceiveWindows } from "./receive-windows.ts";
 import { Sender } from "./sender.ts";
 import { type Stream, type StreamLink, StreamState } from "./stream.ts";
 
@@ -18,6 +19,7 @@ const LINGER_MS = 1_000;
 export interface StreamsOptions {
   readonly writer: FrameWriter;
   readonly guard: FloodGuard;
+  readonly windows: ReceiveWindows;
   readonly streamsMax: number;
   readonly onStream: (stream: Stream) => void;
   /** Called when the application has added output. */
@@ -35,6 +37,9 @@ export class Streams implements StreamLink {
   /** Open streams that the application has closed, with the time since. */
   private readonly lingering = new Map<StreamState, number>();
   private readonly recentResets = new Set<number>();
+  /** The values of `lastId` at the last tick, and at the one before. */
+  private tickedId = 0;
+  private oldId = 0;
 
   constructor(options: StreamsOptions) {
     const { writer, guard } = options;
@@ -56,6 +61,7 @@ export class Streams implements StreamLink {
     const stream = new StreamState(id, head, this);
     stream.isRequestComplete = block.isEndStream;
     this.open.set(id, stream);
+    this.options.guard.onOpened(this.open.size);
     this.options.onStream(stream);
     stream.dropHead();
     if (block.isEndStream) this.onRequestEnd(stream);
@@ -70,8 +76,9 @@ export class Streams implements StreamLink {
     if (stream === undefined && this.isIgnored(id)) return;
     if (stream === undefined || stream.isRequestComplete)
       return this.fail(id, ErrorCode.streamClosed);
-    stream.receiveWindow -= payload.length;
-    if (stream.receiveWindow < 0) return this.fail(id, ErrorCode.flowControl);
+    if (!this.options.windows.consume(stream, payload.length)) {
+      return this.fail(id, ErrorCode.flowControl);
+    }
     stream.receivedBytes += bytes.length;
     if (!fitsLength(stream, isEnd)) return this.fail(id, ErrorCode.protocol);
     stream.isRequestComplete = isEnd;
@@ -88,7 +95,8 @@ export class Streams implements StreamLink {
     checkSize(frame, 4);
     const stream = this.find(frame.streamId);
     if (stream === undefined) return;
-    if (!stream.hasResponded) this.options.guard.spend();
+    // A stream that was open for a whole tick is no rapid reset: `streamsMax` bounds their rate.
+    if (!stream.hasResponded && stream.id > this.oldId) this.options.guard.spend();
     this.close(stream);
   }
 
@@ -107,6 +115,8 @@ export class Streams implements StreamLink {
   }
 
   onTime(elapsedMs: number, stallTimeoutMs: number): void {
+    this.oldId = this.tickedId;
+    this.tickedId = this.lastId;
     for (const stream of this.sender.waiting) {
       // Clients of etcd resume a watch after INTERNAL_ERROR, but not after most other codes.
       if ((stream.stalledMs += elapsedMs) > stallTimeoutMs) this.reset(stream, ErrorCode.internal);
@@ -150,9 +160,12 @@ export class Streams implements StreamLink {
   }
 
   grant(stream: StreamState, bytes: number): void {
-    stream.receiveWindow += bytes;
-    this.options.writer.windowUpdate(stream.id, bytes);
+    this.options.windows.grant(stream, bytes);
     this.options.onOutput();
+  }
+
+  onLargeRequest(): void {
+    this.options.windows.onLargeRequest();
   }
 
   /** Trailers end a request. Their fields are not used. */
@@ -182,7 +195,7 @@ export class Streams implements StreamLink {
     if (stream.isRequestComplete) return this.close(stream);
     if (this.lingering.size >= LINGERING_MAX) return this.reset(stream, ErrorCode.none);
     this.lingering.set(stream, 0);
-    this.grant(stream, WINDOW_BYTES);
+    this.grant(stream, WINDOW_BYTES + Math.max(0, -stream.receiveWindow));
     stream.release();
   }
 
@@ -217,6 +230,7 @@ export class Streams implements StreamLink {
   private close(stream: StreamState): void {
     stream.isClosed = true;
     this.open.delete(stream.id);
+    this.options.windows.onClosed(stream);
     if (this.lingering.size > 0) this.lingering.delete(stream);
     this.sender.discard(stream);
     stream.release();

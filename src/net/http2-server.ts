@@ -11,7 +11,7 @@ import { guardConnection } from "./client.ts";
 import { Sessions, type SessionsOptions } from "./http2-sessions.ts";
 import { socketOf } from "./stream-socket.ts";
 
-export interface Http2Options extends Pick<SessionsOptions, "report"> {
+export interface Http2Options extends Pick<SessionsOptions, "report" | "overdraftBytes"> {
   /** Returns what serves the gRPC calls of a connection. */
   readonly grpcOf: (socket: Socket) => (stream: Stream) => void;
   /** Calls `run` when gRPC can be served, which may be at once. */

@@ -1,11 +1,14 @@
 /** Connects sockets to the HTTP/2 state machine, and decides when to read and to write. */
 import type { Socket } from "node:net";
 import { Connection, type Http2Limits } from "../http2/connection.ts";
+import { WindowBudget } from "../http2/receive-windows.ts";
 import type { Stream } from "../http2/stream.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 
 export interface SessionsOptions {
   readonly limits: Http2Limits;
+  /** How much input all clients together may send before it is asked for. Default: none. */
+  readonly overdraftBytes?: number;
   readonly scheduler: Pick<Scheduler, "hasTime" | "defer">;
   /** Gets an unexpected exception. The connection in which it happened is closed. */
   readonly report: (error: unknown, what: string) => void;
@@ -23,6 +26,7 @@ const WHAT = "an HTTP/2 connection";
 /** The HTTP/2 connections of a server. They share their timers. */
 export class Sessions {
   readonly #options: SessionsOptions;
+  readonly #windowBudget: WindowBudget;
   readonly #all = new Set<Session>();
   #due: Session[] = [];
   #lazy: Session[] = [];
@@ -30,6 +34,7 @@ export class Sessions {
 
   constructor(options: SessionsOptions) {
     this.#options = options;
+    this.#windowBudget = new WindowBudget(options.overdraftBytes ?? 0);
   }
 
   /** `onStream` must set the handler of each stream. */
@@ -39,7 +44,7 @@ export class Sessions {
       else this.#flushLazily(session);
     };
     const connection = new Connection(
-      { onStream, onOutput },
+      { onStream, onOutput, windowBudget: this.#windowBudget },
       this.#options.limits,
       performance.now(),
     );

@@ -181,7 +181,7 @@ describe("bounds", () => {
     ["unknown frames", () => [{ type: 99 }]],
   ])("a flood of %s ends the connection", (_what, framesOf) => {
     const wire = new Wire();
-    wire.send(...Array.from({ length: 10_001 }, (_, at) => framesOf(at)).flat());
+    wire.send(...Array.from({ length: 10_002 }, (_, at) => framesOf(at)).flat());
     expect(errorsIn(wire.exchange()).at(-1)).toMatch(/^goaway \d+: 11$/);
   });
 
@@ -192,7 +192,7 @@ describe("bounds", () => {
     let rounds = 0;
     for (; !wire.connection.isFinished && rounds < 20_000; rounds++)
       wire.exchange(windowUpdate(1, 1));
-    expect(rounds).toBeLessThanOrEqual(10_001);
+    expect(rounds).toBeLessThanOrEqual(10_002);
   });
 
   test("a client may cancel all its running streams at once, and ping after each response", () => {
@@ -205,6 +205,26 @@ describe("bounds", () => {
     wire.exchange();
     expect(errorsIn(wire.exchange(...ids.map(cancel)))).toEqual([]);
     expect(wire.closedCount).toBe(ids.length);
+  });
+
+  test("a client may cancel all its waiting streams at once, again and again", () => {
+    const wire = new Wire();
+    for (const round of [0, 1, 2]) {
+      const ids = Array.from({ length: 20_000 }, (_, at) => idOf(20_000 * round + at));
+      wire.send(...ids.map((id) => headers(id)));
+      if (round > 0) wire.pass(2);
+      expect(errorsIn(wire.exchange(...ids.map(cancel)))).toEqual([]);
+    }
+    expect(wire.closedCount).toBe(60_000);
+  });
+
+  test("a flood of resets in large batches ends the connection", () => {
+    const wire = new Wire();
+    for (let round = 0; round < 4; round++) {
+      const ids = Array.from({ length: 5_000 }, (_, at) => idOf(5_000 * round + at));
+      wire.send(...ids.map((id) => headers(id)), ...ids.map(cancel));
+    }
+    expect(errorsIn(wire.exchange()).at(-1)).toMatch(/^goaway \d+: 11$/);
   });
 
   test("time refills the allowance", () => {

@@ -83,19 +83,21 @@ export class Wire {
   readonly streams: Stream[] = [];
   /** The arguments of `onOutput`. */
   readonly wanted: string[] = [];
+  /** The first frames of the server. */
+  readonly greeting: ReadFrame[];
   closedCount = 0;
   #now = 0;
 
-  constructor(limits: Partial<Http2Limits> = {}, serve = (_stream: Stream) => {}) {
+  constructor(limits: Partial<Http2Limits> = {}, serve = (_stream: Stream) => {}, more = {}) {
     const onStream = (stream: Stream) => {
       this.streams.push(stream);
       stream.handler = { onData() {}, onEnd() {}, onClose: () => void (this.closedCount += 1) };
       serve(stream);
     };
     const host = { onStream, onOutput: (when: string) => void this.wanted.push(when) };
-    this.connection = new Connection(host, { ...LIMITS, ...limits }, 0);
+    this.connection = new Connection({ ...host, ...more }, { ...LIMITS, ...limits }, 0);
     this.connection.receive(Buffer.from(PREFACE));
-    this.exchange({ type: FrameType.settings });
+    this.greeting = this.exchange({ type: FrameType.settings });
   }
 
   send(...frames: readonly Frame[]): void {
