@@ -1,6 +1,13 @@
 /** One call of the etcd API, on any transport: admits it, decodes requests, and sends responses. */
-import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
-import type { RpcCall, RpcCaller, RpcMethod, RpcTransport } from "../grpc/rpc.ts";
+import type { DescMessage } from "@bufbuild/protobuf";
+import { compressed, compressedBody } from "../grpc/compressor.ts";
+import type {
+  CompressedMessage,
+  RpcCall,
+  RpcCaller,
+  RpcMethod,
+  RpcTransport,
+} from "../grpc/rpc.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
 import type { Millis } from "../lib/clock.ts";
@@ -19,16 +26,8 @@ import type { CallAccess } from "./access.ts";
 import type { Encoding } from "./encoding.ts";
 import { asRpcError, failure } from "./errors.ts";
 import type { Exchange, Served } from "./exchange.ts";
-import { checkFieldCount } from "./field-count.ts";
+import { type MessageFormat, PROTOBUF } from "./message-format.ts";
 import { encoded } from "./messages.ts";
-
-/** How a transport represents messages. */
-export interface MessageFormat {
-  /** Throws RpcError. */
-  decode(schema: DescMessage, bytes: Uint8Array): unknown;
-  /** Converts the large response of a unary call from protobuf. */
-  convert(schema: DescMessage, body: LargeBody): LargeBody;
-}
 
 export interface CallDeps {
   readonly requests: RequestLayer;
@@ -52,20 +51,6 @@ const PENDING_MAX = 1_000;
 const MESSAGE_BYTES = 128;
 /** The memory of a call that stays open for long, besides its request. */
 const OPEN_CALL_BYTES = 2 * 1024;
-
-const PROTOBUF: MessageFormat = {
-  decode(schema, bytes) {
-    try {
-      checkFieldCount(schema, bytes);
-      // Unknown fields would take a hundred times their size.
-      return fromBinary(schema, bytes, { readUnknownFields: false });
-    } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
-      throw new RpcError(Code.internal, `grpc: error unmarshalling request: ${text}`);
-    }
-  },
-  convert: (_schema, body) => body,
-};
 
 /** The methods for a transport of protobuf messages, by their gRPC paths. */
 export function rpcMethodsOf(
@@ -97,7 +82,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   #onMessage: ((message: never) => unknown) | null = null;
   #onEnd: (() => unknown) | null = null;
   /** Requests that wait to be handled, and the size of those that no reservation covers. */
-  readonly #inbox: Uint8Array[] = [];
+  readonly #inbox: (Uint8Array | CompressedMessage)[] = [];
   #inboxBytes = 0;
   #transportBytes = 0;
   /** Of the credentials, if they are large. They are all that is kept of the headers. */
@@ -261,7 +246,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     this.scope.received(bytes);
   }
 
-  message(bytes: Uint8Array): void {
+  message(bytes: Uint8Array | CompressedMessage): void {
     if (this.isOver) return;
     if (this.#hasRequest && !this.#isBidi) {
       return this.fail(new RpcError(Code.internal, "grpc: more than one request for this method"));
@@ -305,9 +290,13 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
 
   send(...parts: readonly Uint8Array[]): boolean {
     if (this.isOver) return true;
-    const { response } = this.scope;
-    this.#transport.beginMessage(parts.reduce((sum, { length }) => sum + length, 0));
-    for (const part of parts) response.write(part);
+    const { response, layer } = this.scope;
+    // One event can go to thousands of watchers, so a busy node leaves it uncompressed.
+    const mayCompress = this.#transport.acceptsGzip === true && layer.scheduler.hasTime();
+    const small = mayCompress ? compressed(parts) : null;
+    const length = small?.length ?? parts.reduce((sum, part) => sum + part.length, 0);
+    this.#transport.beginMessage(length, small !== null);
+    for (const part of small === null ? parts : [small]) response.write(part);
     return !response.isFull;
   }
 
@@ -377,18 +366,20 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
 
   #readNext(): void {
     const { scope } = this;
-    const length = this.#inbox[0]?.length ?? 0;
+    const next = must(this.#inbox[0], "a request waits");
+    const { length } = next;
     if (this.#isBidi && this.#pending.length >= PENDING_MAX) {
       return this.#after(() => Promise.allSettled(this.#pending.splice(0)));
     }
     if (this.#isBidi && scope.response.isFull) return this.#after(() => scope.response.drained());
     const isInline = length <= SMALL_BYTES && (!this.#isBidi || scope.layer.scheduler.hasTime());
-    if (isInline) return this.#deliver();
+    if (isInline && next instanceof Uint8Array) return this.#deliver(next);
     this.#after(async () => {
       this.#beginWait();
+      if (!(next instanceof Uint8Array)) return next.decompress(scope, (all) => this.#deliver(all));
       await scope.reserve(workBytes(length));
       await scope.nextSlice("a large request");
-      this.#deliver();
+      this.#deliver(next);
     });
   }
 
@@ -401,9 +392,10 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     });
   }
 
-  #deliver(): void {
-    const bytes = this.#inbox.shift();
-    if (bytes === undefined || this.isOver) return;
+  /** Takes the first waiting request, which has these bytes once it is decompressed. */
+  #deliver(bytes: Uint8Array): void {
+    const queued = this.#inbox.shift();
+    if (queued === undefined || this.isOver) return;
     const { access, served, format, requests } = this.#target;
     const { method } = served;
     requests.scheduler.onWork(served.path);
@@ -413,9 +405,10 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     this.isServing = true;
     this.scope.run(() => this.#handle(message));
     if (!this.#isBidi) return;
-    const left = this.#inboxBytes - bytes.length - MESSAGE_BYTES;
+    const left = this.#inboxBytes - queued.length - MESSAGE_BYTES;
     this.#inboxBytes = this.#inbox.length === 0 ? 0 : Math.max(0, left);
-    if (bytes.length > SMALL_BYTES && !this.#isReceiving) this.scope.settle();
+    const hasReserved = bytes.length > SMALL_BYTES || bytes !== queued;
+    if (hasReserved && !this.#isReceiving) this.scope.settle();
     this.#count();
   }
 
@@ -451,7 +444,8 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     if (body instanceof Uint8Array) {
       if (!this.scope.bufferResponse(body.length)) throw failure("timeout");
       this.#hasEnded = true;
-      this.#transport.respond(body);
+      const small = this.#transport.acceptsGzip === true ? compressed([body]) : null;
+      this.#transport.respond(small ?? body, small !== null);
       return undefined;
     }
     const { format, served } = this.#target;
@@ -472,9 +466,10 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   }
 
   async #sendLarge(body: LargeBody): Promise<void> {
-    await this.scope.response.send(body, (length) => {
+    const { acceptsGzip = false } = this.#transport;
+    await this.scope.response.send(acceptsGzip ? compressedBody(body) : body, (length) => {
       this.#isInMessage = !this.isOver;
-      if (this.#isInMessage) this.#transport.beginMessage(length);
+      if (this.#isInMessage) this.#transport.beginMessage(length, acceptsGzip);
       return this.#isInMessage;
     });
     this.#isInMessage = false;

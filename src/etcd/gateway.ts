@@ -12,11 +12,12 @@ import { commonNameOf } from "../lib/node-tls.ts";
 import { Client } from "../net/client.ts";
 import { SMALL_BYTES } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
-import type { CallDeps, CallTarget, MessageFormat } from "./call.ts";
+import type { CallDeps, CallTarget } from "./call.ts";
 import { failure } from "./errors.ts";
 import type { Served } from "./exchange.ts";
 import { requestIn } from "./json-requests.ts";
 import { errorBody, jsonBodyOf, JsonTransport } from "./json-transport.ts";
+import type { MessageFormat } from "./message-format.ts";
 import { addMonitoringRoutes, type MonitoringRoutesOptions } from "./monitoring-routes.ts";
 
 export interface GatewayOptions extends CallDeps, MonitoringRoutesOptions {

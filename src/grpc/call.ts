@@ -1,10 +1,11 @@
 /** One gRPC call: connects an HTTP/2 stream to the method that serves it. */
 import type { Stream, StreamHandler } from "../http2/stream.ts";
-import { putU32 } from "../lib/bytes.ts";
+import { ByteWriter, putU32 } from "../lib/bytes.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
+import { SMALL_BYTES } from "../request/limits.ts";
 import { MessageReader, PREFIX_BYTES, type ReaderOptions } from "./message-reader.ts";
-import { HEADERS, statusOnly, trailersOf } from "./metadata.ts";
-import type { RpcCall, RpcCaller, RpcMethod, RpcTransport } from "./rpc.ts";
+import { GZIP_HEADERS, HEADERS, type Metadata, statusOnly, trailersOf } from "./metadata.ts";
+import type { RpcCall, RpcMethod, RpcTransport } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
 export interface Traffic {
@@ -20,6 +21,7 @@ export interface CallOptions extends ReaderOptions {
 const SETTLED = Promise.resolve();
 
 export class GrpcCall implements RpcTransport, StreamHandler {
+  acceptsGzip = false;
   readonly #stream: Stream;
   readonly #method: RpcMethod;
   readonly #options: CallOptions;
@@ -27,6 +29,13 @@ export class GrpcCall implements RpcTransport, StreamHandler {
   readonly #startedAt = performance.now();
   /** Null: the call is refused, or is being opened. */
   #call: RpcCall | null = null;
+  /**
+   * What a paused stream of requests has sent beyond its window. It stays unparsed, as thousands of
+   * tiny messages take many times their size. `#backlogAt`: how much of it has been read since.
+   */
+  #backlog: ByteWriter | null = null;
+  #backlogAt = 0;
+  #isReadingBacklog = false;
   #hasHeaders = false;
   /** The status of the response. Null: it has not ended. */
   #code: Code | null = null;
@@ -40,24 +49,52 @@ export class GrpcCall implements RpcTransport, StreamHandler {
     stream.handler = this;
   }
 
-  open(caller: RpcCaller): void {
-    this.#call = this.#method.open(caller, this);
+  open(metadata: Metadata): void {
+    this.acceptsGzip = metadata.acceptsGzip;
+    this.#call = this.#method.open(metadata, this);
   }
 
   onData(bytes: Uint8Array): void {
     const call = this.#call;
     if (call === null || this.#code !== null) return;
     this.#options.traffic.received += bytes.length;
+    if (this.#reader.isPaused && this.#stream.isOverdrawn && this.#method.hasRequestStream) {
+      this.#backlog ??= new ByteWriter();
+    }
+    if (this.#backlog === null) this.#read(bytes, call);
+    else {
+      this.#backlog.bytes(bytes);
+      this.#countBacklog(call);
+    }
+    this.#openWindow();
+  }
+
+  #read(bytes: Uint8Array, call: RpcCall): void {
     try {
       this.#reader.read(bytes, call);
     } catch (error) {
       call.fail(error);
     }
-    this.#openWindow();
+  }
+
+  #readBacklog(call: RpcCall, backlog: Uint8Array): void {
+    this.#isReadingBacklog = true;
+    while (this.#backlogAt < backlog.length && !this.#reader.isPaused && this.#code === null) {
+      this.#read(backlog.subarray(this.#backlogAt, (this.#backlogAt += SMALL_BYTES)), call);
+    }
+    this.#isReadingBacklog = false;
+    const isDone = this.#backlogAt >= backlog.length;
+    if (isDone) [this.#backlog, this.#backlogAt] = [null, 0];
+    this.#countBacklog(call);
+    if (isDone && this.#stream.isRequestComplete) this.onEnd();
+  }
+
+  #countBacklog(call: RpcCall): void {
+    call.buffered(this.#reader.bufferedBytes + (this.#backlog?.length ?? 0));
   }
 
   onEnd(): void {
-    if (this.#code !== null) return;
+    if (this.#code !== null || this.#backlog !== null) return;
     if (!this.#reader.isInMessage) this.#call?.endOfRequests();
     else this.#call?.fail(new RpcError(Code.internal, "grpc: unexpected EOF"));
   }
@@ -76,17 +113,18 @@ export class GrpcCall implements RpcTransport, StreamHandler {
     else scheduler.defer("a cancelled call", () => this.#call?.close());
   }
 
-  respond(message: Uint8Array): void {
-    this.beginMessage(message.length);
+  respond(message: Uint8Array, isCompressed = false): void {
+    this.beginMessage(message.length, isCompressed);
     this.#stream.write(message);
     this.end(null);
   }
 
-  beginMessage(length: number): void {
-    if (!this.#hasHeaders) this.#stream.sendHeaders(HEADERS);
+  beginMessage(length: number, isCompressed = false): void {
+    if (!this.#hasHeaders) this.#stream.sendHeaders(this.acceptsGzip ? GZIP_HEADERS : HEADERS);
     this.#hasHeaders = true;
     this.#options.traffic.sent += PREFIX_BYTES + length;
     const prefix = new Uint8Array(PREFIX_BYTES);
+    prefix[0] = Number(isCompressed);
     putU32(prefix, 1, length);
     this.#stream.write(prefix);
   }
@@ -119,12 +157,15 @@ export class GrpcCall implements RpcTransport, StreamHandler {
 
   resume(): void {
     this.#reader.isPaused = false;
+    if (this.#backlog !== null && this.#call !== null && !this.#isReadingBacklog) {
+      this.#readBacklog(this.#call, this.#backlog.finish());
+    }
     this.#openWindow();
   }
 
   /** The method has reserved memory for a large message by now, so all of it may come. */
   #openWindow(): void {
-    if (this.#reader.isPaused || this.#code !== null) return;
+    if (this.#reader.isPaused || this.#backlog !== null || this.#code !== null) return;
     this.#stream.openWindow(this.#reader.missingBytes);
   }
 }

@@ -1,38 +1,93 @@
 /** Decompresses requests. Two kilobytes can become two megabytes, which take long to decode. */
 import { gunzipSync } from "node:zlib";
+import { bufferOf } from "../lib/node-text.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
+import { SMALL_BYTES, workBytes } from "../request/limits.ts";
+import { noMemory } from "../request/memory.ts";
+import type { RequestScope } from "../request/scope.ts";
+import type { CompressedMessage } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
-const MIB = 1024 * 1024;
-/** A message may always grow by this factor, which is more than usual data does. */
+/** A message that expands by at most this factor is not rate-limited. */
 const FREE_RATIO = 16;
-/** The bytes beyond that, for each address. To decode a megabyte can take a tenth of a second. */
-const EXCESS = { perSecond: MIB, burst: 4 * MIB } as const;
+/** The milliseconds that each address may spend on decoding messages that expand further. */
+const DECODING_MS = { perSecond: 250, burst: 1_000 } as const;
+/** A gzip member ends with its uncompressed size (RFC 1952, section 2.3.1). */
+const SIZE_BYTES = 4;
 
 export class Decompressor {
-  readonly #excess = new RateLimit(EXCESS);
+  readonly #decodingMs = new RateLimit(DECODING_MS);
+  readonly #bytesMax: number;
 
-  /** `client`: the address of the sender. Throws RpcError. */
-  decompress(message: Uint8Array, bytesMax: number, client: string): Uint8Array {
-    const now = performance.now();
-    const freeBytes = Math.min(bytesMax, FREE_RATIO * Math.max(1, message.length));
-    const maxOutputLength = this.#excess.waitMs(client, now) > 0 ? freeBytes : bytesMax;
-    // A message that fails may have done so at its last byte.
-    let bytes = maxOutputLength;
-    try {
-      const whole = gunzipSync(message, { maxOutputLength });
-      bytes = whole.length;
-      return whole;
-    } catch (error) {
-      const isTooLarge = error instanceof RangeError;
-      if (isTooLarge && maxOutputLength < bytesMax) {
-        throw new RpcError(Code.resourceExhausted, "etcdserver: too many requests");
+  /** `bytesMax`: the limit for a message after decompression. */
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  /**
+   * Decompresses a small message at once, and defers a large one. `client` is the address of the
+   * sender. Throws RpcError.
+   */
+  open(message: Uint8Array, client: string): Uint8Array | CompressedMessage {
+    const inlineBytes = Math.min(SMALL_BYTES, FREE_RATIO * message.length, this.#bytesMax);
+    const small = gunzip(message, inlineBytes);
+    // A copy, as the result is a view of a larger buffer.
+    if (small !== null) return new Uint8Array(small);
+    return {
+      length: message.length,
+      decompress: (scope, decode) => this.#decompress(message, { client, scope, decode }),
+    };
+  }
+
+  async #decompress(message: Uint8Array, { client, scope, decode }: Receiver): Promise<void> {
+    const { clock } = scope.layer.scheduler;
+    // The declared size is too small if the message has several gzip members.
+    for (const bytesMax of new Set([this.#declaredBytes(message), this.#bytesMax])) {
+      const isLimited = bytesMax > FREE_RATIO * message.length;
+      await scope.reserve(workBytes(bytesMax));
+      do {
+        if (isLimited) await this.#waitForRateLimit(client, scope);
+        await scope.nextSlice("a compressed request");
+      } while (isLimited && this.#decodingMs.waitMs(client, clock.now()) > 0);
+      const startedAt = clock.now();
+      try {
+        const whole = gunzip(message, bytesMax);
+        if (whole !== null) return decode(whole);
+      } finally {
+        if (isLimited) this.#decodingMs.take(client, startedAt, clock.now() - startedAt);
       }
-      const text = error instanceof Error ? error.message : String(error);
-      const code = isTooLarge ? Code.resourceExhausted : Code.internal;
-      throw new RpcError(code, `grpc: failed to decompress the received message: ${text}`);
-    } finally {
-      if (bytes > freeBytes) this.#excess.take(client, now, bytes - freeBytes);
     }
+    const text = `grpc: received message after decompression larger than max ${this.#bytesMax}`;
+    throw new RpcError(Code.resourceExhausted, text);
+  }
+
+  #declaredBytes(message: Uint8Array): number {
+    if (message.length < SIZE_BYTES) return 0;
+    return Math.min(bufferOf(message).readUInt32LE(message.length - SIZE_BYTES), this.#bytesMax);
+  }
+
+  async #waitForRateLimit(client: string, scope: RequestScope): Promise<void> {
+    const { clock } = scope.layer.scheduler;
+    const waitMs = this.#decodingMs.waitMs(client, clock.now());
+    if (waitMs === 0) return;
+    if (clock.now() + waitMs > (scope.deadline ?? Number.POSITIVE_INFINITY)) throw noMemory();
+    await new Promise<void>((resolve) => clock.after(waitMs, resolve));
+  }
+}
+
+interface Receiver {
+  readonly client: string;
+  readonly scope: RequestScope;
+  readonly decode: (bytes: Uint8Array) => void;
+}
+
+/** Returns null if the result exceeds `bytesMax`. Throws RpcError. */
+function gunzip(message: Uint8Array, bytesMax: number): Uint8Array | null {
+  try {
+    return gunzipSync(message, { maxOutputLength: Math.max(1, bytesMax) });
+  } catch (error) {
+    if (error instanceof RangeError) return null;
+    const text = error instanceof Error ? error.message : String(error);
+    throw new RpcError(Code.internal, `grpc: failed to decompress the received message: ${text}`);
   }
 }

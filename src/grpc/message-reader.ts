@@ -3,7 +3,7 @@
  * bytes.
  */
 import { SMALL_BYTES } from "../request/limits.ts";
-import type { RpcCall } from "./rpc.ts";
+import type { CompressedMessage, RpcCall } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
 export const PREFIX_BYTES = 5;
@@ -12,7 +12,7 @@ export interface ReaderOptions {
   /** Larger messages are refused. */
   readonly messageBytesMax: number;
   /** Throws RpcError. Null: compressed messages are refused. */
-  readonly decompress: ((message: Uint8Array) => Uint8Array) | null;
+  readonly decompress: ((message: Uint8Array) => Uint8Array | CompressedMessage) | null;
 }
 
 type Receiver = Pick<RpcCall, "expect" | "buffered" | "received" | "message">;
@@ -31,7 +31,6 @@ export class MessageReader {
   /** Has the first `#filled` bytes of a message that arrives in parts. */
   #buffer: Uint8Array = EMPTY;
   #filled = 0;
-  /** The size of the buffer, if no reservation covers it. */
   #bufferedBytes = 0;
 
   constructor(options: ReaderOptions) {
@@ -40,6 +39,11 @@ export class MessageReader {
 
   get isInMessage(): boolean {
     return this.#prefixBytes > 0;
+  }
+
+  /** The size of the incomplete message, if no reservation covers it. */
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   /** The bytes that the current message still lacks. */

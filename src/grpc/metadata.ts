@@ -9,6 +9,7 @@ const RESPONSE = [
   ["content-type", "application/grpc"],
 ] as const;
 export const HEADERS = encodeFields(RESPONSE);
+export const GZIP_HEADERS = encodeFields([...RESPONSE, ["grpc-encoding", "gzip"]]);
 const OK = encodeFields([["grpc-status", "0"]]);
 /** Clients limit the size of trailers, some to 8 KiB, and a byte can take three characters. */
 const MESSAGE_BYTES_MAX = 2_000;
@@ -26,8 +27,10 @@ const TIMEOUT = /^\d{1,8}[HMSmun]$/;
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 
 export interface Metadata extends RpcCaller {
-  /** Of requests. Responses are never compressed. */
+  /** The compression of requests. */
   readonly encoding: string;
+  /** As in etcd, gzip is answered with gzip. */
+  readonly acceptsGzip: boolean;
 }
 
 export function metadataOf(
@@ -39,6 +42,7 @@ export function metadataOf(
   let timeoutMs: number | null = null;
   let needsLeader = false;
   let encoding = "identity";
+  let accepted: string | undefined;
   for (const { role, name, value } of fields) {
     if (role !== "regular") continue;
     if (name === "grpc-timeout") timeoutMs = timeoutOf(value);
@@ -46,8 +50,19 @@ export function metadataOf(
     else if (name === "authorization") authorization ??= value;
     else if (name === "hasleader") needsLeader = value === "true";
     else if (name === "grpc-encoding") encoding = value;
+    else if (name === "grpc-accept-encoding") accepted = `${accepted ?? ""},${value}`;
   }
-  return { client, certificate, token, authorization, timeoutMs, needsLeader, encoding };
+  const acceptsGzip = encoding === "gzip" && (accepted?.includes("gzip") ?? true);
+  return {
+    client,
+    certificate,
+    token,
+    authorization,
+    timeoutMs,
+    needsLeader,
+    encoding,
+    acceptsGzip,
+  };
 }
 
 /** The trailers after a message. Null: the status is OK. */

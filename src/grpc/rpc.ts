@@ -3,6 +3,7 @@
  */
 import type { RequestStats } from "../lib/request-stats.ts";
 import type { Sink } from "../request/response-stream.ts";
+import type { RequestScope } from "../request/scope.ts";
 import type { RpcError } from "./status.ts";
 
 export interface RpcMethod {
@@ -33,15 +34,25 @@ export interface RpcCaller {
 
 /** Only `abort` is called after `respond` or `end`, and nothing after the call is closed. */
 export interface RpcTransport extends Sink {
+  /** Whether the client takes messages that are compressed with gzip. */
+  readonly acceptsGzip?: boolean;
   /** Sends a whole, small response with the status OK. Its bytes are not reported by `sent`. */
-  respond(message: Uint8Array): void;
+  respond(message: Uint8Array, isCompressed?: boolean): void;
   /** Begins a message. Its bytes follow by `write`. */
-  beginMessage(length: number): void;
+  beginMessage(length: number, isCompressed?: boolean): void;
   /** Ends the call after all that was written; null: with the status OK. */
   end(error: RpcError | null): void;
   /** Asks the client to stop sending. Messages that are on their way may still be delivered. */
   pause(): void;
   resume(): void;
+}
+
+/** A request that needs memory and time to be decompressed. */
+export interface CompressedMessage {
+  /** Its compressed size. */
+  readonly length: number;
+  /** Waits for memory and for a slice, in which it calls `decode`. */
+  decompress(scope: RequestScope, decode: (bytes: Uint8Array) => void): Promise<void>;
 }
 
 /** None of these throws. */
@@ -54,8 +65,8 @@ export interface RpcCall {
   buffered(bytes: number): void;
   /** So many more bytes of the expected message have arrived. */
   received(bytes: number): void;
-  /** A whole, decompressed message. The call keeps the bytes. */
-  message(bytes: Uint8Array): void;
+  /** A whole message. The call keeps the bytes. */
+  message(bytes: Uint8Array | CompressedMessage): void;
   endOfRequests(): void;
   /** So many more written bytes have left the process. Must not be called from within `write`. */
   sent(count: number): void;

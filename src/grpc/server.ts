@@ -30,10 +30,11 @@ export class GrpcServer {
   /** The bytes of all messages since the start. */
   readonly traffic: Traffic = { received: 0, sent: 0 };
   readonly #options: GrpcOptions;
-  readonly #decompressor = new Decompressor();
+  readonly #decompressor: Decompressor;
 
   constructor(options: GrpcOptions) {
     this.#options = options;
+    this.#decompressor = new Decompressor(options.messageBytesMax);
   }
 
   /** Returns what serves the calls of a connection. */
@@ -45,7 +46,7 @@ export class GrpcServer {
     const identity: CallOptions = { messageBytesMax, scheduler, traffic, decompress: null };
     const gzip: CallOptions = {
       ...identity,
-      decompress: (message) => this.#decompressor.decompress(message, messageBytesMax, client),
+      decompress: (message) => this.#decompressor.open(message, client),
     };
     return (stream) => {
       const method = methods.get(stream.head.path);

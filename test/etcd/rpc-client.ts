@@ -44,6 +44,7 @@ export function methodOf<In extends DescMessage, Out extends DescMessage>(method
 export class RpcStream<In extends DescMessage, Out extends DescMessage> {
   readonly received: MessageShape<Out>[] = [];
   readonly stream: ClientHttp2Stream;
+  readonly frames = new FrameReader();
   status: Status | null = null;
   readonly #input: In;
 
@@ -56,7 +57,7 @@ export class RpcStream<In extends DescMessage, Out extends DescMessage> {
       te: "trailers",
       ...headers,
     });
-    const frames = new FrameReader();
+    const { frames } = this;
     this.stream.on("data", (chunk: Buffer) => {
       for (const bytes of frames.read(chunk)) this.received.push(fromBinary(method.output, bytes));
     });

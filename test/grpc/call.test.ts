@@ -5,15 +5,24 @@ import { expect, test, vi } from "vitest";
 import type { RpcCaller, RpcTransport } from "../../src/grpc/rpc.ts";
 import { GrpcServer } from "../../src/grpc/server.ts";
 import { Code, RpcError } from "../../src/grpc/status.ts";
+import { WindowBudget } from "../../src/http2/receive-windows.ts";
 import { HpackDecoder } from "../../src/http2/hpack.ts";
 import { Flag, FrameType, Setting } from "../../src/http2/protocol.ts";
 import { RequestStats } from "../../src/lib/request-stats.ts";
-import { data, headers, type ReadFrame, requestBlock, setting, Wire } from "../http2/wire.ts";
+import {
+  data,
+  headers,
+  type ReadFrame,
+  requestBlock,
+  setting,
+  Wire,
+  words,
+} from "../http2/wire.ts";
 import { frameOf } from "./frames.ts";
 
 const MIB = 1024 * 1024;
 
-function begin(metadata: Record<string, string> = {}) {
+function begin(metadata: Record<string, string> = {}, host = {}) {
   const call = {
     expect: vi.fn(),
     buffered: vi.fn(),
@@ -25,13 +34,14 @@ function begin(metadata: Record<string, string> = {}) {
     close: vi.fn(),
   };
   const open = vi.fn((_caller: RpcCaller, _transport: RpcTransport) => call);
-  const methods = new Map([["/a.B/C", { service: "a.B", stats: new RequestStats(), open }]]);
+  const stats = new RequestStats();
+  const methods = new Map([["/a.B/C", { service: "a.B", stats, open, hasRequestStream: true }]]);
   const server = new GrpcServer({
     methods,
     messageBytesMax: MIB,
     scheduler: { hasTime: () => true },
   });
-  const wire = new Wire({}, server.accept({ remoteAddress: "10.0.0.1" } as Socket));
+  const wire = new Wire({}, server.accept({ remoteAddress: "10.0.0.1" } as Socket), host);
   wire.send(headers(1, requestBlock({ ":path": "/a.B/C", ...metadata })));
   const [caller, transport] = (open.mock.calls[0] ?? []) as [RpcCaller, RpcTransport];
   return { wire, call, caller, transport };
@@ -76,6 +86,28 @@ test("the window opens for a large message only when its memory is reserved", ()
   transport.resume();
   const updates = wire.exchange().map(({ payload }) => payload.readUInt32BE());
   expect(updates).toEqual([frame.length - 65_535]);
+});
+
+test("a paused stream does not parse what a wide window lets through, and loses none of it", () => {
+  const { wire, call, transport } = begin({}, { windowBudget: new WindowBudget(64 * MIB) });
+  const numbers = Array.from({ length: 30_000 }, (_, at) => at);
+  const all = Buffer.concat(numbers.map((number) => frameOf(words(number))));
+  const received: number[] = [];
+  call.message = (bytes) => {
+    received.push(Buffer.from(bytes).readUInt32BE());
+    transport.pause();
+  };
+  for (let at = 0; at < all.length; at += 10_000) wire.send(data(1, all.subarray(at, at + 10_000)));
+  wire.send(data(1, Buffer.alloc(0), Flag.endStream));
+  expect(received.length).toBeLessThan(65_536 / 9);
+  expect(call.buffered.mock.lastCall?.[0]).toBeGreaterThan(all.length - 65_536);
+  for (let round = 0; round < 20 && received.length < numbers.length; round++) {
+    expect(call.endOfRequests).not.toHaveBeenCalled();
+    transport.resume();
+  }
+  expect(received).toEqual(numbers);
+  expect(call.endOfRequests).toHaveBeenCalledOnce();
+  expect(call.buffered.mock.lastCall?.[0]).toBe(0);
 });
 
 test("a small message does not keep the input that came with it", () => {

@@ -1,4 +1,5 @@
 /** The framing of gRPC messages, for test clients. */
+import { gunzipSync } from "node:zlib";
 
 /** What gRPC clients take by default. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
@@ -12,6 +13,8 @@ export function frameOf(...parts: readonly Uint8Array[]): Buffer {
 
 /** Finds the messages in a response. */
 export class FrameReader {
+  /** Whether each message was compressed. */
+  readonly flags: boolean[] = [];
   #chunks: Buffer[] = [];
   #length = 0;
   #wanted = 5;
@@ -23,7 +26,9 @@ export class FrameReader {
     let rest = Buffer.concat(this.#chunks);
     while (rest.length >= (this.#wanted = rest.length < 5 ? 5 : 5 + rest.readUInt32BE(1))) {
       if (this.#wanted - 5 > RESPONSE_BYTES_MAX) throw new Error("a response is too large");
-      yield rest.subarray(5, this.#wanted);
+      const message = rest.subarray(5, this.#wanted);
+      this.flags.push(rest[0] === 1);
+      yield rest[0] === 1 ? gunzipSync(message) : message;
       rest = rest.subarray(this.#wanted);
     }
     this.#chunks = [rest];

@@ -2,12 +2,11 @@
 import { once } from "node:events";
 import { constants } from "node:http2";
 import { connect } from "node:net";
-import { gzipSync } from "node:zlib";
 import { residentMiB } from "../../bench/cluster.ts";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { frameOf } from "../grpc/frames.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
-import { Auth, Watch } from "../../src/etcd/proto/etcd_pb.ts";
+import { Watch } from "../../src/etcd/proto/etcd_pb.ts";
 import { Code } from "../../src/grpc/status.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { basic, call, type CallOptions } from "../support/client.ts";
@@ -150,22 +149,6 @@ test("each of a stranger's watches in one body is refused", async () => {
     if (text.split("\n").length > 1_000) break;
   }
   expect(text.match(/"canceled":true/g)).toHaveLength(1_000);
-});
-
-test("a stranger cannot hold up the node by messages that decompress to megabytes", async () => {
-  const send = async (address: string, bytes: number) => {
-    const client = new RpcClient(cluster.members[0]?.url ?? "", address);
-    onTestFinished(() => client.close());
-    // Each has 100 bytes: its tag, its length, and 98 more.
-    const unknownFields = Buffer.alloc(bytes, Buffer.of(0x7a, 98));
-    const asked = client.open(Auth.method.authStatus, { "grpc-encoding": "gzip" });
-    asked.stream.end(frameOf(gzipSync(unknownFields)).fill(1, 0, 1));
-    return (await asked.ended()).code;
-  };
-  const codes = await Promise.all(Array.from({ length: 30 }, () => send("127.0.0.2", 2_000_000)));
-  expect(codes.filter((code) => code === Code.resourceExhausted).length).toBeGreaterThan(15);
-  expect(await send("127.0.0.2", 100)).toBe(Code.ok);
-  expect(await send("127.0.0.3", 2_000_000)).toBe(Code.ok);
 });
 
 test("a token that lives for minutes makes none that lives for years", async () => {

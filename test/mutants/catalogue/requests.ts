@@ -68,8 +68,8 @@ export const requests: readonly Mutation[] = [
     edits: [
       {
         file: "src/etcd/call.ts",
-        from: "bytes.length > SMALL_BYTES && !this.#isReceiving",
-        to: "bytes.length > SMALL_BYTES",
+        from: "hasReserved && !this.#isReceiving",
+        to: "hasReserved",
       },
     ],
     tests: ["test/request/reservations.test.ts"],

@@ -172,11 +172,11 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: "src/grpc/decompressor.ts",
-        from: "> 0 ? freeBytes : bytesMax",
-        to: "< 0 ? freeBytes : bytesMax",
+        from: "isLimited = bytesMax > FREE_RATIO * message.length",
+        to: "isLimited = false",
       },
     ],
-    tests: ["test/integration/hostile-users.e2e.test.ts"],
+    tests: ["test/grpc/gzip.test.ts"],
   },
   {
     id: "B9-observer-piles-up",
@@ -199,7 +199,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "B9-fields-are-not-counted",
     breaks: "One request with a million fields holds up the event loop.",
-    edits: [{ file: "src/etcd/call.ts", from: "checkFieldCount(schema, bytes);", to: "" }],
+    edits: [
+      { file: "src/etcd/message-format.ts", from: "checkFieldCount(schema, bytes);", to: "" },
+    ],
     tests: ["test/grpc/bad-input.e2e.test.ts"],
   },
   {

@@ -1,0 +1,26 @@
+/** The representation of messages on a transport. */
+import { type DescMessage, fromBinary } from "@bufbuild/protobuf";
+import { Code, RpcError } from "../grpc/status.ts";
+import type { LargeBody } from "../request/response-stream.ts";
+import { checkFieldCount } from "./field-count.ts";
+
+export interface MessageFormat {
+  /** Throws RpcError. */
+  decode(schema: DescMessage, bytes: Uint8Array): unknown;
+  /** Converts the large response of a unary call from protobuf. */
+  convert(schema: DescMessage, body: LargeBody): LargeBody;
+}
+
+export const PROTOBUF: MessageFormat = {
+  decode(schema, bytes) {
+    try {
+      checkFieldCount(schema, bytes);
+      // Unknown fields would take a hundred times their size.
+      return fromBinary(schema, bytes, { readUnknownFields: false });
+    } catch (error) {
+      const text = error instanceof Error ? error.message : String(error);
+      throw new RpcError(Code.internal, `grpc: error unmarshalling request: ${text}`);
+    }
+  },
+  convert: (_schema, body) => body,
+};
