@@ -1,6 +1,6 @@
 /** The requests of the JSON gateway: one JSON object, or for a stream, one after the other. */
 import type { IncomingMessage } from "node:http";
-import { type DescMessage, fromJson, type JsonValue, toBinary } from "@bufbuild/protobuf";
+import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../grpc/call.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { ByteWriter } from "../lib/bytes.ts";
@@ -8,6 +8,7 @@ import { excessOf, QUOTE } from "../lib/json-outline.ts";
 import { toUtf8 } from "../lib/node-text.ts";
 import type { EtcdCall } from "./call.ts";
 import { failure } from "./errors.ts";
+import { messageFromJson } from "./json-mapping.ts";
 
 /** Enough for the largest transaction that gRPC takes, and for the deepest. */
 const OUTLINE_MAX = { parts: 100_000, depth: 160, outside: 1024 * 1024 };
@@ -18,8 +19,8 @@ const SPACE = 0x20;
 const BOM = [0xef, 0xbb, 0xbf];
 
 /**
- * Reads the first object of a body. `messageBytesMax` is the limit of gRPC, which counts the bytes
- * of protobuf. Throws RpcError.
+ * Reads the first object of a body, and ignores the rest as etcd does. `messageBytesMax` is the
+ * limit of gRPC, which counts the bytes of protobuf. Throws RpcError.
  */
 export function requestIn(schema: DescMessage, body: Uint8Array, messageBytesMax: number): unknown {
   const message = refusingInvalid(() => {
@@ -28,23 +29,13 @@ export function requestIn(schema: DescMessage, body: Uint8Array, messageBytesMax
     if (excess !== null) throw new Error(excess);
     const splitter = new ObjectSplitter();
     const [first] = splitter.push(bytes);
-    splitter.end();
-    const json = parseExactly(first?.toString() ?? "{}");
-    return fromJson(schema, json, { ignoreUnknownFields: true });
+    if (first === undefined) splitter.end();
+    return messageFromJson(schema, first?.toString() ?? "{}");
   });
   const length = body.length > messageBytesMax ? toBinary(schema, message).length : 0;
   if (length <= messageBytesMax) return message;
   const text = `grpc: received message larger than max (${length} vs. ${messageBytesMax})`;
   throw new RpcError(Code.resourceExhausted, text);
-}
-
-/** Ids have 64 bits, and clients may write them without quotes. A reviver slows parsing down. */
-function parseExactly(text: string): JsonValue {
-  const keepDigits = (_name: string, value: unknown, context?: { readonly source?: string }) => {
-    const isRounded = typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER;
-    return isRounded && /^-?\d+$/.test(context?.source ?? "") ? context?.source : value;
-  };
-  return JSON.parse(text, /\d{16}/.test(text) ? keepDigits : undefined) as JsonValue;
 }
 
 function refusingInvalid<Result>(read: () => Result): Result {
@@ -68,9 +59,8 @@ export class ObjectSplitter {
     return this.#held?.length ?? 0;
   }
 
-  /** Returns the objects that end in this chunk. Throws if there is other text between them. */
-  push(chunk: Buffer): Buffer[] {
-    const objects: Buffer[] = [];
+  /** Yields the objects that end in this chunk. Throws when it reaches other text. */
+  *push(chunk: Buffer): Generator<Buffer, void> {
     let start = 0;
     for (let at = 0; at < chunk.length; at++) {
       if (this.#isInString) {
@@ -83,12 +73,11 @@ export class ObjectSplitter {
       } else if (byte === QUOTE) this.#isInString = true;
       else if (byte === OPEN && this.#depth++ === 0) start = at;
       else if (byte === CLOSE && --this.#depth === 0) {
-        objects.push(this.#completed(chunk.subarray(start, at + 1)));
+        yield this.#completed(chunk.subarray(start, at + 1));
       }
     }
     this.#offset += chunk.length;
     if (this.#depth > 0) (this.#held ??= new ByteWriter()).bytes(chunk.subarray(start));
-    return objects;
   }
 
   /** Throws if the last object is incomplete. */
@@ -172,7 +161,7 @@ export class RequestStream {
 
   #push(chunk: Buffer): void {
     this.#traffic.received += chunk.length;
-    const objects = refusingInvalid(() => this.#splitter.push(chunk));
+    const objects = refusingInvalid(() => [...this.#splitter.push(chunk)]);
     // A waiting request must not keep the whole chunk in memory.
     for (const object of objects) this.#call.message(new Uint8Array(object));
     this.#call.buffered(this.#splitter.heldBytes);
