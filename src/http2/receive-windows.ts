@@ -1,11 +1,11 @@
 /**
- * The flow control of requests. A stream has the default window of 64 KiB, and the application opens
- * it further when it has memory. That costs a large request a second round trip.
+ * The flow control of requests. A stream has the default window of 64 KiB, and the application
+ * opens it further when it has memory. That costs a large request a second round trip.
  *
  * So a connection may get a wide initial window, which lets its streams send ahead of the
- * application. What they have sent ahead is the connection's overdraft. When that grows, the initial
- * window is narrowed again. The client sees this before any later update of the connection's window,
- * which therefore bounds the overdraft.
+ * application. What they have sent ahead is the connection's overdraft. When that grows, the
+ * initial window is narrowed again. The client sees this before any later update of the
+ * connection's window, which therefore bounds the overdraft.
  */
 import type { FrameWriter } from "./frame-writer.ts";
 import { Setting, WINDOW_BYTES } from "./protocol.ts";

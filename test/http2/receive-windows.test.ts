@@ -47,7 +47,7 @@ test("a node lets a client send the largest put of etcd without waiting", async 
   expect(settings.initialWindowSize).toBeGreaterThan(2 * MIB);
 });
 
-test("half of the budget goes to new connections, and the rest to those with large requests", () => {
+test("new connections get half of the budget, and those with large requests the rest", () => {
   const budget = new WindowBudget(10 * MIB);
   const [first, second, third] = [connect(budget), connect(budget), connect(budget)];
   const greetings = [first, second, third].map(({ greeting }) => windowsIn(greeting));
