@@ -4,7 +4,7 @@
  * that all nodes refuse the same writes.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../kv/commands/command.ts";
-import { type ClusterIds, FORMAT, FORMAT_3 } from "../kv/format.ts";
+import { type ClusterIds, FORMAT, FORMAT_3, FORMAT_4 } from "../kv/format.ts";
 import { mayHaveFirstRelease, NO_QUOTA } from "../kv/quota.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
@@ -20,6 +20,8 @@ export interface QuotaKeeperDeps {
   readonly keepsHistory: boolean;
   /** Whether the operator has set a quota. The setting of the leader counts. */
   readonly isQuotaSet: boolean;
+  /** Whether that quota was set for etcd. The setting of the leader counts. */
+  readonly countsLikeEtcd?: boolean;
   /** The newest format that a member can read, by its last answer; null: it has never answered. */
   readonly formatOf: (id: NodeId) => number | null;
   /** What the first command sets if this node leads a new cluster. Left out: nothing. */
@@ -91,11 +93,18 @@ export class QuotaKeeper {
     const wanted = this.#withInherited(leastOf(isComplete ? capacities : [...capacities, quota]));
     // Members of format 1 could not read the flag.
     const keepsHistory = this.#deps.keepsHistory && store.format > 1;
+    const countsLikeEtcd = this.#deps.countsLikeEtcd === true && store.format >= FORMAT_4;
     const isSame = wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow;
     const hasSameFlags =
-      keepsHistory === (quota.keepsHistory ?? false) && wanted.isInherited === quota.isInherited;
+      keepsHistory === (quota.keepsHistory ?? false) &&
+      countsLikeEtcd === (quota.countsLikeEtcd ?? false) &&
+      wanted.isInherited === quota.isInherited;
     if (isSame && hasSameFlags) return;
-    this.#submit({ type: "quota", ...wanted, ...(keepsHistory && { keepsHistory }) });
+    const flags = {
+      ...(keepsHistory && { keepsHistory }),
+      ...(countsLikeEtcd && { countsLikeEtcd }),
+    };
+    this.#submit({ type: "quota", ...wanted, ...flags });
   }
 
   /**

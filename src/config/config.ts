@@ -49,6 +49,8 @@ export interface EtcdMode extends Compatibility {
   readonly walDir: string | null;
   /** Whether the node first makes itself the only member, as `quorate recover` does. */
   readonly forcesNewCluster: boolean;
+  /** Whether `quotaBytes` comes from `--quota-backend-bytes`, and so is in etcd's unit. */
+  readonly quotaCountsLikeEtcd: boolean;
 }
 
 const NOT_ETCD: EtcdMode = {
@@ -56,6 +58,7 @@ const NOT_ETCD: EtcdMode = {
   etcdName: null,
   walDir: null,
   forcesNewCluster: false,
+  quotaCountsLikeEtcd: false,
 };
 
 export type Config = Omit<Values, keyof Derived> & Derived & EtcdMode;

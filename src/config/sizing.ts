@@ -125,6 +125,7 @@ export function serviceSettings(config: Config) {
   return {
     retention: ageMs === 0 ? null : { ageMs, bytesMax, scarceBytesMax },
     isQuotaSet: config.quotaBytes !== null,
+    quotaCountsLikeEtcd: config.quotaCountsLikeEtcd,
     valueBytesMax: valueBytes,
     requestsPerSecond: clientRequests,
     sessionMs: config.authTokenTtl * 1_000,

@@ -47,11 +47,26 @@ export function rulesOf(state: State): Rules {
   return rulesOfFormat(isFirst ? 1 : Math.max(2, state.format));
 }
 
-/** The memory that counts against the quota, about. */
+/** What counts against the quota: about the memory, or with `countsLikeEtcd` etcd's file size. */
 export function usedBytes({ keyspace, leases, users, quota, format }: State): number {
   const historyBytes = quota.keepsHistory ? keyspace.compactableBytes : 0;
   const usersBytes = rulesOfFormat(format).countsUsers ? users.bytes : 0;
-  return keyspace.liveBytes + historyBytes + leases.size * FIXED.leaseBytes + usersBytes;
+  const memory = keyspace.liveBytes + historyBytes + leases.size * FIXED.leaseBytes + usersBytes;
+  if (!quota.countsLikeEtcd) return memory;
+  const versions = keyspace.liveKeys + (quota.keepsHistory ? keyspace.compactableVersions : 0);
+  return inEtcdUnits(memory, { versions, leases: leases.size });
+}
+
+/** Replaces the memory overhead of versions and leases by their overhead in etcd's database. */
+export function inEtcdUnits(
+  memoryBytes: number,
+  counts: { readonly versions: number; readonly leases: number },
+): number {
+  return (
+    memoryBytes -
+    counts.versions * (FIXED.versionBytes - FIXED.etcdVersionBytes) -
+    counts.leases * (FIXED.leaseBytes - FIXED.etcdLeaseBytes)
+  );
 }
 
 /** Whether there is room for any command. */

@@ -111,6 +111,9 @@ export const FIXED = {
   versionBytes: 128,
   /** The memory of a lease without its keys. */
   leaseBytes: 400,
+  /** What the last two count in a quota with `countsLikeEtcd`: the least that they take in etcd. */
+  etcdVersionBytes: 36,
+  etcdLeaseBytes: 28,
   /** A key with a TTL and a value of up to this size can be renewed in a full cluster. */
   renewedValueBytesMax: 4 * KIB,
   /** More than any command adds: with this much room, nothing has to be counted. */

@@ -192,6 +192,7 @@ export class KvService {
       ...deps,
       keepsHistory: limits.retention === null,
       isQuotaSet: limits.isQuotaSet ?? false,
+      countsLikeEtcd: limits.quotaCountsLikeEtcd ?? false,
     });
     this.requestLimit =
       requestsPerSecond === null ? null : new RequestLimit(requestsPerSecond, clock);

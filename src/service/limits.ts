@@ -12,6 +12,8 @@ export interface ServiceLimits {
   readonly retention: Retention | null;
   /** Whether the operator has set a quota, in place of the default. */
   readonly isQuotaSet?: boolean;
+  /** Whether that quota was set for etcd, which stores small keys in less space. */
+  readonly quotaCountsLikeEtcd?: boolean;
   readonly valueBytesMax: number;
   /** Of one user or address. Null: no limit. */
   readonly requestsPerSecond: number | null;

@@ -152,6 +152,27 @@ describe("history that is kept", () => {
   });
 });
 
+test("a quota for etcd counts 36 bytes per version and 28 per lease, also after a restore", () => {
+  const store = new KvStore(2);
+  apply(store, { type: "format", format: 4 });
+  apply(store, { ...quota(MIB), keepsHistory: true, countsLikeEtcd: true });
+  const expectUsed = (bytes) => {
+    expect([store.usedBytes, restored(chunksOf(store)).usedBytes]).toEqual([bytes, bytes]);
+  };
+  apply(store, { type: "grant", id: 7, ttlMs: 60_000 });
+  for (const name of ["a", "a", "b1", "b2", "b3"]) apply(store, put(name, "v"));
+  expectUsed(28 + 2 * 38 + 3 * 39);
+  apply(store, remove("a"));
+  apply(store, txn({ type: "delete", key: key("b"), end: null, returnPrevious: false }));
+  expectUsed(28 + 2 * 38 + 3 * 39 + 4 * 36);
+  apply(store, { type: "compact", revision: store.revision - 1 });
+  expectUsed(28 + 3 * 39 + 3 * 36);
+  apply(store, put("c", "v"));
+  apply(store, { type: "compact", revision: store.revision });
+  store.purge(100);
+  expectUsed(28 + 38);
+});
+
 test("a large delete makes room at once, also of keys with leases of their own", () => {
   const store = new KvStore(10);
   for (let at = 0; at < 100; at++) apply(store, putWith(`k${at}`, "", { kind: "ttl", ttlMs: 1e6 }));

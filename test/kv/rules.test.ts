@@ -75,6 +75,9 @@ const FORMAT_1 = {
   grantBytes: 80,
   permissionBytes: 200,
   tokenBytes: 300,
+  // Only formats from 4 on use these.
+  etcdVersionBytes: 36,
+  etcdLeaseBytes: 28,
 };
 const FORMAT_2 = {
   ...FORMAT_1,

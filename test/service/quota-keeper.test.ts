@@ -201,3 +201,15 @@ describe("a cluster that holds more than the default quota before it has one", (
     expect(world.hear(all(5_000))).toEqual(capacity(5_000));
   });
 });
+
+test("a quota that was set for etcd counts like etcd once all members know format 4", () => {
+  const world = new World(3);
+  const capacities = [capacity(9), capacity(9), capacity(9)];
+  world.keeper = new QuotaKeeper({ ...world.deps, isQuotaSet: true, countsLikeEtcd: true });
+  expect(world.hear(capacities)).toEqual(capacity(9));
+  world.formats = [FORMAT, FORMAT, FORMAT];
+  world.hear(capacities);
+  expect(world.hear(capacities)).toEqual({ ...capacity(9), countsLikeEtcd: true });
+  world.keeper = new QuotaKeeper(world.deps);
+  expect(world.hear(capacities)).toEqual(capacity(9));
+});

@@ -78,7 +78,7 @@ const table = {
   "listen-metrics-urls": mapped("text", "metricsListen"),
   "heartbeat-interval": mapped("number", "heartbeatMs", "The default is 100, the minimum 10."),
   "election-timeout": mapped("number", "electionMs", "The default is 1000, the minimum 50."),
-  "quota-backend-bytes": mapped("number", "quotaBytes", "The data is kept in memory."),
+  "quota-backend-bytes": mapped("number", "quotaBytes", "Data counts at most as much as in etcd."),
   "max-request-bytes": mapped("number", "valueBytes", "The maximum is 8 MiB."),
   "max-txn-ops": accepted("number", "The limit is always 128. A higher value logs a warning."),
   "max-concurrent-streams": accepted("number", "Quorate limits streams by their memory."),

@@ -60,6 +60,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
   const mode = {
     ...ETCD_BEHAVIOR,
     etcdName: name,
+    quotaCountsLikeEtcd: to.settings.has("quotaBytes"),
     walDir: walDir === undefined ? null : resolve(walDir),
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
   };

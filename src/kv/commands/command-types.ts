@@ -34,6 +34,8 @@ export interface Quota {
   readonly keepsHistory?: true;
   /** Above the capacity of the members, for data that the cluster held before it had a quota. */
   readonly isInherited?: true;
+  /** It stands for etcd's quota, so data counts no more than it takes in etcd's database. */
+  readonly countsLikeEtcd?: true;
 }
 
 /** alarms.ts describes the kinds. */

@@ -43,6 +43,7 @@ import {
   encodeClusterIds,
   FORMAT,
   FORMAT_3,
+  FORMAT_4,
   formatOf,
 } from "../format.ts";
 import { importCodec, problemOfImport } from "./import.ts";
@@ -168,6 +169,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "quota":
       if (command.keepsHistory) out.isNew();
       if (command.isInherited) out.isNew(FORMAT_3);
+      if (command.countsLikeEtcd) out.isNew(FORMAT_4);
       return encodeQuota(out, command);
     case "once":
       out.sizedString(command.key);
@@ -325,19 +327,22 @@ function decodeFormat(source: ByteReader): PlainCommand {
 }
 
 export function encodeQuota(out: ByteWriter, quota: Quota): void {
-  const { bytes, isDiskLow, keepsHistory, isInherited } = quota;
+  const { bytes, isDiskLow, keepsHistory, isInherited, countsLikeEtcd } = quota;
   out.varint(bytes);
-  out.u8((isDiskLow ? 1 : 0) | (keepsHistory ? 2 : 0) | (isInherited ? 4 : 0));
+  out.u8(
+    (isDiskLow ? 1 : 0) | (keepsHistory ? 2 : 0) | (isInherited ? 4 : 0) | (countsLikeEtcd ? 8 : 0),
+  );
 }
 
 export function decodeQuota(source: ByteReader): Quota {
   const [bytes, flags] = [source.varint(), source.u8()];
-  if (flags > 7) throw new NewerError(`a quota of flags ${flags}`);
+  if (flags > 15) throw new NewerError(`a quota of flags ${flags}`);
   return {
     bytes,
     isDiskLow: (flags & 1) !== 0,
     ...((flags & 2) !== 0 && { keepsHistory: true }),
     ...((flags & 4) !== 0 && { isInherited: true }),
+    ...((flags & 8) !== 0 && { countsLikeEtcd: true }),
   };
 }
 

@@ -38,6 +38,11 @@ export class DeletedRange {
     return this.options.expired;
   }
 
+  /** The number of deleted keys. */
+  get count(): number {
+    return this.tree.sums.count;
+  }
+
   /** What it accounts for in the history: as much as the single deletions would. */
   get bytes(): number {
     const { count, bytes } = this.tree.sums;

@@ -11,6 +11,8 @@ interface Block {
   readonly changes: (Change | null)[];
   /** For each change: the bytes of history that it and all before it made. */
   readonly bytes: number[];
+  /** For each change: the number of versions that `bytes` covers. */
+  readonly versions: number[];
 }
 
 /**
@@ -26,6 +28,8 @@ export class History {
   private bytes = 0;
   /** The part of `bytes` that belongs to dropped changes. */
   private droppedBytes = 0;
+  private versions = 0;
+  private droppedVersions = 0;
 
   get length(): number {
     return this.count;
@@ -42,12 +46,14 @@ export class History {
   append(change: Change): void {
     let block = this.blocks.at(-1);
     if (block === undefined || block.changes.length === BLOCK) {
-      block = { changes: [], bytes: [] };
+      block = { changes: [], bytes: [], versions: [] };
       this.blocks.push(block);
     }
     this.bytes += bytesOf(change);
+    this.versions += versionsOf(change);
     block.changes.push(change);
     block.bytes.push(this.bytes);
+    block.versions.push(this.versions);
     this.count++;
   }
 
@@ -59,6 +65,7 @@ export class History {
   dropFirst(): void {
     const block = must(this.blocks[0], "the history is empty");
     this.droppedBytes = block.bytes[this.dropped] ?? 0;
+    this.droppedVersions = block.versions[this.dropped] ?? 0;
     block.changes[this.dropped++] = null;
     this.count--;
     if (this.dropped < BLOCK) return;
@@ -72,6 +79,14 @@ export class History {
     if (position === 0) return this.droppedBytes;
     const { block, at } = this.locate(position - 1);
     return must(block.bytes[at], "no change at this position");
+  }
+
+  /** The number of versions and tombstones that a compaction at `revision` does not free. */
+  versionsFrom(revision: number): number {
+    const position = this.search((block, at) => revisionAt(block, at) >= revision);
+    if (position === 0) return this.versions - this.droppedVersions;
+    const { block, at } = this.locate(position - 1);
+    return this.versions - must(block.versions[at], "no change at this position");
   }
 
   /** The oldest revision from which on there are no more than `bytesMax` bytes; null: all are. */
@@ -120,6 +135,13 @@ function bytesOf(change: Change): number {
   const { prev } = change;
   const bytes = prev !== null && isLive(prev) ? sizeOf(prev) : 0;
   return isLive(change) ? bytes : bytes + sizeOf(change);
+}
+
+/** The number of versions that `bytesOf` counts. */
+function versionsOf(change: Change): number {
+  if (change instanceof DeletedRange) return 2 * change.count;
+  const { prev } = change;
+  return (prev !== null && isLive(prev) ? 1 : 0) + (isLive(change) ? 0 : 1);
 }
 
 function revisionAt(block: Block, at: number): number {

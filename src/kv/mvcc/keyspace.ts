@@ -86,6 +86,11 @@ export class Keyspace {
     return this.history.bytesTotal - this.history.bytesBefore(this.compactRevision + 1);
   }
 
+  /** The number of versions and tombstones in `compactableBytes`. */
+  get compactableVersions(): number {
+    return this.history.versionsFrom(this.compactRevision + 1);
+  }
+
   /** The part of `historyBytes` that stays until there is another revision: see `purge`. */
   get lastDeletedBytes(): number {
     return this.history.bytesTotal - this.history.bytesBefore(this.revision);

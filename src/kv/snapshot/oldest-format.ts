@@ -25,7 +25,7 @@ export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Ui
 
 /** Anything that a format adds to the state needs a check here. */
 function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
-  if (fields.format > FORMAT_4) return fields.format;
+  if (fields.format > FORMAT_4 || fields.quota.countsLikeEtcd) return fields.format;
   return needsFormat3(fields) || hasImportedHistory(view) ? FORMAT_3 : LOWERED_FORMAT;
 }
 

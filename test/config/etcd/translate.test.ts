@@ -63,8 +63,11 @@ test.each([
   ["-name=a -name b --", { name: "b" }],
   ["--name=a/b", { etcdName: "a/b", name: expect.stringMatching(/^a-b-/) }],
   ["-strict-reconfig-check=F -v --name=a", { strictReconfigCheck: false, name: "a" }],
-  ["--quota-backend-bytes=0x10000", { quotaBytes: 65_536 }],
-  ["--quota-backend-bytes=0 --cert-file=", { quotaBytes: null, certFile: null }],
+  ["--quota-backend-bytes=0x10000", { quotaBytes: 65_536, quotaCountsLikeEtcd: true }],
+  [
+    "--quota-backend-bytes=0 --cert-file=",
+    { quotaBytes: null, quotaCountsLikeEtcd: false, certFile: null },
+  ],
   ["--max-request-bytes=33554432", { valueBytes: 8 * 1024 * 1024 }],
   ["--heartbeat-interval=2 --election-timeout=10", { heartbeatMs: 10, electionMs: 50 }],
   ["--experimental-watch-progress-notify-interval=1m500000us", { watchProgressMs: 60_500 }],

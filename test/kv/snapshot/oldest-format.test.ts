@@ -68,3 +68,7 @@ test.for(
   expect([copy.format, copy.digest]).toEqual([3, store.digest]);
   expect(sums(chunksOf(copy).slice(1))).toEqual(sums(chunksOf(store).slice(1)));
 });
+
+test("a state whose quota counts like etcd needs format 4", () => {
+  expect(lowered(storeAfter([{ ...QUOTA, countsLikeEtcd: true }], 4))).toBeNull();
+});
