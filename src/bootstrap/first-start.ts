@@ -1,4 +1,4 @@
-/** Checks that the data directory belongs to this node, and whether a new one may be used. */
+/** Establishes the identity of a node, and checks that the data directory belongs to it. */
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
@@ -18,22 +18,14 @@ import {
   writeIdentity,
 } from "../node/identity.ts";
 import type { ClusterIds } from "../kv/format.ts";
-import { printable } from "../lib/text.ts";
 import { canRecover, recoverIdentity } from "../node/repair.ts";
 import { foundingConfiguration, memberOf, MEMBERS_MAX } from "../raft/membership.ts";
 import type { Member, NodeId } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { StartError } from "../process/lifetime.ts";
-import { foreignDataIn } from "./foreign-data.ts";
-import {
-  type Asker,
-  incarnationOf,
-  isToJoin,
-  JOIN_FILE,
-  joinCluster,
-  tellUnusedJoin,
-} from "./join.ts";
+import { inspectDisk } from "./inspect.ts";
+import { type Asker, incarnationOf, isToJoin, joinCluster, tellUnusedJoin } from "./join.ts";
 import type { Log } from "../process/log.ts";
 import { profileOf, newIncarnation } from "./local-identity.ts";
 
@@ -43,8 +35,6 @@ const PAUSE_MS = 200;
 const CLUSTER_ID_LENGTH = 16;
 /** It is the same as no token, so that members may differ in whether they give it. */
 const ETCD_DEFAULT_TOKEN = "etcd-cluster";
-/** Limits the name of a foreign file in a message. */
-const PATH_CHARS_MAX = 200;
 
 /**
  * All founders compute the same id from their names and addresses. A single founder gets a random
@@ -92,7 +82,7 @@ export async function identityFor(
   },
 ): Promise<NodeIdentity> {
   const { log } = asker;
-  const { name, peerUrl, dataDir, initialCluster, join } = config;
+  const { name, peerUrl, initialCluster, join } = config;
   const fresh = founder(name, initialCluster ?? new Map([[name, peerUrl]]), withToken(config));
   // Only a founder can derive its identity again.
   const founders = isToJoin(config) ? 1 : (initialCluster?.size ?? 1);
@@ -100,12 +90,11 @@ export async function identityFor(
   if (damage !== null)
     log.error(`${damage}; set aside as *.damaged, together with the node's old log`);
   if (found !== null) {
-    checkOwner(found, config);
-    if (join.length > 0) await tellUnusedJoin(found, join, asker);
-    return found;
+    const identity = isOwner(found, config) ? found : await rename(disk, found, config);
+    checkFounders(identity, config);
+    if (join.length > 0) await tellUnusedJoin(identity, join, asker);
+    return identity;
   }
-  checkIsEmpty(disk, dataDir);
-  if (!isToJoin(config) && disk.list().includes(JOIN_FILE)) throw wasToJoin(dataDir);
   let identity = config.derivesEtcdIds && founders === 1 ? withEtcdIds(fresh, config) : fresh;
   if (join.length > 0) identity = await joinCluster(disk, config, asker);
   else if (isToJoin(config)) identity = await asker.joinByPeers(await incarnationOf(disk));
@@ -145,16 +134,37 @@ export function founder(
 }
 
 /**
- * Checks that the settings fit the data directory. Whether --initial-cluster lists the current
- * members is checked when the log is open: see heedInitialCluster.
+ * Records a new name, if the node is the only member or is at the member's current peer URL. A copy
+ * of another member's directory must not pass for that member. Throws StorageError otherwise.
  */
-function checkOwner(found: NodeIdentity, config: Config): void {
-  const { name, dataDir, initialCluster } = config;
-  if (!isOwner(found, config)) {
+async function rename(disk: Disk, found: NodeIdentity, config: Config): Promise<NodeIdentity> {
+  const { name, dataDir, peerUrl, allowsRename } = config;
+  const members = allowsRename ? (inspectDisk(disk, dataDir).configuration?.members ?? []) : [];
+  const own = members.find(({ id }) => id === found.id);
+  if (own === undefined || (members.length > 1 && !peerUrlsOf(own).includes(peerUrl))) {
     throw new StorageError(
       `${dataDir} belongs to node ${found.id}, not to ${name}: give each node its own --data-dir`,
     );
   }
+  const renamed = found.bootstrap.members.map((member) => {
+    if (member.id !== found.id) return member;
+    return {
+      ...member,
+      profile: fittedProfile({ ...member.profile, name: config.etcdName ?? name }),
+    };
+  });
+  const identity = { ...found, bootstrap: { ...found.bootstrap, members: renamed } };
+  await new Promise<void>((resolve) => writeIdentity(disk, identity, resolve));
+  return identity;
+}
+
+/**
+ * Checks that the settings name the founders of a node that has not started yet. Whether
+ * --initial-cluster lists the current members is checked when the log is open: see
+ * heedInitialCluster.
+ */
+function checkFounders(found: NodeIdentity, config: Config): void {
+  const { dataDir, initialCluster } = config;
   if (found.joined || initialCluster === null || isToJoin(config)) return;
   // The members of a converted cluster come from etcd's data.
   if (keepsEtcdId(found.cluster)) return;
@@ -201,14 +211,6 @@ export function isFoundedBy(
   const areMany = founders.size > 1;
   return (
     founders.size === bootstrap.members.length && (!areMany || bootstrap.members.every(isSame))
-  );
-}
-
-function wasToJoin(dataDir: string): StorageError {
-  return new StorageError(
-    `${dataDir} belongs to a node that was about to join a cluster: start it with --join again ` +
-      `(or --initial-cluster-state existing), or remove ${JOIN_FILE} from it to create a new ` +
-      "cluster",
   );
 }
 
@@ -291,19 +293,5 @@ function beyondHelp(id: NodeId): StorageError {
     `the cluster knows ${id} with another data directory. If that directory is lost, so are ` +
       "its votes and log entries, and this cluster is too small to recover them: start with that " +
       "directory, or run quorate recover on another node to make it a cluster of one",
-  );
-}
-
-/** A directory with unknown files is not used, nor one with data in its subdirectories. */
-function checkIsEmpty(disk: Disk, dataDir: string): void {
-  const file = disk.list().find((name) => !name.endsWith(".tmp") && name !== JOIN_FILE);
-  const foreign = file ?? foreignDataIn(dataDir);
-  if (foreign === null) return;
-  const isOfEtcd = /(^|\/)member(\/|$)/.test(foreign);
-  const shown = printable(foreign, PATH_CHARS_MAX);
-  const hint = isOfEtcd ? ". To convert the data of etcd, start with quorate etcd" : "";
-  throw new StorageError(
-    `${dataDir} contains ${shown}, but is not a Quorate data directory: choose an empty ` +
-      `--data-dir${hint}`,
   );
 }

@@ -13,6 +13,7 @@ import { recoverLog } from "../storage/recovery.ts";
 import { segmentSequence } from "../storage/segment.ts";
 import { type SnapshotFile, snapshotPosition, verifySnapshot } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
+import { nodeDirectoryOf } from "./data-directory.ts";
 
 /** A snapshot file without damage, and the revisions that it covers. */
 interface InspectedSnapshot extends SnapshotFile {
@@ -41,7 +42,7 @@ export function inspect(path: string): Inspected {
   checkIsDirectory(path);
   for (let read = 1; ; read++) {
     try {
-      return inspectDisk(new NodeFolder(path), path);
+      return inspectDisk(new NodeFolder(nodeDirectoryOf(path)), path);
     } catch (error) {
       const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
       if (code !== "ENOENT" || read === READS_MAX) throw error;
@@ -55,7 +56,7 @@ export function checkIsDirectory(path: string): void {
   if (!stats.isDirectory()) throw new StorageError(`${path} is a file, not a data directory`);
 }
 
-function inspectDisk(disk: ReadableDisk, path: string): Inspected {
+export function inspectDisk(disk: ReadableDisk, path: string): Inspected {
   const names = disk.list();
   const problems: string[] = [];
   const reading = <T>(name: string, read: () => T): T | null => {

@@ -14,9 +14,8 @@ import { newIncarnation } from "./local-identity.ts";
 import { JoinTroubles } from "./join-errors.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
+import { JOIN_FILE } from "./node-file-names.ts";
 
-/** Has the incarnation. It is written first, so the cluster knows the node when it asks again. */
-export const JOIN_FILE = "joining.txt";
 /** The time between two rounds of asking all members. */
 const PAUSE_MS = 500;
 /** The timeout of a request to join, on which the cluster has to agree. */
@@ -76,14 +75,11 @@ type Attempt =
 
 type Accepted = Extract<Attempt, { readonly answer: ClusterAnswer }>;
 
-/** Whether the node is new, and has to join a cluster. */
-export function hasToJoin(disk: Disk, config: Config): boolean {
-  const isNew = disk.list().every((name) => name.endsWith(".tmp") || name === JOIN_FILE);
-  return isNew && isToJoin(config);
-}
-
 /** Whether the settings say to join a cluster, and not to found one. */
-export function isToJoin({ join, initialClusterState }: Config): boolean {
+export function isToJoin({
+  join,
+  initialClusterState,
+}: Pick<Config, "join" | "initialClusterState">): boolean {
   return join.length > 0 || initialClusterState === "existing";
 }
 

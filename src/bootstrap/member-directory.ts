@@ -23,9 +23,9 @@ import { type EtcdPaths, etcdPathsOf } from "../etcd-data/data-dir.ts";
 import { isLockedByAnother } from "../storage/node-lock.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { type DurableFiles, durableFiles, replace, unusedPath } from "./durable-files.ts";
+import { LAYOUT_VERSION } from "./startup-decision.ts";
 
-export const LAYOUT_VERSION = 2;
-export const LAYOUT_FILE = "layout.json";
+const LAYOUT_FILE = "layout.json";
 
 /** The last log segment by name. It is a directory, so etcd fails to open its log. */
 const WAL_BLOCKER = "ffffffffffffffff-ffffffffffffffff.wal";
@@ -118,6 +118,10 @@ export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}):
 /** Whether `retireEtcdData` has passed the point of no return, and has not finished. */
 export function isRetiring(paths: MemberPaths): boolean {
   return existsSync(paths.walBlocker);
+}
+
+export function hasGuard({ snap }: MemberPaths): boolean {
+  return existsSync(snap) && !isDirectory(snap);
 }
 
 function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void): void {

@@ -24,6 +24,7 @@ import { segmentSequence } from "../storage/segment.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Config } from "../config/config.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
+import { nodeDirectoryOf } from "./data-directory.ts";
 import { isOwner, newClusterId, type Owner } from "./first-start.ts";
 import { newIncarnation } from "./local-identity.ts";
 import { inspectSnapshot } from "./inspect.ts";
@@ -40,6 +41,8 @@ export interface Recovered {
   readonly wasRecovering: boolean;
 }
 
+type Survivor = Owner & Pick<Config, "dataDir"> & Partial<Pick<Config, "forcesNewCluster">>;
+
 export interface RecoverOptions {
   /** Drops this entry and all later ones. Left out: the whole log is kept. */
   readonly beforeEntry?: number | undefined;
@@ -53,12 +56,12 @@ export interface RecoverOptions {
  * StorageError if the directory is in use, damaged, or belongs to another node.
  */
 export async function recover(
-  config: Owner & Pick<Config, "dataDir">,
+  config: Survivor,
   { beforeEntry }: RecoverOptions = {},
 ): Promise<Recovered> {
   const { dataDir } = config;
   if (!existsSync(dataDir)) throw new StorageError(`${dataDir} does not exist: ${NAME_A_SURVIVOR}`);
-  return withDisk(dataDir, async (disk) => {
+  return withDisk(nodeDirectoryOf(dataDir), async (disk) => {
     const survivor = survivorIn(disk, config);
     const wasRecovering = survivor.since === null;
     const recoveringAs = wasRecovering ? survivor.incarnation : null;
@@ -158,14 +161,15 @@ function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved
 
 const NAME_A_SURVIVOR = "use the --data-dir of a surviving node";
 
-function survivorIn(disk: Disk, config: Owner & Pick<Config, "dataDir">): NodeIdentity {
+function survivorIn(disk: Disk, config: Survivor): NodeIdentity {
   const { dataDir } = config;
   const found = readIdentity(disk);
   const hasLog = disk.list().some((file) => segmentSequence(file) !== null);
   if (found === null || !found.joined || !hasLog) {
     throw new StorageError(`${dataDir} is not a node's data directory: ${NAME_A_SURVIVOR}`);
   }
-  if (!isOwner(found, config)) {
+  // With etcd's --force-new-cluster, the survivor can get any name.
+  if (config.forcesNewCluster !== true && !isOwner(found, config)) {
     throw new StorageError(`${dataDir} belongs to node ${found.id}: use --name ${found.id}`);
   }
   if (disk.list().includes(QUARANTINE_FILE)) {

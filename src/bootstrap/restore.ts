@@ -1,4 +1,5 @@
 /** Makes the data directory of one member of a new cluster from a backup. */
+import { relative } from "node:path";
 import { encodeCommand } from "../kv/commands/command.ts";
 import { loweredChunks } from "../kv/snapshot/oldest-format.ts";
 import { type Entry, type EntryFields, makeEntry } from "../raft/entry.ts";
@@ -10,6 +11,7 @@ import { founder, withToken } from "./first-start.ts";
 import type { BackupContent, ReadOptions } from "../backup/backup-content.ts";
 import { readBackup } from "../backup/backup-file.ts";
 import { writeFirstState } from "./first-state.ts";
+import { isDirectory, memberPathsOf } from "./member-directory.ts";
 import { withDisk } from "./offline-disk.ts";
 
 /** The state of a restored member. */
@@ -125,7 +127,8 @@ export function bumpEntry(
 }
 
 function checkIsEmpty(disk: Disk, dataDir: string): void {
-  const [first] = disk.list();
+  const { quorate } = memberPathsOf(dataDir);
+  const [first] = isDirectory(quorate) ? [relative(dataDir, quorate)] : disk.list();
   if (first === undefined) return;
   throw new StorageError(
     `${dataDir} is not empty (it contains ${first}): use a new --data-dir, or move it away`,

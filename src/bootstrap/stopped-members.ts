@@ -20,7 +20,7 @@ import { verifySnapshot } from "../storage/snapshot-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { checkIsDirectory } from "./inspect.ts";
-import { isDirectory, memberPathsOf } from "./member-directory.ts";
+import { nodeDirectoryOf } from "./data-directory.ts";
 import { withDisk } from "./offline-disk.ts";
 
 export interface StoppedMember {
@@ -90,8 +90,7 @@ interface OpenMember {
 /** Locks the directory during `read`. */
 function withMember<Result>(dataDir: string, read: (opened: OpenMember) => Result) {
   checkIsDirectory(dataDir);
-  const { quorate } = memberPathsOf(dataDir);
-  return withDisk(isDirectory(quorate) ? quorate : dataDir, async (disk) => {
+  return withDisk(nodeDirectoryOf(dataDir), async (disk) => {
     try {
       return read(openMember(disk, dataDir));
     } catch (cause) {

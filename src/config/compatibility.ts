@@ -4,11 +4,11 @@
  */
 
 export interface Compatibility {
-  /** Data that etcd left in the data directory is converted at startup. */
+  /** The node keeps its files in `member/`, and converts data that etcd left there. */
   readonly convertsEtcdData: boolean;
   /** A new cluster of one member gets the member id and cluster id that etcd would compute. */
   readonly derivesEtcdIds: boolean;
-  /** A member may start under another name if its peer URL is the recorded one. */
+  /** A member may start under another name if it is alone, or at its recorded peer URL. */
   readonly allowsRename: boolean;
   /** `--initial-cluster` need not match the members once the node has data. */
   readonly ignoresStaleInitialCluster: boolean;

@@ -1,10 +1,11 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
+import { type DataDirectory, prepareDataDirectory } from "../bootstrap/data-directory.ts";
 import { awaitEqualData } from "../bootstrap/etcd-agreement.ts";
 import { convertEtcdData } from "../bootstrap/etcd-conversion.ts";
 import { identityFor, permissionToStart } from "../bootstrap/first-start.ts";
 import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
-import { hasToJoin } from "../bootstrap/join.ts";
 import { LocalIdentity } from "../bootstrap/local-identity.ts";
+import { isDirectory, memberPathsOf, retireEtcdData } from "../bootstrap/member-directory.ts";
 import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
 import { keepsEtcdId } from "../cluster/node-member-ids.ts";
 import { join } from "../node/identity.ts";
@@ -22,17 +23,22 @@ import { hello } from "./peer-transport.ts";
 import { SlowDisk } from "./report.ts";
 import { warnOfFullDisk } from "./space-watch.ts";
 
-/** Converts etcd's data, and applies `--force-new-cluster`. */
-export async function prepareData(context: Context): Promise<void> {
-  await convertEtcdData(context);
+/** Decides how the node starts, converts etcd's data, and applies `--force-new-cluster`. */
+export async function prepareData(context: Context): Promise<DataDirectory> {
+  const directory = await prepareDataDirectory(context);
+  if (directory.action === "convert") await convertEtcdData(context);
   if (context.config.forcesNewCluster) await forceNewCluster(context.config, context.log);
+  return directory;
 }
 
 /** Locks the data directory. Rejects with StorageError if another process has it. */
-export function openDisk({ config, log, monitoring, turns }: Context): Promise<NodeDisk> {
+export function openDisk(
+  { path }: DataDirectory,
+  { config, log, monitoring, turns }: Context,
+): Promise<NodeDisk> {
   const slowDisk = new SlowDisk(log, config.electionMs);
   return openNodeDisk({
-    path: config.dataDir,
+    path,
     fail: (_error, what) => failStop(log, new StorageError(what)),
     onSync: (ms) => {
       turns.begin("the work after a disk write");
@@ -45,17 +51,18 @@ export function openDisk({ config, log, monitoring, turns }: Context): Promise<N
 }
 
 interface IdentityInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
+  readonly directory: DataDirectory;
   readonly disk: NodeDisk;
   readonly gate: Gate;
 }
 
 /** Reads the identity, creates one, or joins a cluster to get one. Joining has no time limit. */
 export async function resolveIdentity(
-  { disk, gate, releasePeerPort }: IdentityInput,
+  { directory, disk, gate, releasePeerPort }: IdentityInput,
   context: Context,
 ): Promise<LocalIdentity> {
   const { config, log, signal, security } = context;
-  if (hasToJoin(disk, config)) gate.waitsFor = "a member to accept this node";
+  if (directory.action === "join") gate.waitsFor = "a member to accept this node";
   const identity = await identityFor(disk, config, {
     log,
     signal,
@@ -74,7 +81,7 @@ export async function resolveIdentity(
  */
 export async function confirmFirstStart(parts: Parts, context: Context): Promise<void> {
   const { disk, self, opened } = parts;
-  const { log, signal } = context;
+  const { config, log, signal } = context;
   const hasJoined = self.since !== null && self.since > 0;
   if (!hasJoined && keepsEtcdId(self.cluster)) await awaitEqualData(parts, { log, signal });
   const verdict = hasJoined ? "new" : await askFounders(parts, context);
@@ -85,6 +92,8 @@ export async function confirmFirstStart(parts: Parts, context: Context): Promise
     identity = recoveringIdentity(identity, self.incarnation);
     opened.raft.startRecovering(self.incarnation);
   }
+  const paths = memberPathsOf(config.dataDir, config.walDir);
+  if (keepsEtcdId(self.cluster) && isDirectory(paths.quorate)) retireEtcdData(paths);
   await new Promise<void>((resolve) => join(disk, identity, resolve));
   self.become({ ...identity, joined: true });
 }

@@ -4,6 +4,8 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { memberPathsOf } from "../bootstrap/member-directory.ts";
+import { INSECURE_FILE } from "../bootstrap/node-file-names.ts";
 import { decodeType } from "../kv/commands/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
 import { replaceFile, RESERVE } from "../storage/disk.ts";
@@ -15,8 +17,6 @@ import type { Log } from "../process/log.ts";
 import { pendingCommands } from "./pending-commands.ts";
 import { flagOf } from "../config/settings.ts";
 
-/** Keeps the exception across restarts, when the directory no longer looks like one of 0.1.0. */
-export const INSECURE_FILE = "allow-insecure";
 const NOTE = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
 
 /** Commands that 0.1.0 did not have. Every later cluster or restore starts with one of them. */
@@ -30,7 +30,8 @@ const LATER_COMMANDS: ReadonlySet<string> = new Set(["quota", "format", "bump"])
 export function checkOpenPorts(config: Config): (parts: Parts, log: Log) => Promise<void> {
   const problem = problemOf(config);
   if (problem === null) return async () => {};
-  const has = (name: string) => existsSync(join(config.dataDir, name));
+  const places = [config.dataDir, memberPathsOf(config.dataDir).quorate];
+  const has = (name: string) => places.some((place) => existsSync(join(place, name)));
   const isMarked = has(INSECURE_FILE);
   if (!isMarked && (!has("identity.json") || has(RESERVE))) throw new ConfigError(problem);
   return async (parts, log) => {

@@ -41,12 +41,12 @@ interface Ports extends ClientPort {
 export async function serve(options: ServeOptions): Promise<Running> {
   const context = await createContext(options);
   const { config, log } = context;
-  await prepareData(context);
+  const directory = await prepareData(context);
   const { gate, clients } = await openClientPort(context);
   const releasePeerPort = await reserveAll(config.peerListen, "--peer-listen");
 
-  const disk = await openDisk(context);
-  const self = await resolveIdentity({ disk, gate, releasePeerPort }, context);
+  const disk = await openDisk(directory, context);
+  const self = await resolveIdentity({ directory, disk, gate, releasePeerPort }, context);
   const { parts, peerEvents } = await openNode({ disk, self }, context);
   const finished = retireOnRemoval({ parts, gate, peerEvents }, context);
   clients.reportClusterId(() => publicClusterId(parts));

@@ -1,23 +1,13 @@
 /** Data directories that real etcd has left become those of Quorate, or are refused. */
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
-import {
-  closeSync,
-  globSync,
-  openSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, globSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { etcdClusterId, memberIdOf } from "../../src/cluster/node-member-ids.ts";
-import { readIdentity, writeIdentity } from "../../src/node/identity.ts";
+import { readIdentity } from "../../src/node/identity.ts";
 import { convertEtcdData } from "../../src/bootstrap/etcd-conversion.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
-import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { NodeFolder } from "../../src/storage/node-disk.ts";
 import { fixtureOf, historyIn, VERSIONS } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";
@@ -29,8 +19,8 @@ function directoryOf(
   const dataDir = temporaryFolder();
   const fixture = fixtureOf(version);
   fixture.unpack(folder, dataDir);
-  const config = { dataDir, walDir: null, convertsEtcdData: true, forcesNewCluster: false };
-  const disk = new NodeFolder(dataDir);
+  const config = { dataDir, walDir: null, forcesNewCluster: false };
+  const disk = new NodeFolder(join(dataDir, "member/quorate"));
   return {
     ...fixture,
     dataDir,
@@ -39,23 +29,23 @@ function directoryOf(
     convert: (signal = new AbortController().signal) =>
       convertEtcdData({ config, log: { info() {}, warn() {} }, signal }),
     async converted() {
-      const [file = ""] = globSync(join(dataDir, "snapshot-*.snap"));
+      const [file = ""] = globSync(join(dataDir, "member/quorate/snapshot-*.snap"));
       return historyIn((await readBackup(file)).store);
     },
-    etcdFiles() {
-      const paths = globSync(join(dataDir, "member/*/*"));
-      return paths.map((path) => [path, statSync(path).mtimeMs, hash("sha1", readFileSync(path))]);
+    etcdFiles(folder: string) {
+      const paths = globSync("{snap,wal}/*", { cwd: join(dataDir, folder) }).toSorted();
+      return paths.map((path) => [path, hash("sha1", readFileSync(join(dataDir, folder, path)))]);
     },
   };
 }
 
 describe.for(VERSIONS)("the directory of etcd %s", (version) => {
-  test("is converted with its ids, and stays as it is", async () => {
+  test("is converted with its ids, and is moved aside unchanged", async () => {
     const it = directoryOf(version, "stopped");
-    const before = it.etcdFiles();
+    const before = it.etcdFiles("member");
     await it.convert();
     expect(await it.converted()).toEqual(it.history);
-    expect(it.etcdFiles()).toEqual(before);
+    expect(it.etcdFiles("member/etcd")).toEqual(before);
     const { cluster, id, bootstrap } = readIdentity(it.disk);
     const ids = [
       etcdClusterId(cluster),
@@ -84,59 +74,20 @@ describe.for(VERSIONS)("the directory of etcd %s", (version) => {
   });
 });
 
-test("a second start converts nothing, also after the files were copied", async () => {
-  const it = directoryOf("3.7", "stopped");
-  await it.convert();
-  const identity = readIdentity(it.disk);
-  await it.convert();
-  utimesSync(it.database, 1, 1);
-  await it.convert();
-  expect(readIdentity(it.disk)).toEqual(identity);
-});
-
-test("a node is refused if etcd has written since, until its files are gone", async () => {
-  const it = directoryOf("3.7", "stopped");
-  await it.convert();
-  it.unpack("ranAgain", it.dataDir);
-  await expect(it.convert()).rejects.toThrow("was used by etcd again");
-  expect(await it.converted()).toEqual(it.history);
-  for (const name of it.disk.list()) rmSync(join(it.dataDir, name));
-  await it.convert();
-  expect((await it.converted()).revision).toBe(it.history.revision + 1);
-});
-
-test("a member that has served no client is converted again after etcd has written", async () => {
-  const it = directoryOf("3.7", "stopped");
-  await it.convert();
-  const waiting = { ...readIdentity(it.disk), joined: false };
-  await withDisk(it.dataDir, (disk) => durable((done) => writeIdentity(disk, waiting, done)));
-  it.unpack("ranAgain", it.dataDir);
-  await it.convert();
-  expect((await it.converted()).revision).toBe(it.history.revision + 1);
-});
-
 test("an interrupted conversion begins again, and removes no other file", async () => {
   const it = directoryOf("3.7", "stopped");
   writeFileSync(join(it.dataDir, "member_id"), "of an installer");
   const stopsWhileWriting = {
     throwIfAborted() {
-      if (it.disk.list().includes("etcd-origin.json")) throw new Error("stopped");
+      if (globSync(join(it.dataDir, "member/quorate/snapshot-*")).length > 0)
+        throw new Error("stopped");
     },
   };
   await expect(it.convert(stopsWhileWriting)).rejects.toThrow("stopped");
   expect(readIdentity(it.disk)).toBeNull();
   await it.convert();
   expect(await it.converted()).toEqual(it.history);
-  expect(it.disk.list()).toContain("member_id");
-});
-
-test("the log of a node that has lost its identity is not replaced", async () => {
-  const it = directoryOf("3.7", "stopped");
-  await it.convert();
-  rmSync(join(it.dataDir, "identity.json"));
-  const names = it.disk.list();
-  await it.convert();
-  expect(it.disk.list()).toEqual(names);
+  expect(globSync("*", { cwd: it.dataDir })).toContain("member_id");
 });
 
 test("a damaged log is refused", async () => {

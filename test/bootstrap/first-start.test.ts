@@ -1,7 +1,7 @@
 /** Which data directory may be used by whom, and when a new one may be used at all (E15, M13). */
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { clusterIdOf, identityFor, permissionToStart } from "../../src/bootstrap/first-start.ts";
 import type { Log } from "../../src/process/log.ts";
@@ -79,52 +79,6 @@ test("another cluster's directory is refused", async () => {
   await expect(identityFor(disk, configOf("n1", { n1 }), start)).rejects.toThrow(
     `${path} belongs to another cluster`,
   );
-});
-
-test("M12: a directory that was about to join founds nothing", async () => {
-  writeFileSync(join(path, "joining.txt"), "some-name\n");
-  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(
-    "was about to join a cluster: start it with --join again",
-  );
-});
-
-test("a directory with other files is refused", async () => {
-  writeFileSync(join(path, "thesis.pdf"), "");
-  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(
-    `${path} contains thesis.pdf`,
-  );
-});
-
-function create(file: string): void {
-  mkdirSync(dirname(join(path, file)), { recursive: true });
-  writeFileSync(join(path, file), "");
-}
-
-test.each([
-  "member/snap/db",
-  "default.etcd/member/wal/0000000000000000-0000000000000000.wal",
-  "raft/raft.db",
-  "version-2/log.1",
-  "n1/identity.json",
-])("a node does not start empty beside %s", async (file) => {
-  create(file);
-  await expect(identityFor(disk, configOf("n1"), start)).rejects.toThrow(
-    `${path} contains ${file}`,
-  );
-  expect(disk.list()).toEqual([]);
-});
-
-test("system directories, empty ones, certificates, logs and backups are no obstacle", async () => {
-  const files = ["lost+found/#12", ".snapshot/daily/db", "auto-tls/node.key", "tls/ca.pem"];
-  for (const file of [...files, "logs/audit.jsonl.1.gz", "backups/monday.backup"]) create(file);
-  mkdirSync(join(path, "empty"));
-  expect(await identityFor(disk, configOf("n1"), start)).toMatchObject({ id: "n1" });
-});
-
-test("a node that has its own data starts beside any other", async () => {
-  const made = await identityFor(disk, configOf("n1"), start);
-  create("member/snap/db");
-  expect(await identityFor(disk, configOf("n1"), start)).toEqual(made);
 });
 
 test("too many founders are refused before anything is written", async () => {

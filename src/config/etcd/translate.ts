@@ -21,6 +21,9 @@ import {
 import { Translation } from "./translation.ts";
 import { CLIENT_ALLOWED_CN, parseConfigFile } from "./yaml-file.ts";
 
+/** A member has data if its directory has one of these. A failed start leaves `member/` without. */
+const MEMBER_DATA = ["identity.json", "member/quorate/identity.json", "member/snap/db"];
+
 export interface Translated {
   readonly config: Config;
   readonly warnings: readonly string[];
@@ -43,7 +46,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
   };
   const name = to.get("name")?.text ?? "default";
   const dataDir = (to.get("data-dir") ?? own("dataDir"))?.text ?? `${name}.etcd`;
-  to.isFirstStart = !["identity.json", "member"].some((each) => existsSync(join(dataDir, each)));
+  to.isFirstStart = !MEMBER_DATA.some((each) => existsSync(join(dataDir, each)));
   to.set("name", nodeIdFor(name), "name");
   to.set("dataDir", dataDir, "data-dir");
   refuseUnsupported(input, to.isFirstStart);

@@ -25,7 +25,8 @@ function fromFile(content: string | Buffer, line = "", env: Env = {}) {
 
 function usedDirectory(): string {
   const path = temporaryFolder();
-  mkdirSync(join(path, "member"));
+  mkdirSync(join(path, "member/snap"), { recursive: true });
+  writeFileSync(join(path, "member/snap/db"), "");
   return path;
 }
 

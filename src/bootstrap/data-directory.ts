@@ -1,0 +1,134 @@
+/** Carries out the startup decision, and finds a node's files in either layout. */
+import { existsSync } from "node:fs";
+import { join, resolve } from "node:path";
+import type { Config } from "../config/config.ts";
+import { IDENTITY_FILE } from "../node/identity.ts";
+import type { Log } from "../process/log.ts";
+import { makePrivate, reason } from "../storage/node-files.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { describeDirectory, layoutIn } from "./directory-contents.ts";
+import { type DurableFiles, durableFiles } from "./durable-files.ts";
+import { isToJoin } from "./join.ts";
+import {
+  isDirectory,
+  type MemberPaths,
+  memberPathsOf,
+  retireEtcdData,
+} from "./member-directory.ts";
+import { migrate, migrationIn, setAside, SUPERSEDED } from "./migration.ts";
+import { withDisk } from "./offline-disk.ts";
+import { foreignFileLine, refusalMessage } from "./refusals.ts";
+import { decideStartup, LAYOUT_VERSION, type Repair } from "./startup-decision.ts";
+
+export interface DataDirectory {
+  /** The directory of the node's files. */
+  readonly path: string;
+  /** `convert`: `member/` holds etcd's data, and `path` at most an unfinished conversion. */
+  readonly action: "create" | "open" | "join" | "convert";
+}
+
+export interface PrepareOptions {
+  readonly config: Pick<
+    Config,
+    "dataDir" | "walDir" | "convertsEtcdData" | "join" | "initialClusterState"
+  >;
+  readonly log: Pick<Log, "info" | "warn">;
+  readonly signal: AbortSignal;
+  readonly files?: DurableFiles;
+}
+
+/** No directory needs this many. It ends the loop if another process keeps undoing a repair. */
+const REPAIRS_MAX = 8;
+
+/**
+ * Migrates the directory if it needs that, and says how the node starts. Rejects with StorageError
+ * if the node must not start, and with the reason of the signal.
+ */
+export async function prepareDataDirectory(options: PrepareOptions): Promise<DataDirectory> {
+  const { dataDir } = options.config;
+  try {
+    return await decideAndRepair(options);
+  } catch (error) {
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    const { path = dataDir } = error as NodeJS.ErrnoException;
+    throw new StorageError(`cannot use ${path}: ${reason(error)}`, { cause: error });
+  }
+}
+
+async function decideAndRepair(options: PrepareOptions): Promise<DataDirectory> {
+  const { config, log, signal } = options;
+  const { dataDir, walDir, convertsEtcdData } = config;
+  const settings = { convertsEtcdData, joins: isToJoin(config) };
+  for (let repairs = 0; repairs < REPAIRS_MAX; repairs++) {
+    const paths = memberPathsOf(dataDir, walDir);
+    const contents = await describeDirectory(paths, { convertsEtcdData, signal });
+    const decision = decideStartup(contents, settings);
+    if (decision.action === "refuse") {
+      throw new StorageError(refusalMessage(decision.refusal, paths, contents));
+    }
+    if (decision.action === "repair") {
+      await runRepair(decision.repair, paths, options);
+      continue;
+    }
+    const { action } = decision;
+    if (action !== "convert" && decision.location === "top") return { path: dataDir, action };
+    if (contents.foreignFile !== null && action !== "convert") {
+      log.warn(`${foreignFileLine(dataDir, contents.foreignFile)}, which is ignored`);
+    }
+    makePrivate(resolve(dataDir));
+    return { path: paths.quorate, action };
+  }
+  throw new StorageError(`${dataDir} keeps changing: stop the other process that uses it`);
+}
+
+async function runRepair(
+  repair: Repair,
+  paths: MemberPaths,
+  { log, files = durableFiles }: PrepareOptions,
+): Promise<void> {
+  const { dataDir, member, quorate } = paths;
+  const inMember = (work: () => void) => withDisk(quorate, async () => work());
+  // A node that runs on the files at the top holds this lock.
+  await withDisk(dataDir, async () => {
+    switch (repair) {
+      case "retire-etcd":
+        return inMember(() => retireEtcdData(paths, { files }));
+      case "unblock-etcd":
+        return files.remove(paths.walBlocker);
+      case "migrate":
+        await inMember(() => migrate(paths, files));
+        return log.info(`moved this node's files to ${quorate}; etcd cannot start on ${dataDir}`);
+      case "set-aside":
+        if (!setAside(paths, files)) return;
+        return log.warn(
+          `${member} supersedes the node's files beside it. They were moved to ` +
+            `${join(member, SUPERSEDED)}, which you can delete`,
+        );
+    }
+  });
+}
+
+/**
+ * The directory of a node's files, for commands that work on a stopped node. Throws StorageError if
+ * those files may not be the member's current data.
+ */
+export function nodeDirectoryOf(dataDir: string): string {
+  const paths = memberPathsOf(dataDir);
+  if (migrationIn(paths) !== null) {
+    throw new StorageError(`the migration of ${dataDir} was interrupted: start the node once`);
+  }
+  const layout = layoutIn(paths);
+  const hasIdentity = (directory: string) => existsSync(join(directory, IDENTITY_FILE));
+  if (hasIdentity(dataDir)) {
+    if (layout === null || !hasIdentity(paths.quorate)) return dataDir;
+    throw new StorageError(refusalMessage("two-nodes", paths));
+  }
+  if (!isDirectory(paths.quorate)) return dataDir;
+  if (layout === null) {
+    throw new StorageError(
+      `the conversion of ${dataDir} is unfinished: start it with quorate etcd`,
+    );
+  }
+  if (layout > LAYOUT_VERSION) throw new StorageError(refusalMessage("newer-layout", paths));
+  return paths.quorate;
+}

@@ -1,0 +1,79 @@
+/** Describes a data directory for the startup decision, without changing it. */
+import { existsSync, readFileSync } from "node:fs";
+import { z } from "zod";
+import { BoltReader } from "../etcd-data/bolt-reader.ts";
+import { openFile } from "../etcd-data/files.ts";
+import { MalformedError } from "../lib/bytes.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { foreignDataIn } from "./foreign-data.ts";
+import {
+  hasGuard,
+  isDirectory,
+  isRetiring,
+  type MemberPaths,
+  namesIn,
+} from "./member-directory.ts";
+import { migrationIn } from "./migration.ts";
+import { nodeFilesAmong } from "./node-file-names.ts";
+import { oldConversionIn, ORIGIN_FILE } from "./old-conversion.ts";
+import type { DirectoryContents } from "./startup-decision.ts";
+
+const layoutSchema = z.object({ version: z.int().min(2) });
+
+/** Rejects with the error of a file that cannot be read, and with the reason of the signal. */
+export async function describeDirectory(
+  paths: MemberPaths,
+  options: { readonly convertsEtcdData: boolean; readonly signal: AbortSignal },
+): Promise<DirectoryContents> {
+  const names = namesIn(paths.dataDir);
+  const top = migrationIn(paths) ?? nodeFilesAmong(names);
+  const member = isDirectory(paths.quorate) ? nodeFilesAmong(namesIn(paths.quorate)) : null;
+  // To `quorate serve`, any other `member/` is foreign, and need not be readable.
+  const readsEtcd = options.convertsEtcdData || member !== null || names.includes(ORIGIN_FILE);
+  const etcd = readsEtcd ? etcdDataIn(paths) : "none";
+  const isNew = names.length > 0 && top !== "complete" && member !== "complete";
+  return {
+    top,
+    member,
+    layout: layoutIn(paths),
+    etcd,
+    oldConversion: await oldConversionIn(paths, { ...options, hasEtcdData: etcd === "data" }),
+    foreignFile: isNew ? foreignDataIn(paths.dataDir, readsEtcd ? ["member"] : []) : null,
+  };
+}
+
+/** Null: etcd has not been retired. Throws StorageError if the file is damaged. */
+export function layoutIn({ layoutFile }: MemberPaths): number | null {
+  if (!existsSync(layoutFile)) return null;
+  const text = readFileSync(layoutFile, "utf8");
+  try {
+    return layoutSchema.parse(JSON.parse(text)).version;
+  } catch (cause) {
+    throw new StorageError(`${layoutFile} is damaged: remove it, and start again`, { cause });
+  }
+}
+
+function etcdDataIn(paths: MemberPaths): DirectoryContents["etcd"] {
+  if (isRetiring(paths)) return "retiring";
+  if (hasGuard(paths)) return "retired";
+  const hasLog = namesIn(paths.etcd.wal).some((name) => name.endsWith(".wal"));
+  if (!namesIn(paths.snap).includes("db")) return hasLog ? "log-only" : "none";
+  return hasLog || !isBlank(paths.etcd.database) ? "data" : "none";
+}
+
+/** etcd creates its database before it fails to join a cluster. */
+function isBlank(database: string): boolean {
+  const file = openFile(database);
+  try {
+    const bolt = new BoltReader(file);
+    return ["key", "lease", "authUsers"].every((bucket) => {
+      const [first] = bolt.records(bucket);
+      return first === undefined;
+    });
+  } catch (error) {
+    if (error instanceof MalformedError) return file.size === 0;
+    throw error;
+  } finally {
+    file.close();
+  }
+}

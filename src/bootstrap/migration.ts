@@ -1,0 +1,103 @@
+/**
+ * Moves a node's files from the top of the data directory into `member/quorate`.
+ *
+ * The files move one at a time, and no version may start on a part of them. So the identity is
+ * first replaced by a tombstone that earlier versions refuse, and the tombstone is removed last.
+ */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { bytesOf } from "../lib/bytes.ts";
+import { crc32c } from "../lib/crc32c.ts";
+import { IDENTITY_FILE } from "../node/identity.ts";
+import { NodeFolder } from "../storage/node-disk.ts";
+import { type DurableFiles, replace } from "./durable-files.ts";
+import { hasGuard, type MemberPaths, retireEtcdData } from "./member-directory.ts";
+import { isNodeFile } from "./node-file-names.ts";
+import { ORIGIN_FILE } from "./old-conversion.ts";
+import { LAYOUT_VERSION } from "./startup-decision.ts";
+
+/** The identity in `member/quorate`, until all other files have arrived. */
+const STAGED_IDENTITY = `${IDENTITY_FILE}.migrating`;
+/** The directory in `member/` for files that are no longer used. */
+export const SUPERSEDED = "superseded";
+
+/** It has a valid checksum. Earlier versions would take anything else for damage, and repair it. */
+const TOMBSTONE = JSON.stringify({
+  layout: LAYOUT_VERSION,
+  checksum: crc32c(bytesOf(JSON.stringify({ layout: LAYOUT_VERSION }))),
+});
+
+/** The state of an interrupted migration. Null: there is none. */
+export function migrationIn(paths: MemberPaths): "migrating" | "abandoned" | null {
+  if (!hasTombstone(paths)) return null;
+  return existsSync(join(paths.quorate, STAGED_IDENTITY)) ? "migrating" : "abandoned";
+}
+
+/** Requires the locks of both directories. It is idempotent. */
+export function migrate(paths: MemberPaths, files: DurableFiles): void {
+  // An unfinished conversion may have left these.
+  if (!existsSync(paths.layoutFile) && !hasGuard(paths)) {
+    for (const name of new NodeFolder(paths.quorate).list())
+      files.remove(join(paths.quorate, name));
+  }
+  retireEtcdData(paths, { files });
+  const staged = join(paths.quorate, STAGED_IDENTITY);
+  moveNodeFiles(paths, { directory: paths.quorate, identity: staged }, files);
+  if (existsSync(staged)) files.rename(staged, join(paths.quorate, IDENTITY_FILE));
+  removeRecords(paths, files);
+}
+
+/** Requires the lock of the data directory. It is idempotent. Returns whether it moved a file. */
+export function setAside(paths: MemberPaths, files: DurableFiles): boolean {
+  const directory = join(paths.member, SUPERSEDED);
+  const hasFiles = !hasTombstone(paths) || movableFiles(paths).length > 0;
+  if (hasFiles) {
+    files.mkdir(paths.member);
+    files.mkdir(directory);
+    moveNodeFiles(paths, { directory, identity: join(directory, IDENTITY_FILE) }, files);
+  }
+  removeRecords(paths, files);
+  return hasFiles;
+}
+
+function moveNodeFiles(
+  paths: MemberPaths,
+  to: { readonly directory: string; readonly identity: string },
+  files: DurableFiles,
+): void {
+  const identity = join(paths.dataDir, IDENTITY_FILE);
+  if (existsSync(identity) && !hasTombstone(paths)) {
+    files.copy(identity, to.identity);
+    replace(files, identity, TOMBSTONE);
+  }
+  for (const name of movableFiles(paths)) {
+    move(join(paths.dataDir, name), join(to.directory, name), files);
+  }
+}
+
+/** `member/` may be a mount point, or a link to another disk. */
+function move(from: string, to: string, files: DurableFiles): void {
+  try {
+    files.rename(from, to);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EXDEV") throw error;
+    files.copy(from, to);
+    files.remove(from);
+  }
+}
+
+function removeRecords({ dataDir }: MemberPaths, files: DurableFiles): void {
+  for (const name of [`${ORIGIN_FILE}.tmp`, ORIGIN_FILE, IDENTITY_FILE]) {
+    files.remove(join(dataDir, name));
+  }
+}
+
+function movableFiles({ dataDir }: MemberPaths): string[] {
+  const names = new NodeFolder(dataDir).list();
+  return names.filter((name) => isNodeFile(name) && name !== IDENTITY_FILE);
+}
+
+function hasTombstone({ dataDir }: MemberPaths): boolean {
+  const path = join(dataDir, IDENTITY_FILE);
+  return existsSync(path) && readFileSync(path, "latin1") === TOMBSTONE;
+}

@@ -1,0 +1,36 @@
+/** Tells the files of a node from other files in its directory. */
+import { IDENTITY_FILE, PEERS_FILE, QUARANTINE_FILE } from "../node/identity.ts";
+import { RESERVE } from "../storage/disk.ts";
+import { segmentSequence } from "../storage/segment.ts";
+import { snapshotPosition } from "../storage/snapshot-files.ts";
+import type { NodeFiles } from "./startup-decision.ts";
+
+/** Holds the incarnation. It is written first, so the cluster knows the node when it asks again. */
+export const JOIN_FILE = "joining.txt";
+/** Lets a directory of version 0.1.0 start without TLS, also when it no longer looks like one. */
+export const INSECURE_FILE = "allow-insecure";
+
+const FIXED_NAMES: ReadonlySet<string> = new Set([
+  IDENTITY_FILE,
+  PEERS_FILE,
+  QUARANTINE_FILE,
+  RESERVE,
+  JOIN_FILE,
+  INSECURE_FILE,
+]);
+
+/** Includes temporary and damaged files. */
+export function isNodeFile(name: string): boolean {
+  const base = name.replace(/(\.\d+)?\.tmp$|\.damaged$/, "");
+  return FIXED_NAMES.has(base) || isLogOrSnapshot(base) || name.startsWith("incoming-");
+}
+
+export function nodeFilesAmong(names: readonly string[]): NodeFiles {
+  if (names.includes(IDENTITY_FILE)) return "complete";
+  if (names.some((name) => isLogOrSnapshot(name.replace(/\.damaged$/, "")))) return "no-identity";
+  return names.includes(JOIN_FILE) ? "joining" : "none";
+}
+
+function isLogOrSnapshot(name: string): boolean {
+  return segmentSequence(name) !== null || snapshotPosition(name) !== null;
+}

@@ -1,0 +1,151 @@
+/** Decides what a node does with its data directory. It is pure: see directory-contents.ts. */
+
+/** The files of a node in one directory. */
+export type NodeFiles =
+  | "none"
+  /** Only the record of a join that has not finished. */
+  | "joining"
+  /** A log or a snapshot, but no identity. */
+  | "no-identity"
+  | "complete";
+
+export interface DirectoryContents {
+  /** The node's files at the top of the data directory, where `quorate serve` keeps them. */
+  readonly top:
+    | NodeFiles
+    /** A migration has begun to move them into `member/quorate`. */
+    | "migrating"
+    /** A migration has begun, and `member/` was then replaced or deleted. */
+    | "abandoned";
+  /** The node's files in `member/quorate`. Null: that directory does not exist. */
+  readonly member: NodeFiles | null;
+  /** The layout version of `member/`. Null: etcd has not been retired there. */
+  readonly layout: number | null;
+  readonly etcd:
+    | "none"
+    | "data"
+    /** A log without a database. */
+    | "log-only"
+    /** Its retirement has passed the point of no return, and was interrupted. */
+    | "retiring"
+    /** Its guard is in place. */
+    | "retired";
+  /** How etcd's data relates to a conversion by version 0.2.0. Null: there was none. */
+  readonly oldConversion: OldConversion | null;
+  /** A file of another program, as a path in the data directory. */
+  readonly foreignFile: string | null;
+}
+
+export type OldConversion =
+  /** The node has not served a client, so etcd's data is still the current data. */
+  | "unfinished"
+  /** etcd's data is what was converted, or has been deleted. */
+  | "unchanged"
+  /** etcd's data was restored from a snapshot, and etcd has not run on it. */
+  | "restored"
+  | "changed";
+
+export interface StartupSettings {
+  readonly convertsEtcdData: boolean;
+  /** Whether a new node joins a cluster instead of creating one. */
+  readonly joins: boolean;
+}
+
+/** Which directory holds the node's files: the data directory itself, or `member/quorate`. */
+export type Location = "top" | "member";
+
+/** A step that changes the directory. The decision is then made again. */
+export type Repair =
+  /** Finishes the retirement of etcd, or writes a guard that is missing. */
+  | "retire-etcd"
+  /** Removes what an interrupted retirement left in `--wal-dir` before `member/` was replaced. */
+  | "unblock-etcd"
+  /** Moves the files at the top into `member/quorate`. */
+  | "migrate"
+  /** Moves the files at the top away, as `member/` supersedes them. */
+  | "set-aside";
+
+export type Refusal =
+  | "newer-layout"
+  | "two-nodes"
+  | "etcd-beside-top"
+  | "etcd-ran-again"
+  | "etcd-beside-member"
+  | "etcd-log-only"
+  | "etcd-data-gone"
+  | "no-identity"
+  | "was-joining"
+  | "foreign-file";
+
+export type Decision =
+  | { readonly action: "create" | "open" | "join"; readonly location: Location }
+  | { readonly action: "convert" }
+  | { readonly action: "repair"; readonly repair: Repair }
+  | { readonly action: "refuse"; readonly refusal: Refusal };
+
+/** The layout of `member/` that this version writes. */
+export const LAYOUT_VERSION = 2;
+
+const repair = (step: Repair): Decision => ({ action: "repair", repair: step });
+const refuse = (refusal: Refusal): Decision => ({ action: "refuse", refusal });
+
+export function decideStartup(contents: DirectoryContents, settings: StartupSettings): Decision {
+  const { top, member, layout, etcd, oldConversion } = contents;
+  // `quorate serve` keeps the layout of a directory that `quorate etcd` has used.
+  const usesMember =
+    settings.convertsEtcdData ||
+    member !== null ||
+    oldConversion !== null ||
+    top === "migrating" ||
+    top === "abandoned";
+  if (!usesMember) return decideAtTop(top, contents, settings);
+  if (layout !== null && layout > LAYOUT_VERSION) return refuse("newer-layout");
+  if (etcd === "retiring") return repair(member === null ? "unblock-etcd" : "retire-etcd");
+  if (top === "abandoned") return repair("set-aside");
+  if (top === "migrating") return repair("migrate");
+  if (top !== "none" || oldConversion !== null) return decideMigration(contents);
+  return decideInMember(contents, settings);
+}
+
+function decideAtTop(
+  files: NodeFiles,
+  { foreignFile }: DirectoryContents,
+  settings: StartupSettings,
+): Decision {
+  // A node that started empty beside other data would look ready, but have no keys.
+  if (files !== "complete" && foreignFile !== null) return refuse("foreign-file");
+  return decideStart(files, "top", settings);
+}
+
+/** The files at the top come from version 0.2.0, `quorate serve` or `quorate restore`. */
+function decideMigration(contents: DirectoryContents): Decision {
+  const { top, member, layout, etcd, oldConversion } = contents;
+  // An unfinished conversion does not count, nor does the moved part of a node without an identity.
+  const hasFiles =
+    top === "complete" ? member !== null && member !== "none" : member === "complete";
+  if (hasFiles && (layout !== null || etcd === "retired")) return refuse("two-nodes");
+  if (etcd !== "data") return repair("migrate");
+  if (oldConversion === "unchanged") return repair("migrate");
+  if (oldConversion === "changed") return refuse("etcd-ran-again");
+  if (oldConversion !== null || top === "joining") return repair("set-aside");
+  return refuse("etcd-beside-top");
+}
+
+function decideInMember(contents: DirectoryContents, settings: StartupSettings): Decision {
+  const { layout, etcd } = contents;
+  const files = contents.member ?? "none";
+  if (etcd === "data")
+    return layout === null ? { action: "convert" } : refuse("etcd-beside-member");
+  if (layout !== null && etcd === "retired") return decideStart(files, "member", settings);
+  if (layout === null && etcd === "log-only") return refuse("etcd-log-only");
+  // Without the agreement of the other members, a conversion may lack acknowledged writes.
+  if (layout === null && etcd === "none" && files !== "none") return refuse("etcd-data-gone");
+  return repair("retire-etcd");
+}
+
+function decideStart(files: NodeFiles, location: Location, { joins }: StartupSettings): Decision {
+  if (files === "complete") return { action: "open", location };
+  if (files === "no-identity") return refuse("no-identity");
+  if (joins) return { action: "join", location };
+  return files === "joining" ? refuse("was-joining") : { action: "create", location };
+}
