@@ -1,6 +1,6 @@
 /** Renews the leases of clients, and ends those that have expired. */
 import { must } from "../lib/assert.ts";
-import { lingersUntil } from "../kv/alarms.ts";
+import { hasAlarm, lingersUntil } from "../kv/alarms.ts";
 import { encodeCommand, LEASES_MAX } from "../kv/commands/command.ts";
 import type { Lease } from "../kv/leases.ts";
 import type { KvStore } from "../kv/store.ts";
@@ -99,7 +99,9 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
     stopTimer = clock.after(isLeader && store.leases.size > 0 ? LOOK_MS : IDLE_MS, look);
     if (!isLeader) return;
     const clusterTime = node.clusterTime();
-    const ids = store.leases.due(clusterTime, EXPIRED_KEYS_MAX);
+    // As in etcd, a CORRUPT alarm freezes the keys. Overdue leases end when it is disarmed.
+    const isFrozen = hasAlarm(store.alarms, "corrupt");
+    const ids = isFrozen ? [] : store.leases.due(clusterTime, EXPIRED_KEYS_MAX);
     // If this entry is lost, the next check proposes it again. To end a lease twice does no harm.
     if (ids.length > 0) node.submit([encodeCommand({ type: "expire", ids })], () => {});
     else if (clusterTime >= nextTick(store)) {
