@@ -11,7 +11,7 @@ const endpoints = (process.env["QUORATE_ENDPOINTS"] ?? "http://127.0.0.1:4001").
 const client = new QuorateClient({ endpoints });
 const workMs = Number(process.argv[2] ?? 1_000);
 
-const lock = await client.lock("examples/report", { ttlMs: 3_000, waitMs: 60_000 });
+const lock = await client.lock("examples/report", { ttlMs: 3_000, waitMs: Infinity });
 console.log(`locked with token ${lock.token}`);
 await sleep(workMs); // The long-running work.
 

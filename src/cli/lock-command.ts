@@ -1,5 +1,5 @@
 /** `quorate lock`: runs a program while it holds a lock. */
-import { Argument, type Command, Option } from "commander";
+import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { QuorateError } from "../client/error.ts";
 import type { Lock } from "../client/index.ts";
 import { runProgram, splitAtDashes } from "./run-program.ts";
@@ -14,8 +14,8 @@ interface LockFlags extends CommonOptions {
 }
 
 const TTL_DEFAULT_MS = 10_000;
-/** Servers wait no longer. */
-const WAIT_MAX_MS = 60_000;
+const WAIT_DEFAULT_MS = 60_000;
+const readDuration = duration({ minMs: 0, maxMs: Number.POSITIVE_INFINITY });
 
 const NOTES = `
 The program gets these variables to guard its writes with (quorate txn --help has an example):
@@ -28,6 +28,7 @@ the lock may be lost, the program gets SIGTERM and, 5 seconds later, SIGKILL.
 Examples:
   quorate lock deploy -- ./deploy.sh --now
   quorate lock nightly --wait 0s --ttl 1m -- ./backup.sh
+  quorate lock scheduler --wait forever -- ./scheduler
   quorate lock list
 
 Exit codes: that of the program (128 + n if signal n killed it; 126 if it cannot be run; 127 if it
@@ -47,9 +48,9 @@ export function addLockCommand(program: Command): void {
         .argParser(readTtl),
     )
     .addOption(
-      new Option("--wait <time>", "how long to wait for the lock: 0s to 1m")
-        .default(WAIT_MAX_MS, timeText(WAIT_MAX_MS))
-        .argParser(duration({ minMs: 0, maxMs: WAIT_MAX_MS })),
+      new Option("--wait <time>", "how long to wait for the lock, or forever")
+        .default(WAIT_DEFAULT_MS, timeText(WAIT_DEFAULT_MS))
+        .argParser(readWait),
     );
   withCommonOptions(command)
     .addHelpText("after", NOTES)
@@ -67,6 +68,15 @@ export function addLockCommand(program: Command): void {
         return lockAndRun(session, { name, words: behind }, flags);
       });
     });
+}
+
+function readWait(text: string): number {
+  if (text === "forever") return Number.POSITIVE_INFINITY;
+  try {
+    return readDuration(text);
+  } catch {
+    throw new InvalidArgumentError("Use a duration such as 0s, 30s or 5m, or forever.");
+  }
 }
 
 /** Prints the holder of each lock, and how many clients wait for it. */

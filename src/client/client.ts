@@ -16,14 +16,8 @@ import {
   listPage,
   type Page,
 } from "./lists.ts";
-import {
-  acquireLock,
-  listLocks,
-  type Lock,
-  type LockOptions,
-  type LockState,
-  withLock,
-} from "./locks.ts";
+import { acquireLock } from "./lock-acquisition.ts";
+import { listLocks, type Lock, type LockOptions, type LockState, withLock } from "./locks.ts";
 import {
   deleteKey,
   deleteMany,

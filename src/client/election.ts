@@ -1,10 +1,10 @@
 /** Elections: one of several processes leads. It holds the lock that has the election's name. */
 import type { Caller, CallOptions } from "./caller.ts";
-import { isTransient, QuorateError } from "./error.ts";
-import { type Entries, follow, type Followed } from "./follow.ts";
-import { acquireLock, type Guard, type Lock, ownerOf, queueOf } from "./locks.ts";
-import { backoffMs, pause } from "./retries.ts";
-import { keyOf } from "./values.ts";
+import { QuorateError } from "./error.ts";
+import { type Entries, follow, type Followed, type View } from "./follow.ts";
+import { acquireLock } from "./lock-acquisition.ts";
+import { type Guard, holderToken, type Lock, ownerOf, queueOf } from "./locks.ts";
+import { type Entry, keyOf } from "./values.ts";
 
 export interface CampaignOptions {
   /** How long the leadership outlives its process, in milliseconds: 10 seconds by default. */
@@ -54,13 +54,10 @@ export class Leadership {
   }
 }
 
-/** The longest that a node lets a client wait for a lock. */
-const WAIT_MAX_MS = 60_000;
-
 export class Election {
   readonly name: string;
   readonly #caller: Caller;
-  /** Whether the cluster has ever answered a campaign. */
+  /** Whether the cluster has ever responded. */
   #isKnown = false;
 
   constructor(caller: Caller, name: string) {
@@ -70,40 +67,60 @@ export class Election {
 
   /**
    * Resolves when this process leads, however long that takes. `candidate` tells others who that
-   * is, such as by an address: about 160 characters. Rejects with QuorateError if the cluster
-   * refuses, or if it does not answer the first campaign: later ones outlive every outage.
+   * is, such as by an address: about 160 characters. It outlasts every outage. Rejects with
+   * QuorateError if the cluster refuses, or if no endpoint has ever accepted a connection.
    */
   async campaign(candidate: string, options: CampaignOptions = {}): Promise<Leadership> {
-    const { signal } = options;
-    for (let failures = 0; ; ) {
-      try {
-        const request = { ...options, owner: candidate, waitMs: WAIT_MAX_MS };
-        const lock = await acquireLock(this.#caller, this.name, request);
-        this.#isKnown = true;
-        return new Leadership(lock);
-      } catch (error) {
-        if (!(error instanceof QuorateError)) throw error;
-        const isHeld = error.code === "LOCK_HELD";
-        this.#isKnown ||= isHeld;
-        if (!isHeld && !(isTransient(error) && this.#isKnown)) throw error;
-        failures = isHeld ? 0 : failures + 1;
-      }
-      await pause(backoffMs(failures), signal);
-    }
+    const lock = await acquireLock(this.#caller, this.name, {
+      ...options,
+      owner: candidate,
+      waitMs: Number.POSITIVE_INFINITY,
+      isClusterKnown: this.#isKnown,
+    });
+    this.#isKnown = true;
+    return new Leadership(lock);
   }
 
   /** Follows who leads; null: nobody does. */
   async observe(): Promise<Followed<Leader | null>> {
-    const isSame = (before: Leader | null, now: Leader | null) => before?.token === now?.token;
-    return follow(this.#caller, { prefix: queueOf(this.name) }, { read: leaderIn, isSame });
+    const view = leaderView(this.#caller, this.name);
+    const followed = await follow(this.#caller, { prefix: queueOf(this.name) }, view);
+    this.#isKnown = true;
+    return followed;
   }
 }
 
-/** The oldest key in the queue of a lock is that of the holder. */
-function leaderIn(queue: Entries): Leader | null {
+/**
+ * The oldest key in the queue leads once it is claimed, by a put while it is the oldest. The key of
+ * a dead candidate is never claimed. Only a node knows about puts before the watch.
+ */
+function leaderView(caller: Caller, name: string): View<Leader | null> {
+  let claimedToken: number | null = null;
+  return {
+    async onEvent(event, queue, signal) {
+      const first = oldestIn(queue);
+      if (first === null) return;
+      if (event.type === "put" && event.key === first.key) claimedToken = first.createRevision;
+      if (event.type !== "synced") return;
+      claimedToken = await holderToken(caller, name, { signal }).catch((error: unknown) => {
+        // A living leader claims its key again with its next renewal.
+        if (error instanceof QuorateError) return claimedToken;
+        throw error;
+      });
+    },
+    read(queue) {
+      const first = oldestIn(queue);
+      if (first === null || first.createRevision !== claimedToken) return null;
+      return { candidate: ownerOf(first.value), token: first.createRevision };
+    },
+    isSame: (before, now) => before?.token === now?.token,
+  };
+}
+
+function oldestIn(queue: Entries): Entry | null {
   let first = null;
   for (const entry of queue.values()) {
     if (first === null || entry.createRevision < first.createRevision) first = entry;
   }
-  return first && { candidate: ownerOf(first.value), token: first.createRevision };
+  return first;
 }

@@ -2,12 +2,15 @@
 import type { Caller } from "./caller.ts";
 import type { Entry } from "./values.ts";
 import { watch, type WatchOptions } from "./watch.ts";
+import type { WatchEvent } from "./watch-stream.ts";
 
 export type Entries = ReadonlyMap<string, Entry>;
 
 /** What a `Followed` makes of the watched keys. */
 export interface View<T> {
   readonly read: (entries: Entries) => T;
+  /** Called before `read`, with each event from `synced` on. */
+  readonly onEvent?: (event: WatchEvent, entries: Entries, signal: AbortSignal) => Promise<void>;
   /** Whether nobody has to be told of the new value. */
   readonly isSame: (before: T, now: T) => boolean;
 }
@@ -89,7 +92,9 @@ export class Followed<T> {
           isWhole = true;
           this.#isStale = false;
         }
-        if (isWhole) this.#publish(view, entries);
+        if (!isWhole) continue;
+        if (view.onEvent !== undefined) await view.onEvent(event, entries, signal);
+        this.#publish(view, entries);
       }
     } catch (error) {
       this.#end = { error }; // For the loops over this.

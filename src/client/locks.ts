@@ -4,21 +4,19 @@
  * If a lock cannot be renewed, its signal aborts before another client gets the lock. Requests that
  * the holder has sent may still arrive later: only writes that compare the token are safe.
  */
-import { randomUUID } from "node:crypto";
 import type { Caller, CallOptions } from "./caller.ts";
-import { isTransient, QuorateError } from "./error.ts";
+import { QuorateError } from "./error.ts";
 import { listed } from "./lists.ts";
-import { keepRenewed, type Lifetime, renewAt, safeUntil } from "./renewal.ts";
-import { backoffMs, pause, TIMER_MAX_MS } from "./retries.ts";
-import { runTxn } from "./txn.ts";
-import { keyOf, pathOf, queryOf, secondsOf, textOf } from "./values.ts";
+import { keepRenewed, type Lifetime, safeUntil } from "./renewal.ts";
+import { TIMER_MAX_MS } from "./retries.ts";
+import { pathOf, queryOf } from "./values.ts";
 
 export interface LockOptions {
   /** Shown to others as the holder: 200 characters. Two locks with the same owner stay two. */
   readonly owner?: string | undefined;
   /** How long the lock outlives its holder, in milliseconds: 10 seconds by default. */
   readonly ttlMs?: number | undefined;
-  /** How long to wait for it, in milliseconds, at most a minute. 0, the default: LOCK_HELD. */
+  /** How long to wait for it, in milliseconds, or `Infinity`. 0, the default: LOCK_HELD. */
   readonly waitMs?: number | undefined;
   /** Ends the waiting, which then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
@@ -30,11 +28,10 @@ export interface Guard {
   readonly createRevision: number;
 }
 
-const TTL_DEFAULT_MS = 10_000;
 /** How long a release may take when the lock is no longer needed; then its time to live ends it. */
-const RELEASE_MS = 2_000;
+export const RELEASE_MS = 2_000;
 
-interface LockJson {
+export interface LockJson {
   readonly token: number;
   readonly owner: string;
   readonly key: string;
@@ -43,7 +40,7 @@ interface LockJson {
 /** A lock that is held or waited for. */
 export interface LockState {
   readonly name: string;
-  /** Null: it was just released, and no client waits. */
+  /** Null: no waiter has acquired it yet. */
   readonly holder: { readonly owner: string; readonly token: number } | null;
   /** How many clients wait for it. */
   readonly waiting: number;
@@ -59,15 +56,6 @@ export function listLocks(
     return { name, holder: known, waiting };
   };
   return listed(caller, { path: "/v1/locks", read }, options);
-}
-
-/** Options with their defaults, and with an owner that is unique. */
-interface LockRequest {
-  readonly name: string;
-  readonly owner: string;
-  readonly ttlMs: number;
-  readonly waitMs: number;
-  readonly signal: AbortSignal | undefined;
 }
 
 interface HeldLock {
@@ -159,39 +147,6 @@ export class Lock {
   }
 }
 
-/** Takes the lock. Rejects with LOCK_HELD when the wait is over. */
-export async function acquireLock(
-  caller: Caller,
-  name: string,
-  options: LockOptions,
-): Promise<Lock> {
-  const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0, signal } = options;
-  keyOf("the name of a lock", name);
-  secondsOf("ttlMs", ttlMs);
-  secondsOf("waitMs", waitMs);
-  if (owner !== undefined) textOf("owner", owner);
-  const startedAt = performance.now();
-  const waitUntil = startedAt + waitMs;
-  for (let attempt = 1; ; attempt++) {
-    // Each attempt has its own owner: a node may still release the lock of an earlier attempt.
-    const unique = owner === undefined ? randomUUID() : `${owner} ${randomUUID()}`;
-    const leftMs = Math.min(waitMs, Math.max(0, waitUntil - performance.now()));
-    const request = { name, owner: unique, ttlMs, waitMs: leftMs, signal };
-    try {
-      return await tryLock(caller, request);
-    } catch (error) {
-      // Also if there is no further attempt: the lock would block other clients.
-      const cleared = mayBeHeld(error) ? abandon(caller, request) : Promise.resolve();
-      if (!(error instanceof QuorateError) || !isTransient(error)) throw error;
-      // `waitMs` is for other holders, and not for nodes that are down.
-      const until = error.code === "UNREACHABLE" ? startedAt : waitUntil;
-      if (performance.now() >= until + caller.timeoutMs) throw error;
-      await cleared;
-    }
-    await pause(backoffMs(attempt), signal);
-  }
-}
-
 /** Holds the lock while `work` runs, and rejects if it may have been lost meanwhile. */
 export async function withLock<T>(lock: Lock, work: (lock: Lock) => Promise<T> | T): Promise<T> {
   try {
@@ -203,19 +158,15 @@ export async function withLock<T>(lock: Lock, work: (lock: Lock) => Promise<T> |
   }
 }
 
-async function tryLock(caller: Caller, request: LockRequest): Promise<Lock> {
-  const { name, owner, ttlMs, waitMs, signal } = request;
-  const json = { owner, ttl: ttlMs / 1_000, wait: waitMs / 1_000 };
-  const path = pathOf("locks", name);
-  let startedAt = performance.now();
-  const call = { kind: "once", method: "POST", path, json, waitMs } as const;
-  const held = await caller.call<LockJson>(call, { signal });
-  if (performance.now() >= renewAt({ ttlMs, startedAt })) {
-    // After a wait the client does not know when the time to live started: restart it.
-    startedAt = performance.now();
-    await renewLock(caller, { name, token: held.token, ttlMs }, { signal });
-  }
-  return new Lock(caller, { name, held, lifetime: { ttlMs, startedAt } });
+/** Returns the token of the lock's holder, or null if it has none. */
+export async function holderToken(
+  caller: Caller,
+  name: string,
+  options: CallOptions,
+): Promise<number | null> {
+  const call = { kind: "read", method: "GET", path: pathOf("locks", name) } as const;
+  const { holder } = await caller.call<LockState>(call, options);
+  return holder?.token ?? null;
 }
 
 /** The prefix of the keys of all clients that hold the lock or wait for it. */
@@ -228,13 +179,7 @@ export function ownerOf(unique: string): string {
   return unique.replace(/ [\da-f-]{36}$/, "");
 }
 
-/** Whether the failed request may have taken the lock, or may take it later. */
-function mayBeHeld(error: unknown): boolean {
-  if (!(error instanceof QuorateError)) return true;
-  return error.code !== "LOCK_HELD" && error.code !== "UNREACHABLE";
-}
-
-function renewLock(
+export function renewLock(
   caller: Caller,
   { name, token, ttlMs }: { readonly name: string; readonly token: number; readonly ttlMs: number },
   options: CallOptions,
@@ -242,20 +187,6 @@ function renewLock(
   const json = { token, ttl: ttlMs / 1_000 };
   const path = pathOf("locks", name);
   return caller.call({ kind: "idempotent", method: "PUT", path, json }, options);
-}
-
-/**
- * Deletes the key of a request whose outcome is unknown. Uses a transaction, as the key may be too
- * long for a path.
- */
-async function abandon(caller: Caller, { name, owner }: LockRequest): Promise<void> {
-  const key = `${queueOf(name)}${encodeURIComponent(owner)}`;
-  try {
-    await runTxn(caller, { success: [{ delete: { key } }] }, { timeoutMs: RELEASE_MS });
-  } catch (error) {
-    // The time to live ends the lock.
-    if (!(error instanceof QuorateError)) throw error;
-  }
 }
 
 function lockLost(name: string, cause: unknown): QuorateError {

@@ -33,6 +33,10 @@ export const REQUEST_HEADERS = {
     text: "never: a node that is not the leader responds with 307 and the leader's URL",
     example: "never",
   },
+  "Quorate-Keep-Place": {
+    text: "true: if the wait times out, the owner keeps its place for its next request",
+    example: "true",
+  },
   "Quorate-Timeout-Ms": {
     text: "the request timeout in milliseconds, from 1 to 60000; 5000 by default",
     example: "5000",

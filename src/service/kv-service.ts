@@ -175,7 +175,7 @@ export class KvService {
     const { sessionMs } = limits;
     const shared = { ...deps, freshness, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
-    this.locks = new Locks(shared);
+    this.locks = new Locks({ ...shared, renewals: this.#renewals });
     this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });
     this.backups = new Backups(shared);
     this.authenticator = new Authenticator(shared);

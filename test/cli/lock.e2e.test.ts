@@ -82,7 +82,7 @@ describe("lock", () => {
     expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
     expect(stderr).toContain('the lock "l5" is held by another owner; wait longer with --wait');
     // Whoever is interrupted while waiting leaves nothing behind.
-    const waiter = site.start(["lock", "l5", "--", "pwd"]);
+    const waiter = site.start(["lock", "l5", "--wait", "forever", "--", "pwd"]);
     await until("two want it", async () => (await countOf("l5")) === 2);
     waiter.signal("SIGINT");
     expect(await waiter.ended).toMatchObject({ code: 130, stdout: "" });

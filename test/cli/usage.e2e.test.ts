@@ -52,7 +52,7 @@ test.each([
   [["lock", "a"], "specify the program after --, as in: quorate lock a -- make deploy"],
   [["lock", "a", "ls"], "specify the program after --"],
   [["lock", "", "--", "ls"], "It must not be empty."],
-  [["lock", "a", "--wait", "2m", "--", "ls"], "Use a duration from 0s to 1m."],
+  [["lock", "a", "--wait", "long", "--", "ls"], "such as 0s, 30s or 5m, or forever."],
   [["lock", "a", "--ttl", "soon", "--", "ls"], "Use a duration such as 500ms, 30s or 5m."],
   [["lease", "grant"], "missing required argument 'ttl'"],
   [["lease", "renew", "x"], "Use a whole number from 1."],

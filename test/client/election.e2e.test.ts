@@ -37,6 +37,11 @@ async function leadersOf(election: string) {
   return { observed, seen, reading };
 }
 
+function untilQueued(length: number): Promise<unknown> {
+  const queue = { prefix: `locks/${encodeURIComponent(name)}/` };
+  return until("all wait", async () => (await site.client.count(queue)) === length);
+}
+
 test("one leads until it resigns, the next one follows, and observers see each", async () => {
   const { client } = site;
   const { observed, seen, reading } = await leadersOf(name);
@@ -46,8 +51,7 @@ test("one leads until it resigns, the next one follows, and observers see each",
   const alice = await client.election(name).campaign("alice");
   await sees("alice");
   const waiting = client.election(name).campaign("bob");
-  const queue = { prefix: `locks/${encodeURIComponent(name)}/` };
-  await until("bob waits", async () => (await client.count(queue)) === 2);
+  await untilQueued(2);
   await alice.resign();
   const bob = await waiting;
   expect(bob.token).toBeGreaterThan(alice.token);
@@ -95,6 +99,44 @@ test("the first campaign says that no node answers, and later ones outlive that"
   expect(hasEnded).toBe(false);
   await proxy.listen(port);
   await (await campaign).resign(PATIENT);
+});
+
+test("a standby's first campaign outlasts an outage, and then leads", async () => {
+  const { client } = site;
+  const alice = await client.election(name).campaign("alice");
+  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+  const standby = clientOf({ endpoints: [endpoint], timeoutMs: 1_000 });
+  let hasEnded = false;
+  const campaign = standby.election(name).campaign("bob");
+  void Promise.allSettled([campaign]).then(() => (hasEnded = true));
+  await untilQueued(2);
+  proxy.close();
+  const gaveUpAt = performance.now() + 2_000;
+  await until("a call would have failed", () => performance.now() > gaveUpAt);
+  expect(hasEnded).toBe(false);
+  await proxy.listen(Number(new URL(endpoint).port));
+  await alice.resign();
+  await (await campaign).resign(PATIENT);
+});
+
+test("observers do not see a dead candidate that is first in the queue", async () => {
+  const { client } = site;
+  const alice = await client.election(name).campaign("alice");
+  const early = await leadersOf(name);
+  const deadKey = `locks/${encodeURIComponent(name)}/dead`;
+  await client.put(deadKey, "dead", { ttlMs: 600_000 });
+  const waiting = client.election(name).campaign("bob");
+  await untilQueued(3);
+  await alice.resign();
+  await until("nobody leads", () => early.observed.value === null);
+  const late = await leadersOf(name);
+  expect(late.observed.value).toBeNull();
+  await client.delete(deadKey);
+  const bob = await waiting;
+  await until("bob is seen", () => [early, late].every(({ seen }) => seen.at(-1) !== null));
+  expect(early.seen.map((leader) => leader?.candidate)).toEqual(["alice", undefined, "bob"]);
+  expect(late.seen.map((leader) => leader?.candidate)).toEqual([undefined, "bob"]);
+  await bob.resign();
 });
 
 test("a campaign ends by its signal", async () => {

@@ -188,6 +188,45 @@ describe("locks", () => {
     await lock.release();
   });
 
+  test("a wait without a limit keeps its place across its requests", async () => {
+    const held = await client.lock(name, { ttlMs: TTL_MS });
+    const waiting = client.lock(name, { ttlMs: TTL_MS, waitMs: Number.POSITIVE_INFINITY });
+    const waiter = async () => {
+      const { items } = await client.list({ prefix: `locks/${name}/` });
+      return items.find(({ key }) => key !== held.guard.key);
+    };
+    await until("it waits", async () => (await waiter()) !== undefined);
+    const entered = await waiter();
+    await until("it asks again", async () => ((await waiter())?.version ?? 0) > 1);
+    await held.release();
+    const lock = await waiting;
+    expect(lock.token).toBe(entered?.createRevision);
+    await lock.release();
+  });
+
+  test("a wait of several requests that times out leaves nothing behind", async () => {
+    const held = await client.lock(name, { ttlMs: TTL_MS });
+    const refused = await failureOf(client.lock(name, { ttlMs: 1_000, waitMs: 700 }));
+    expect(refused).toMatchObject({ code: "LOCK_HELD", details: { token: held.token } });
+    expect(await client.count({ prefix: `locks/${name}/` })).toBe(1);
+    await held.release();
+  });
+
+  test("a waiter whose machine fails leaves the queue, although its connection stays", async () => {
+    const held = await client.lock(name, { ttlMs: TTL_MS });
+    const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+    const options = { ttlMs: 2_000, waitMs: Number.POSITIVE_INFINITY };
+    const dead = clientOf({ endpoints: [endpoint] });
+    const waiting = failureOf(dead.lock(name, options));
+    const queue = { prefix: `locks/${name}/` };
+    await until("it waits", async () => (await client.count(queue)) === 2);
+    proxy.cut("");
+    await until("only the holder is left", async () => (await client.count(queue)) === 1);
+    await dead.close();
+    expect(await waiting).toMatchObject({ code: "CLOSED" });
+    await held.release();
+  });
+
   test("a wait that its signal ends leaves nothing behind", async () => {
     const held = await client.lock(name, { ttlMs: 5_000 });
     const stop = new AbortController();
@@ -212,6 +251,22 @@ test("X7: a lock whose answer was lost is given up, however long its name is", a
   expect(lost).toMatchObject({ code: "NO_ANSWER", outcome: "unknown" });
   const next = await client.lock(long, { waitMs: 10_000 });
   await next.release();
+});
+
+test("a client deletes the key of its lost request before it waits again", async () => {
+  const { proxy, endpoint } = await behindProxy(site.cluster.members[0]);
+  const patient = clientOf({ endpoints: [endpoint] });
+  proxy.loseAnswers("");
+  const waiting = patient.lock(name, { ttlMs: 600_000, waitMs: 600_000 });
+  await until("it holds the lock unknowingly", async () => {
+    const { items } = await client.list({ prefix: `locks/${name}/` });
+    return items.some(({ version }) => version > 1);
+  });
+  proxy.close();
+  proxy.heal();
+  await hasPassed(500);
+  await proxy.listen(Number(new URL(endpoint).port));
+  await (await waiting).release();
 });
 
 describe("X7: a holder that cannot renew is told before another one gets the lock", () => {

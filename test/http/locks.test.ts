@@ -215,13 +215,12 @@ describe("requests of one owner, of which one is late or came twice", () => {
     expect((await place("b"))["ttl_ms"]).toBeLessThanOrEqual(2_000);
   });
 
-  test("one that waits for longer keeps the place for as long", async () => {
+  test("one that waits for longer keeps the place after the first has timed out", async () => {
     const held = await post(url(), { owner: "a", ttl: 30 });
-    const first = post(url(), { owner: "b", ttl: 1, wait: 2 });
+    const first = post(url(), { owner: "b", ttl: 30, wait: 2 });
     await eventually(async () => expect(await waiting()).toBe(1));
     const entered = await place("b");
-    const again = post(url(), { owner: "b", ttl: 1, wait: 20 });
-    await eventually(async () => expect((await place("b"))["ttl_ms"]).toBeGreaterThan(10_000));
+    const again = post(url(), { owner: "b", ttl: 30, wait: 20 });
     expect(await first).toMatchObject({ code: "LOCK_HELD" });
     await json(`${url()}?token=${String(held["token"])}`, { method: "DELETE" });
     expect(await again).toMatchObject({ owner: "b", token: entered["create_revision"] });

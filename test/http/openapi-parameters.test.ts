@@ -136,6 +136,13 @@ const EFFECTS: Readonly<Record<RequestHeader, Question & { url: string; status: 
   Accept: { url: "/v1/kv?prefix=k", status: 406, headers: { accept: "text/event-stream" } },
   Prefer: { url: "/v1/kv?prefix=k&since=9999", status: 304, headers: { prefer: "wait=1" } },
   "Quorate-Forward": { url: "/v1/kv/k", status: 400, headers: { "quorate-forward": "always" } },
+  "Quorate-Keep-Place": {
+    url: "/v1/locks/l",
+    method: "POST",
+    body: { ttl: 1 },
+    status: 400,
+    headers: { "quorate-keep-place": "always" },
+  },
   "Quorate-Timeout-Ms": { url: "/v1/kv/k", status: 400, headers: { "quorate-timeout-ms": "0" } },
   "Request-Id": { url: "/v1/kv/k", status: 200, headers: { "request-id": "mine" } },
 };

@@ -4,7 +4,14 @@ import { z } from "zod";
 import type { HeldLock, LockState } from "../../service/locks/locks.ts";
 import { LIST_ENTRIES_DEFAULT } from "../limits.ts";
 import { anyParams, duration, pageParams, ttl, wholeNumber } from "../params.ts";
-import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
+import {
+  component,
+  json,
+  NAMED_WRITE,
+  READ_ERRORS,
+  REQUEST,
+  WRITE_ERRORS,
+} from "../openapi/parts.ts";
 import { invalid, keyFromPath } from "../request.ts";
 import { jsonAnswer, listAnswer, replayHeaders } from "../responses.ts";
 import { route } from "../route.ts";
@@ -20,7 +27,7 @@ const WAIT_MAX_S = 60;
 /** The length of a generated owner name, which nobody can guess. */
 const OWNER_BYTES = 12;
 
-/** In seconds, or as a time such as `5s`; in whole milliseconds, as it is added to a ttl. */
+/** In seconds, or as a time such as `5s`; in whole milliseconds, as it can be added to a ttl. */
 const wait = z
   .union(
     [
@@ -76,6 +83,7 @@ export const lockRoutes = [
       "compares the create_revision of the lock's key with the token. A retry with the same " +
       "owner, or without an owner but with the same Idempotency-Key, resumes the earlier " +
       "request.",
+    headers: [...NAMED_WRITE, "Quorate-Keep-Place"],
     body: component("LockRequest", "A lock request.", {
       owner: z
         .string()
@@ -93,9 +101,10 @@ export const lockRoutes = [
     successes: { 200: json(lock) },
     errors: [...WRITE_ERRORS, "READ_TIMEOUT", "LOCK_HELD", "NO_SPACE"],
     example: { url: "/v1/locks/deploy", body: { owner: "me", ttl: 30 } },
-    async handle({ service, call, path, body }) {
+    async handle({ service, call, path, body, request }) {
       const { owner = nameFor(call.idempotencyKey), ttl: ttlMs, wait: waitMs = 0 } = body;
-      const wanted = { name: nameIn(path), owner, ttlMs, waitMs };
+      const keepsPlace = isPlaceKept(request.headers["quorate-keep-place"]) && waitMs > 0;
+      const wanted = { name: nameIn(path), owner, ttlMs, waitMs, keepsPlace };
       const held = await service.locks.acquire(wanted, call);
       return jsonAnswer(describeLock(held), replayHeaders(held));
     },
@@ -143,6 +152,12 @@ function describeState({ name, holder, waiting }: LockState & { readonly name: s
 
 function describeLock({ key, token, owner }: HeldLock) {
   return { token, owner, key: textOf(key) };
+}
+
+/** This is a header because earlier releases ignore it, but reject unknown fields in the body. */
+function isPlaceKept(header: string | string[] | undefined): boolean {
+  if (header === undefined || header === "true") return header !== undefined;
+  throw invalid('Quorate-Keep-Place can only be "true"');
 }
 
 function nameIn(path: string): string {

@@ -34,7 +34,7 @@ export interface Page {
 }
 
 /** Keys and versions looked at in a slice, which takes about a millisecond. */
-const SLICE_STEPS = 4_096;
+export const SLICE_STEPS = 4_096;
 /** Bytes that are copied in the time of a step. */
 const BYTES_PER_STEP = 256;
 /** The steps that it takes to find what a changed key was. */

@@ -9,7 +9,8 @@ import type { LeaseChoice, Operation } from "../../kv/commands/operation.ts";
 import type { Done } from "../../kv/commands/result.ts";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import { ServiceError } from "../../request/errors.ts";
-import { type LockQueue, QUEUE_KEYS_MAX, queueAt } from "./queues.ts";
+import { findHolder, type HolderStore } from "./holder.ts";
+import { QUEUE_KEYS_MAX, queueAt } from "./queues.ts";
 
 const PREFIX = "locks/";
 const ALL = keyOf(Buffer.from(PREFIX));
@@ -34,21 +35,28 @@ export function keyFor(name: string, owner: string): Key {
   throw new ServiceError("KEY_TOO_LONG", "the names of the lock and its owner are too long");
 }
 
+interface ListedQueue {
+  readonly name: string;
+  readonly holder: KeyValue | null;
+  /** The number of keys. */
+  readonly count: number;
+}
+
 /** Some of the locks that are held, in the order of their keys. */
 export interface LockPage {
-  readonly queues: readonly (LockQueue & { readonly name: string })[];
+  readonly queues: readonly ListedQueue[];
   /** The first key of the next page; null: this page is the last. */
   readonly next: Key | null;
 }
 
 /** Lists locks from a key on. Throws OVERLOADED if one has a queue that is too long. */
 export function locksFrom(
-  store: Pick<KvStore, "firstFrom" | "read">,
+  store: Pick<KvStore, "firstFrom" | "read"> & HolderStore,
   start: Key | null,
   limit: number,
 ): LockPage {
   const end = must(prefixEnd(ALL), "text never ends so");
-  const queues: (LockQueue & { name: string })[] = [];
+  const queues: ListedQueue[] = [];
   let keysRead = 0;
   for (let next = start ?? ALL; ; ) {
     const first = store.firstFrom(next);
@@ -60,8 +68,9 @@ export function locksFrom(
     if (prefix !== null && name !== null) {
       const queue = queueAt(store, prefix);
       if (queue === null) throw tooManyKeys(name);
-      queues.push({ name, ...queue });
-      keysRead += queue.count;
+      const { holder, keysRead: pastKeysRead } = findHolder(store, prefix, queue.oldest);
+      queues.push({ name, holder, count: queue.count });
+      keysRead += queue.count + pastKeysRead;
     }
     keysRead += 1;
     next = must(prefixEnd(prefix ?? first), "text never ends so");
@@ -112,15 +121,16 @@ export interface LockRequest {
   readonly ttlMs: number;
   /** Zero: do not wait. */
   readonly waitMs: number;
+  /** The key stays in the queue when the wait times out, for the owner's next request. */
+  readonly keepsPlace?: boolean;
 }
 
 /**
- * Puts the key of a request into the queue, with a time to live that outlasts the wait. If the
- * owner has a key there already, that keeps its place and its time, and only gets a new mod
- * revision.
+ * Puts the key of a request into the queue. If the owner has a key there already, that keeps its
+ * place and its lease, and only gets a new mod revision.
  */
-export function entering(key: Key, { owner, ttlMs, waitMs }: LockRequest): PlainCommand {
-  const success = [putOf(key, owner, { kind: "ttl", ttlMs: ttlMs + waitMs })];
+export function entering(key: Key, owner: string, ttlMs: number): PlainCommand {
+  const success = [putOf(key, owner, { kind: "ttl", ttlMs })];
   const failure = [putOf(key, owner, { kind: "keep" })];
   return { type: "txn", compares: [absent(key)], success, failure };
 }

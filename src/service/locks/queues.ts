@@ -9,6 +9,7 @@ import type { KvStore } from "../../kv/store.ts";
 import { isLive, type KeyValue } from "../../kv/mvcc/version.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { asIndex } from "../../raft/types.ts";
+import { findHolder, type HolderStore } from "./holder.ts";
 
 /** A longer queue is not read at once, as to read this one takes a millisecond already. */
 export const QUEUE_KEYS_MAX = 10_000;
@@ -21,11 +22,15 @@ export interface LockQueue {
 }
 
 export interface LockQueuesDeps {
-  readonly store: Pick<
-    KvStore,
-    "revision" | "compactRevision" | "changesFrom" | "get" | "read" | "listen"
-  >;
+  readonly store: HolderStore & Pick<KvStore, "changesFrom" | "get" | "read" | "listen">;
   readonly node: Pick<RaftNode<unknown>, "whenReached" | "status">;
+}
+
+interface CachedQueue {
+  readonly prefix: Key;
+  readonly queue: LockQueue | null;
+  /** Left out: not yet needed. */
+  holder?: KeyValue | null;
 }
 
 /** The callbacks of this node's waiting clients, by their keys. */
@@ -45,7 +50,7 @@ export class LockQueues {
   #seen = 0;
   #isWatching = false;
   /** The queue that was read last; null: the store has changed since. */
-  #last: { readonly prefix: Key; readonly queue: LockQueue | null } | null = null;
+  #last: CachedQueue | null = null;
 
   constructor(deps: LockQueuesDeps) {
     this.#deps = deps;
@@ -56,10 +61,23 @@ export class LockQueues {
 
   /** As `queueAt`, but a thousand clients whose wait ends at once share one read. */
   at(prefix: Key): LockQueue | null {
+    return this.#cached(prefix).queue;
+  }
+
+  /** As `findHolder`. Only for Quorate's own locks: etcd's clients do not claim theirs. */
+  holderAt(prefix: Key): KeyValue | null {
+    const cached = this.#cached(prefix);
+    if (cached.holder === undefined) {
+      cached.holder = findHolder(this.#deps.store, prefix, cached.queue?.oldest ?? null).holder;
+    }
+    return cached.holder;
+  }
+
+  #cached(prefix: Key): CachedQueue {
     if (this.#last?.prefix !== prefix) {
       this.#last = { prefix, queue: queueAt(this.#deps.store, prefix) };
     }
-    return this.#last.queue;
+    return this.#last;
   }
 
   has(key: Key): boolean {

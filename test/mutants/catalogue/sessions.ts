@@ -5,7 +5,7 @@ const apply = "src/kv/commands/apply.ts";
 const leader = "src/raft/leader.ts";
 const leases = "src/kv/leases.ts";
 const lockQueues = "src/service/locks/queues.ts";
-const locks = "src/service/locks/locks.ts";
+const acquisition = "src/service/locks/acquisition.ts";
 const snapshotReader = "src/kv/snapshot/reader.ts";
 const txn = "src/kv/commands/txn.ts";
 
@@ -158,8 +158,8 @@ export const sessions: readonly Mutation[] = [
       "Who asks again for the lock it holds is told that it has it, and has only what is left.",
     edits: [
       {
-        file: locks,
-        from: "const isLonger = !mayShorten && this.#leftMs(own) >= wanted.ttlMs;",
+        file: acquisition,
+        from: "const isLonger = !mayShorten && this.#leftMs(own) >= ttlMs;",
         to: "const isLonger = !mayShorten;",
       },
     ],
@@ -171,11 +171,11 @@ export const sessions: readonly Mutation[] = [
       "A request for a lock that is given up takes the place of a later one of the same owner.",
     edits: [
       {
-        file: locks,
-        from: 'const isSame = compareOf(entry.key, "modRevision", entry.revision);',
+        file: acquisition,
+        from: 'const isSame = compareOf(this.#key, "modRevision", this.#revision);',
         to:
-          "const last = this.#deps.store.get(entry.key)?.modRevision ?? 0;" +
-          'const isSame = compareOf(entry.key, "modRevision", last);',
+          "const last = this.#deps.store.get(this.#key)?.modRevision ?? 0;" +
+          'const isSame = compareOf(this.#key, "modRevision", last);',
       },
     ],
     tests: ["test/http/locks.test.ts"],
@@ -183,7 +183,7 @@ export const sessions: readonly Mutation[] = [
   {
     id: "X7-late-request-removes-the-lock",
     breaks: "A late request of the holder, whose client is gone, gives the lock back.",
-    edits: [{ file: locks, from: "if (entry.isOwn) {", to: "{" }],
+    edits: [{ file: acquisition, from: "if (this.#isOwn) {", to: "{" }],
     tests: ["test/http/locks.test.ts"],
   },
   {
@@ -191,12 +191,45 @@ export const sessions: readonly Mutation[] = [
     breaks: "A late request of the holder that asked for less time shortens that of the lock.",
     edits: [
       {
-        file: locks,
-        from: "const isLonger = !mayShorten && this.#leftMs(own) >= wanted.ttlMs;",
+        file: acquisition,
+        from: "const isLonger = !mayShorten && this.#leftMs(own) >= ttlMs;",
         to: "const isLonger = false;",
       },
     ],
     tests: ["test/http/locks.test.ts"],
+  },
+  {
+    id: "X7-dead-waiter-outlasts-its-wait",
+    breaks: "A waiter whose node has failed blocks the lock until its whole wait is over.",
+    edits: [
+      {
+        file: acquisition,
+        from: "waitMs === 0 ? ttlMs : leases.ttlMs(ttlMs);",
+        to: "ttlMs + waitMs;",
+      },
+      { file: acquisition, from: "lease.ttlMs > ttlMs && this.#mayShorten(own)", to: "ttlMs < 0" },
+    ],
+    tests: ["test/sim/lock-handover.test.ts"],
+  },
+  {
+    id: "X7-waiter-is-not-renewed",
+    breaks: "A living waiter loses its place in the queue after one TTL.",
+    edits: [
+      {
+        file: acquisition,
+        from: "leases.keepAlive(lease, this.#renewAt);",
+        to: "leases.keepAlive(lease, until);",
+      },
+    ],
+    tests: ["test/sim/lock-handover.test.ts"],
+  },
+  {
+    id: "X7-dead-waiter-is-named-as-holder",
+    breaks: "A dead waiter at the head of the queue is reported as the holder.",
+    edits: [
+      { file: "src/service/locks/holder.ts", from: "isClaimed ? oldest : null", to: "oldest" },
+    ],
+    tests: ["test/sim/lock-handover.test.ts"],
   },
   {
     id: "X7-all-wait-for-any-change",

@@ -109,7 +109,9 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X14-holder-is-told-after-the-wait",
     breaks: "Who waits for a lock is told its holder, also without the right to know.",
-    edits: [{ file: locks, from: "this.#mustRead(name, wanted);\n", to: "\n" }],
+    edits: [
+      { file: "src/service/locks/acquisition.ts", from: "writer.authorizeRead(name);", to: "" },
+    ],
     tests: taken,
   },
   {

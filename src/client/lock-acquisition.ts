@@ -1,0 +1,154 @@
+/**
+ * Acquires a lock. A long wait is a series of short requests that keep one place in the queue. A
+ * node cannot tell that a client's machine has failed, but this way it soon stops waiting for it.
+ */
+import { randomUUID } from "node:crypto";
+import type { Caller, CallOptions } from "./caller.ts";
+import { isTransient, QuorateError } from "./error.ts";
+import { Lock, type LockJson, type LockOptions, queueOf, RELEASE_MS, renewLock } from "./locks.ts";
+import { renewAt } from "./renewal.ts";
+import { backoffMs, pause } from "./retries.ts";
+import { runTxn } from "./txn.ts";
+import { keyOf, pathOf, secondsOf, textOf } from "./values.ts";
+
+export interface AcquireOptions extends LockOptions {
+  /** The cluster has responded before, so unreachable endpoints are an outage, not a mistake. */
+  readonly isClusterKnown?: boolean;
+}
+
+const TTL_DEFAULT_MS = 10_000;
+/** One request waits for this share of the TTL, within the following bounds. */
+const ROUND_SHARE = 1 / 2;
+const ROUND_MIN_MS = 500;
+const ROUND_MAX_MS = 10_000;
+const KEEP_PLACE = { "quorate-keep-place": "true" };
+
+/** Rejects with LOCK_HELD when the wait is over. */
+export async function acquireLock(
+  caller: Caller,
+  name: string,
+  options: AcquireOptions,
+): Promise<Lock> {
+  const { owner, ttlMs = TTL_DEFAULT_MS, waitMs = 0 } = options;
+  keyOf("the name of a lock", name);
+  secondsOf("ttlMs", ttlMs);
+  if (waitMs !== Number.POSITIVE_INFINITY) secondsOf("waitMs", waitMs);
+  if (owner !== undefined) textOf("owner", owner);
+  return new Acquisition(caller, { ...options, name, ttlMs, waitMs }).run();
+}
+
+interface Wanted extends AcquireOptions {
+  readonly name: string;
+  readonly ttlMs: number;
+  readonly waitMs: number;
+}
+
+class Acquisition {
+  readonly #caller: Caller;
+  readonly #wanted: Wanted;
+  readonly #startedAt = performance.now();
+  readonly #roundMs: number;
+  #isClusterKnown: boolean;
+  /** The unique owner of the next request. */
+  #owner: string;
+  /** Whether the queue may have a key of that owner. */
+  #mayHaveKey = false;
+  /** The error of a request that may still be running. Its owner must not be used again. */
+  #unsettled: QuorateError | null = null;
+
+  constructor(caller: Caller, wanted: Wanted) {
+    this.#caller = caller;
+    this.#wanted = wanted;
+    this.#roundMs = Math.min(Math.max(wanted.ttlMs * ROUND_SHARE, ROUND_MIN_MS), ROUND_MAX_MS);
+    this.#isClusterKnown = wanted.isClusterKnown ?? false;
+    this.#owner = uniqueOwner(wanted.owner);
+  }
+
+  async run(): Promise<Lock> {
+    try {
+      return await this.#untilAcquired();
+    } catch (error) {
+      if (!this.#mayHaveKey) throw error;
+      // The key would block other clients. If no node responds, it expires.
+      const deleted = this.#deleteKey({ timeoutMs: RELEASE_MS });
+      if (error instanceof QuorateError && error.code === "LOCK_HELD") await deleted;
+      throw error;
+    }
+  }
+
+  async #untilAcquired(): Promise<Lock> {
+    const { waitMs, signal } = this.#wanted;
+    const waitUntil = this.#startedAt + waitMs;
+    for (let failures = 0; ; ) {
+      try {
+        if (this.#unsettled !== null) await this.#replaceOwner(this.#unsettled);
+        const leftMs = Math.max(0, waitUntil - performance.now());
+        return await this.#request(Math.min(waitMs, leftMs, this.#roundMs));
+      } catch (error) {
+        if (!(error instanceof QuorateError)) throw error;
+        this.#isClusterKnown ||= error.code !== "UNREACHABLE";
+        if (error.code === "LOCK_HELD" && this.#keepsPlace && performance.now() < waitUntil) {
+          failures = 0;
+          continue;
+        }
+        const until = this.#isClusterKnown ? waitUntil : this.#startedAt;
+        if (!isTransient(error) || performance.now() >= until + this.#caller.timeoutMs) throw error;
+        if (error.code !== "UNREACHABLE") this.#unsettled = error;
+      }
+      await pause(backoffMs(++failures), signal);
+    }
+  }
+
+  get #keepsPlace(): boolean {
+    return this.#wanted.waitMs > this.#roundMs;
+  }
+
+  async #request(waitMs: number): Promise<Lock> {
+    const { name, ttlMs, signal } = this.#wanted;
+    const json = { owner: this.#owner, ttl: ttlMs / 1_000, wait: waitMs / 1_000 };
+    const headers = this.#keepsPlace ? KEEP_PLACE : {};
+    const path = pathOf("locks", name);
+    const call = { kind: "once", method: "POST", path, headers, json, waitMs } as const;
+    let startedAt = performance.now();
+    const held = await this.#caller.call<LockJson>(call, { signal }).catch((error: unknown) => {
+      const code = error instanceof QuorateError ? error.code : null;
+      this.#mayHaveKey ||= code === "LOCK_HELD" ? this.#keepsPlace : code !== "UNREACHABLE";
+      throw error;
+    });
+    this.#mayHaveKey = true;
+    if (performance.now() >= renewAt({ ttlMs, startedAt })) {
+      // After a wait the client does not know when the time to live started: restart it.
+      startedAt = performance.now();
+      await renewLock(this.#caller, { name, token: held.token, ttlMs }, { signal });
+    }
+    return new Lock(this.#caller, { name, held, lifetime: { ttlMs, startedAt } });
+  }
+
+  /**
+   * Continues under a new owner, because a node may still release the lock of the old one. The old
+   * key is deleted first, or the client would wait behind itself. Throws `cause` if that fails.
+   */
+  async #replaceOwner(cause: QuorateError): Promise<void> {
+    const failure = await this.#deleteKey({ signal: this.#wanted.signal });
+    if (failure !== null && isTransient(failure)) throw cause;
+    this.#owner = uniqueOwner(this.#wanted.owner);
+    this.#mayHaveKey = false;
+    this.#unsettled = null;
+  }
+
+  /** Returns the error, if any. Uses a transaction, as the key may be too long for a path. */
+  async #deleteKey(options: CallOptions): Promise<QuorateError | null> {
+    const key = `${queueOf(this.#wanted.name)}${encodeURIComponent(this.#owner)}`;
+    try {
+      await runTxn(this.#caller, { success: [{ delete: { key } }] }, options);
+      return null;
+    } catch (error) {
+      if (error instanceof QuorateError) return error;
+      throw error;
+    }
+  }
+}
+
+function uniqueOwner(owner: string | undefined): string {
+  return owner === undefined ? randomUUID() : `${owner} ${randomUUID()}`;
+}

@@ -1,0 +1,244 @@
+/**
+ * One request for a lock: it enters the queue, waits, and then claims the lock or leaves.
+ *
+ * Several requests of one owner share a key, on any nodes. Each puts the key when it enters, so the
+ * mod revision tells whether another one has come since.
+ */
+import type { Lease } from "../../kv/leases.ts";
+import type { LeaseChoice } from "../../kv/commands/operation.ts";
+import type { KvResult } from "../../kv/commands/result.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
+import type { KvStore } from "../../kv/store.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Call } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
+import {
+  compareOf,
+  entering,
+  keyFor,
+  type LockRequest,
+  ownerIn,
+  prefixOf,
+  putOf,
+  removalOf,
+} from "./layout.ts";
+import type { LockWriter } from "./lock-writer.ts";
+import type { LockQueues } from "./queues.ts";
+import type { WaiterLeases } from "./waiter-leases.ts";
+
+export interface AcquisitionDeps {
+  readonly store: Pick<KvStore, "get" | "clusterTime">;
+  readonly clock: Clock;
+  readonly queues: LockQueues;
+  readonly leases: WaiterLeases;
+  readonly writer: LockWriter;
+  /** Whether this node is stopping. */
+  readonly isClosed: () => boolean;
+}
+
+export interface Acquired {
+  readonly held: KeyValue;
+  /** This is the result of an earlier request with the same idempotency key. */
+  readonly isReplay: boolean;
+}
+
+export class Acquisition {
+  readonly #deps: AcquisitionDeps;
+  readonly #wanted: LockRequest;
+  readonly #call: Call;
+  readonly #key: Key;
+  readonly #prefix: Key;
+  /** This request has created the key or taken over its place, so it may delete it. */
+  #isOwn = false;
+  /** No earlier request has acquired the lock with this key. */
+  #isUnused = false;
+  /** The mod revision of the key, until another request of the same owner puts it. */
+  #revision = 0;
+  /** When the key's lease is due for renewal. Null: the lease is new. */
+  #renewAt: Millis | null = null;
+
+  constructor(deps: AcquisitionDeps, wanted: LockRequest, call: Call) {
+    this.#deps = deps;
+    this.#wanted = wanted;
+    this.#call = call;
+    this.#key = keyFor(wanted.name, wanted.owner);
+    this.#prefix = prefixOf(wanted.name);
+  }
+
+  async run(): Promise<Acquired> {
+    const isRepeated = await this.#enterFirst();
+    const enteredAt = this.#revision;
+    try {
+      const held = await this.#waitInQueue();
+      return { held, isReplay: isRepeated && held.createRevision < enteredAt };
+    } catch (error) {
+      throw afterEntering(error);
+    }
+  }
+
+  /**
+   * Enters the queue, and returns whether the idempotency key was used before. A repeated request
+   * enters again, as a further request of the same owner, because the first key may be gone.
+   */
+  async #enterFirst(): Promise<boolean> {
+    const { idempotencyKey } = this.#call;
+    if (idempotencyKey === null) {
+      await this.#enter();
+      return false;
+    }
+    // A retry must yield the same command on every node and release. The wait shortens this TTL.
+    const { owner, ttlMs, waitMs } = this.#wanted;
+    const command = entering(this.#key, owner, ttlMs + waitMs);
+    const result = await this.#deps.writer.once(idempotencyKey, command);
+    if (result.isReplay === true) await this.#enter();
+    else this.#onEntered(result);
+    return result.isReplay === true;
+  }
+
+  async #enter(): Promise<void> {
+    const { writer, leases } = this.#deps;
+    const { owner, ttlMs, waitMs } = this.#wanted;
+    const keyTtlMs = waitMs === 0 ? ttlMs : leases.ttlMs(ttlMs);
+    this.#onEntered(await writer.write(entering(this.#key, owner, keyTtlMs)));
+  }
+
+  #onEntered(result: KvResult): void {
+    const isNew = result.ok && result.txn?.succeeded === true;
+    this.#isOwn = isNew;
+    this.#isUnused = isNew;
+    this.#revision = result.revision;
+    // The lease of an existing key may be about to expire.
+    this.#renewAt = isNew ? null : this.#deps.clock.now();
+  }
+
+  async #waitInQueue(): Promise<KeyValue> {
+    const { clock, store, queues, isClosed } = this.#deps;
+    const { waitMs, keepsPlace = false } = this.#wanted;
+    const until = (clock.now() + waitMs) as Millis;
+    for (;;) {
+      const queue = queues.at(this.#prefix);
+      const own = store.get(this.#key);
+      if (this.#call.scope?.isClosed === true || queue === null) return this.#giveUp();
+      if (own !== null && queue.oldest?.key === own.key) {
+        if (await this.#claim(own)) return own;
+        continue;
+      }
+      if (own?.modRevision === this.#revision) {
+        // The key has never been the oldest, so no request has acquired the lock with it.
+        this.#isUnused = true;
+        this.#isOwn ||= keepsPlace;
+      }
+      // A client that keeps its place deletes its key to cancel, so the key must not return.
+      if (isClosed() || (own === null && keepsPlace)) return this.#giveUp();
+      if (clock.now() >= until) return keepsPlace ? this.#refuse() : this.#giveUp();
+      // The key has expired during the wait, so the request goes to the end of the queue.
+      if (own === null) await this.#enter();
+      else await this.#keepWaiting(own, until);
+    }
+  }
+
+  /** Keeps the key alive until the request has to check the queue again. */
+  async #keepWaiting(own: KeyValue, until: Millis): Promise<void> {
+    const { clock, leases } = this.#deps;
+    const lease = leases.of(own);
+    if (lease === null) return this.#nextTurn(until);
+    const ttlMs = leases.ttlMs(this.#wanted.ttlMs);
+    if (lease.ttlMs > ttlMs && this.#mayShorten(own)) return this.#replaceLease(own, { ttlMs });
+    this.#renewAt ??= (clock.now() + leases.intervalMs(lease)) as Millis;
+    if (leases.isRenewable(lease)) {
+      const stop = leases.keepAlive(lease, this.#renewAt);
+      await this.#nextTurn(until);
+      this.#renewAt = stop();
+    } else if (clock.now() >= this.#renewAt) await this.#replaceLease(own, lease);
+    else await this.#nextTurn(Math.min(until, this.#renewAt) as Millis);
+  }
+
+  async #replaceLease(own: KeyValue, { ttlMs }: Pick<Lease, "ttlMs">): Promise<void> {
+    const revision = await this.#putSince(own, { kind: "ttl", ttlMs });
+    if (revision === null) return;
+    this.#renewAt = null;
+    if (own.modRevision === this.#revision) this.#revision = revision;
+  }
+
+  /** Resolves when the key may be the oldest or deleted, at `until`, or if the client is gone. */
+  #nextTurn(until: Millis): Promise<void> {
+    const { clock, queues } = this.#deps;
+    return new Promise((resolve) => {
+      const finish = () => {
+        stopTimer();
+        stopWaiting();
+        stopListening?.();
+        resolve();
+      };
+      const stopTimer = clock.after(Math.ceil(until - clock.now()), finish);
+      const stopWaiting = queues.whenTurn(this.#prefix, this.#key, finish);
+      const stopListening = this.#call.scope?.onClose(finish);
+    });
+  }
+
+  /**
+   * Claims the lock, as the key is the oldest. The key now gets the TTL that the request wants, but
+   * never a shorter one than another request was promised. Returns false if another request has
+   * put the key in between.
+   */
+  async #claim(own: KeyValue): Promise<boolean> {
+    const { ttlMs, waitMs } = this.#wanted;
+    const mayShorten = this.#mayShorten(own);
+    const isLonger = !mayShorten && this.#leftMs(own) >= ttlMs;
+    // After a wait this node's state may be old: only a write proves that the key still exists.
+    const isFresh = waitMs === 0 && own.modRevision === this.#revision;
+    const hasTtl = mayShorten || isLonger;
+    if (isFresh && hasTtl && this.#deps.queues.holderAt(this.#prefix) !== null) return true;
+    const lease: LeaseChoice = isLonger ? { kind: "keep" } : { kind: "ttl", ttlMs };
+    return (await this.#putSince(own, lease)) !== null;
+  }
+
+  /** Whether no other request relies on the key's TTL. */
+  #mayShorten(own: KeyValue): boolean {
+    return own.modRevision === this.#revision && this.#isUnused;
+  }
+
+  /** The key's remaining TTL, at most: cluster time may be ahead of the last entry. */
+  #leftMs(own: KeyValue): number {
+    const { leases, store } = this.#deps;
+    const lease = leases.of(own);
+    return lease === null ? Number.POSITIVE_INFINITY : lease.deadline - store.clusterTime;
+  }
+
+  /** Puts the key and returns the revision, or null if it was put since `own` was read. */
+  #putSince(own: KeyValue, lease: LeaseChoice): Promise<number | null> {
+    const isSame = compareOf(own.key, "modRevision", own.modRevision);
+    return this.#deps.writer.guarded(isSame, putOf(own.key, this.#wanted.owner, lease));
+  }
+
+  /** Deletes the key, unless another request of this owner may hold the lock or wait with it. */
+  async #giveUp(): Promise<never> {
+    const { writer, isClosed } = this.#deps;
+    if (this.#isOwn) {
+      const isSame = compareOf(this.#key, "modRevision", this.#revision);
+      await writer.guarded(isSame, removalOf(this.#key));
+    }
+    if (isClosed()) throw new ServiceError("SHUTTING_DOWN", "this node is shutting down");
+    this.#refuse();
+  }
+
+  #refuse(): never {
+    const { writer, queues } = this.#deps;
+    const { name } = this.#wanted;
+    // The permission may have been revoked during the wait.
+    writer.authorizeRead(name);
+    const holder = queues.holderAt(this.#prefix);
+    const details = holder === null ? {} : { owner: ownerIn(holder), token: holder.createRevision };
+    throw new ServiceError("LOCK_HELD", `the lock "${name}" is held by another owner`, { details });
+  }
+}
+
+/** The key stays in the queue until it expires, and may get the lock before that. */
+function afterEntering(error: unknown): unknown {
+  if (!(error instanceof ServiceError)) return error;
+  const isOver = error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN";
+  if (isOver || error.outcome === "unknown") return error;
+  const text = `the request for the lock stays in its queue: ${error.message}`;
+  return new ServiceError("COMMIT_TIMEOUT", text, { cause: error });
+}

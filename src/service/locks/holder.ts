@@ -1,0 +1,43 @@
+/**
+ * Tells the holder of a lock from a waiter that is merely first in the queue.
+ *
+ * A waiter claims the lock by putting its key again once that is the oldest. So the oldest key
+ * belongs to a holder if it was already the oldest when it was last put. The key of a dead waiter
+ * is never claimed.
+ */
+import type { Key } from "../../kv/mvcc/key.ts";
+import { prefixRange } from "../../kv/mvcc/query.ts";
+import { SLICE_STEPS } from "../../kv/mvcc/range.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
+import type { KvStore } from "../../kv/store.ts";
+
+export type HolderStore = Pick<KvStore, "revision" | "compactRevision" | "answer">;
+
+export interface HolderResult {
+  /** Null: the queue is empty, or its first waiter has not claimed the lock. */
+  readonly holder: KeyValue | null;
+  /** About how many keys were read, if that were many. */
+  readonly keysRead: number;
+}
+
+/** The read blocks the event loop, so it ends after about as many milliseconds. */
+const SLICES_MAX = 4;
+
+/** If the history is compacted or too long to tell, the oldest key counts as the holder. */
+export function findHolder(store: HolderStore, prefix: Key, oldest: KeyValue | null): HolderResult {
+  // A key without a lease is no request, and blocks the lock until it is deleted.
+  if (oldest?.lease === undefined) return { holder: oldest, keysRead: 0 };
+  const revision = Math.max(oldest.modRevision, store.compactRevision);
+  if (revision === store.revision) return { holder: oldest, keysRead: 0 };
+  const order = { by: "createRevision", isReverse: false } as const;
+  const query = { ...prefixRange(prefix), order, limit: 1, keysOnly: true, countOnly: false };
+  const read = store.answer(query, revision, Number.POSITIVE_INFINITY);
+  for (let slices = 0; slices < SLICES_MAX; slices++) {
+    const step = read.next();
+    if (step.done !== true) continue;
+    const isClaimed = step.value?.versions[0]?.key === oldest.key;
+    return { holder: isClaimed ? oldest : null, keysRead: slices * SLICE_STEPS };
+  }
+  read.return(null);
+  return { holder: oldest, keysRead: SLICES_MAX * SLICE_STEPS };
+}

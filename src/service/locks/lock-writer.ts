@@ -1,0 +1,62 @@
+/** The writes and permission checks of one request for a lock, in the name of its client. */
+import type { Once, PlainCommand } from "../../kv/commands/command.ts";
+import type { Compare } from "../../kv/commands/compare.ts";
+import type { Operation } from "../../kv/commands/operation.ts";
+import type { Done, KvResult } from "../../kv/commands/result.ts";
+import { prefixRange } from "../../kv/mvcc/query.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import type { Call } from "../../request/call.ts";
+import { ServiceError } from "../../request/errors.ts";
+import type { Actor, Permissions } from "../auth/permissions.ts";
+import { refusalError } from "../refusals.ts";
+import type { Writer } from "../writes.ts";
+import { prefixOf } from "./layout.ts";
+
+export interface LockWriterDeps {
+  readonly permissions: Permissions;
+  readonly clock: Clock;
+  readonly writer: Pick<Writer, "propose">;
+}
+
+export class LockWriter {
+  readonly #deps: LockWriterDeps;
+  readonly #actor: Actor;
+  /** The timeout of each single step, because the wait for the lock does not count. */
+  readonly #timeoutMs: number;
+
+  constructor(deps: LockWriterDeps, { author, client, deadline }: Call) {
+    this.#deps = deps;
+    this.#actor = { author, client };
+    this.#timeoutMs = deadline - deps.clock.now();
+  }
+
+  /** The deadline of a step that starts now. */
+  deadline(): Millis {
+    return (this.#deps.clock.now() + this.#timeoutMs) as Millis;
+  }
+
+  write(command: PlainCommand | Once): Promise<KvResult> {
+    return this.#deps.writer.propose(command, this.#actor, this.deadline());
+  }
+
+  /** Does the operation if the comparison holds, and returns its revision. Otherwise null. */
+  async guarded(compare: Compare, operation: Operation): Promise<number | null> {
+    const txn = { type: "txn", compares: [compare], success: [operation], failure: [] } as const;
+    const result = await this.write(txn);
+    return result.ok && result.txn?.succeeded === true ? result.revision : null;
+  }
+
+  /** Applies the command, unless one with this idempotency key was applied before. */
+  async once(key: string, command: PlainCommand): Promise<Done> {
+    const result = await this.write({ type: "once", key, command });
+    if (result.ok) return result;
+    if (result.code !== "TXN_TOO_LARGE") throw refusalError(result);
+    throw new ServiceError("OVERLOADED", "this lock has too many waiters to read");
+  }
+
+  /** Every response about a lock reveals its holder. */
+  authorizeRead(name: string): void {
+    const need = { ...prefixRange(prefixOf(name)), right: "read" } as const;
+    this.#deps.permissions.authorize(this.#actor, need);
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * The leases of waiters' keys. They are short, and the node renews them while their requests wait.
+ * If the node fails, its waiters therefore leave the queue soon.
+ */
+import type { Lease } from "../../kv/leases.ts";
+import type { KeyValue } from "../../kv/mvcc/version.ts";
+import type { KvStore } from "../../kv/store.ts";
+import type { Clock, Millis } from "../../lib/clock.ts";
+import { ServiceError } from "../../request/errors.ts";
+import type { Renewals } from "../leases.ts";
+
+export interface WaiterLeasesDeps {
+  readonly store: Pick<KvStore, "leases" | "guard">;
+  readonly renewals: Pick<Renewals, "renew">;
+  readonly clock: Clock;
+  readonly limits: { readonly electionMs: number };
+}
+
+/** A waiter's TTL is that of its lock, but within these multiples of the election timeout. */
+const TTL_MIN_ELECTIONS = 2;
+const TTL_MAX_ELECTIONS = 10;
+/** A shorter election timeout does not make clients or disks faster. */
+const ELECTION_MIN_MS = 500;
+/** A lease survives two failed renewals in a row. */
+const RENEWALS_PER_TTL = 3;
+
+export class WaiterLeases {
+  readonly #deps: WaiterLeasesDeps;
+
+  constructor(deps: WaiterLeasesDeps) {
+    this.#deps = deps;
+  }
+
+  /** The TTL of a waiter's key, given the TTL that it wants for the lock. */
+  ttlMs(lockTtlMs: number): number {
+    const unitMs = Math.max(this.#deps.limits.electionMs, ELECTION_MIN_MS);
+    return Math.min(Math.max(lockTtlMs, TTL_MIN_ELECTIONS * unitMs), TTL_MAX_ELECTIONS * unitMs);
+  }
+
+  /** Returns the lease of a key, or null if it has none. */
+  of({ lease }: KeyValue): Lease | null {
+    return lease === undefined ? null : this.#deps.store.leases.any(lease);
+  }
+
+  /** False for the leases of the first release's format, which only a put can extend. */
+  isRenewable({ id }: Lease): boolean {
+    return this.#deps.store.leases.get(id) !== null;
+  }
+
+  /** The time between two renewals. */
+  intervalMs({ ttlMs }: Lease): number {
+    return ttlMs / RENEWALS_PER_TTL;
+  }
+
+  /**
+   * Renews the lease in the background, starting at `firstAt`. A renewal creates no revision, so it
+   * wakes no watcher. Returns a function that stops, and returns when the next renewal is due.
+   */
+  keepAlive(lease: Lease, firstAt: Millis): () => Millis {
+    const { clock, renewals, store } = this.#deps;
+    let nextAt = firstAt;
+    const renew = () => {
+      nextAt = (clock.now() + this.intervalMs(lease)) as Millis;
+      stopTimer = clock.after(this.intervalMs(lease), renew);
+      renewals
+        .renew(lease.id, (clock.now() + lease.ttlMs) as Millis)
+        .catch(ignoreServiceError)
+        .catch(store.guard.reporter("the renewal of a lock waiter"));
+    };
+    let stopTimer = clock.after(Math.max(0, firstAt - clock.now()), renew);
+    return () => {
+      stopTimer();
+      return nextAt;
+    };
+  }
+}
+
+/** The next renewal is the retry. If the key expires first, its request enters the queue again. */
+function ignoreServiceError(error: unknown): void {
+  if (!(error instanceof ServiceError)) throw error;
+}
