@@ -26,6 +26,7 @@ import {
   retireEtcdData,
 } from "./member-directory.ts";
 import { durable, withDisk } from "./offline-disk.ts";
+import { checkMemory } from "./etcd-check.ts";
 import { etcdFounder } from "./etcd-founder.ts";
 
 export interface ConversionOptions {
@@ -98,6 +99,7 @@ class Conversion {
   async #read(file: OpenFile): Promise<EtcdData> {
     const run = <Result>(what: string, steps: Steps<Result>, total = file.size) =>
       inSlices(steps, (bytes) => this.#report(what, bytes, total));
+    await run("measuring the data", checkMemory(file));
     const database = await run("checking the database", EtcdDatabase.read(file));
     const whole = await run("checking the log", readCluster(this.#paths.etcd, database), 0);
     const own = whole.members.filter(({ id }) => id === whole.memberId);

@@ -1,7 +1,8 @@
-/** `quorate inspect`: shows the content of a data directory, also while a node runs there. */
+/** `quorate inspect`: shows a data directory, also while its node runs, or an etcd snapshot. */
 import { type Command, Option } from "commander";
 import { EXIT } from "./exit.ts";
 import { outputOption } from "./global-options.ts";
+import { showEtcdSnapshot } from "./inspect-etcd-output.ts";
 import type { OutputFlags } from "./output.ts";
 import { wholeNumber } from "./readers.ts";
 import { offline } from "./offline-command.ts";
@@ -11,12 +12,16 @@ const ENTRIES = 20;
 
 const NOTES = `
 It is read-only, and safe while the node runs. The last entries may not be committed yet.
+For an etcd snapshot, it says whether this machine can convert it, and how much memory, disk and
+quota each member needs.
 
 Examples:
   quorate inspect n1
   quorate inspect n1 --from 1 | grep '"key":"app/port"'
+  quorate inspect etcd-snapshot.db
 
-Exit codes: 0 no damage; 1 a file is damaged; 2 usage error; 3 the directory cannot be read.`;
+Exit codes: 0 no damage; 1 a file is damaged, or cannot be converted; 2 usage error; 3 the path
+cannot be read.`;
 
 type Flags = OutputFlags & { readonly from?: number; readonly to?: number };
 
@@ -26,15 +31,24 @@ export function addInspectCommand(program: Command): void {
   };
   program
     .command("inspect")
-    .description("Show the node, members, snapshots and log in a data directory.")
-    .argument("<data-dir>")
+    .description(
+      "Show the members, snapshots and log in a data directory, or check an etcd snapshot.",
+    )
+    .argument("<data-dir>", "a data directory, or an etcd snapshot")
     .addOption(entry("--from", `the first entry to show (default: the last ${ENTRIES})`))
     .addOption(entry("--to", "the last entry to show"))
     .addOption(outputOption())
     .addHelpText("after", NOTES)
     .action((path: string, { from, to, ...flags }: Flags) => {
       return offline(flags, async (output) => {
-        // Imported here, as the other commands start faster without it.
+        // Imported here, as the other commands start faster without them.
+        const { inspectEtcdSnapshot } = await import("../bootstrap/etcd-check.ts");
+        const report = await inspectEtcdSnapshot(path);
+        if (report !== null) {
+          showEtcdSnapshot(path, report, output);
+          if (report.problem !== null) process.exitCode = EXIT.no;
+          return;
+        }
         const { inspect } = await import("../bootstrap/inspect.ts");
         const { show } = await import("./inspect-output.ts");
         const found = inspect(path);

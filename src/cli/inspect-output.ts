@@ -75,13 +75,30 @@ function contentOf({ kind, data }: Entry): Readonly<Record<string, unknown>> {
   }
 }
 
-/** Hashes of passwords and tokens, which somebody could try to guess. */
-const SECRETS: ReadonlySet<string> = new Set(["passwordHash", "hash", "token"]);
+/** The values of all other fields are hidden, so a new kind of secret is hidden too. */
+const SHOWN_FIELDS: ReadonlySet<string> = new Set(
+  [
+    // Commands, keys and leases
+    "type command key end range value lease kind id ids ttlMs leftMs by initial returnPrevious",
+    "leases revisions changes revision version createRevision",
+    // Transactions
+    "conditions compares success failure target relation number limit keysOnly countOnly order",
+    "isReverse bounds minModRevision maxModRevision minCreateRevision maxCreateRevision",
+    // Users and roles
+    "author authRevision change user role newRoles permission permissions right isOperator purpose",
+    // Quotas, alarms and formats
+    "bytes isDiskLow keepsHistory isInherited countsLikeEtcd member neededBytes isOn format",
+    "clusterIds founding drawn",
+    // Members
+    "voters outgoing learners members peerUrl incarnation epoch isJoining profile memberId name",
+    "peerUrls clientUrls",
+  ].flatMap((names) => names.split(" ")),
+);
 
 /** Names as in all JSON of this program, and values that JSON can hold. */
 function plain(fields: object): Record<string, unknown> {
   const named = Object.entries(fields).map(([name, value]) => {
-    const shown = SECRETS.has(name) && value !== null ? "(hidden)" : plainValue(value);
+    const shown = SHOWN_FIELDS.has(name) || value === null ? plainValue(value) : "(hidden)";
     return [name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`), shown];
   });
   return Object.fromEntries(named) as Record<string, unknown>;

@@ -25,6 +25,8 @@ export const DRAIN_MS = 5_000;
 
 /** The memory of a node without data. */
 const IDLE_BYTES = 40 * MIB;
+/** Enough for a node with little data and many clients. */
+const RECOMMENDED_BYTES_MIN = 512e6;
 /**
  * The share of the remaining memory for data. History and stored responses take up to 0.4 times as
  * much, and the log, clients, the garbage collector and the page cache need memory too.
@@ -97,15 +99,47 @@ export function largeQuotaLine(config: Pick<Config, "quotaBytes">): string | nul
   const available = availableBytes();
   const most = Math.max(Math.floor((available - IDLE_BYTES) * QUOTA_SHARE_MAX), QUOTA_BYTES_MIN);
   if (bytes === null || bytes <= most) return null;
-  const needed = Math.ceil((IDLE_BYTES + bytes / QUOTA_SHARE_MAX) / MIB);
-  const isHeapShort = needed * MIB <= machineBytes();
-  const remedy = isHeapShort
-    ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${needed}`
-    : "give the machine or container more memory";
+  const { memoryBytes } = requirementsFor(bytes);
   return (
-    `--quota-bytes ${bytes} may be too much for this node's memory: it needs ${needed} MiB, and ` +
-    `has ${Math.floor(available / MIB)}. Use ${most} or less, or ${remedy}`
+    `--quota-bytes ${bytes} may be too much for this node's memory: it needs ` +
+    `${Math.ceil(memoryBytes / MIB)} MiB, and has ${Math.floor(available / MIB)}. Use ${most} ` +
+    `or less, or ${memoryRemedy(memoryBytes)}`
   );
+}
+
+/** What a node needs for a given amount of data. */
+export interface Requirements {
+  readonly memoryBytes: number;
+  /** With this much, the data fits the default quota. */
+  readonly recommendedMemoryBytes: number;
+  /** Free space for two snapshots, the log and the reserve: see storage/headroom.ts. */
+  readonly diskBytes: number;
+}
+
+/** `dataBytes` is in memory, as `src/kv/quota.ts` counts it. */
+export function requirementsFor(dataBytes: number): Requirements {
+  return {
+    memoryBytes: IDLE_BYTES + dataBytes / QUOTA_SHARE_MAX,
+    recommendedMemoryBytes: Math.max(IDLE_BYTES + dataBytes / QUOTA_SHARE, RECOMMENDED_BYTES_MIN),
+    diskBytes: 2 * dataBytes + Math.max(GIB, dataBytes) + SEGMENT_BYTES_MAX,
+  };
+}
+
+/** Why this node cannot hold so much data, and what to do; null: it can. */
+export function memoryShortage(dataBytes: number): string | null {
+  const available = availableBytes();
+  const { memoryBytes } = requirementsFor(dataBytes);
+  if (memoryBytes <= available || dataBytes <= QUOTA_BYTES_MIN) return null;
+  return (
+    `its ${Math.ceil(dataBytes / MIB)} MiB of data need ${Math.ceil(memoryBytes / MIB)} MiB of ` +
+    `memory, and this node has ${Math.floor(available / MIB)} MiB: ${memoryRemedy(memoryBytes)}`
+  );
+}
+
+function memoryRemedy(neededBytes: number): string {
+  return neededBytes <= machineBytes()
+    ? `raise the heap limit: NODE_OPTIONS=--max-old-space-size=${Math.ceil(neededBytes / MIB)}`
+    : "give the machine or container more memory";
 }
 
 /** Reduces the length of the log to what memory and disk allow. */

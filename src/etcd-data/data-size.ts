@@ -1,0 +1,38 @@
+/** Estimates the size of etcd's data in Quorate, in one pass that keeps nothing in memory. */
+import { inEtcdUnits } from "../kv/quota.ts";
+import { FIXED } from "../kv/rules.ts";
+import { BoltReader, type ByteSource } from "./bolt-reader.ts";
+import type { Steps } from "./key-scan.ts";
+
+/** Upper bounds for keys, history and leases. Users and roles are small, and only estimated. */
+export interface DataSize {
+  /** In memory, as `--quota-bytes` counts it. */
+  readonly memoryBytes: number;
+  /** As `--quota-backend-bytes` counts it. */
+  readonly backendBytes: number;
+}
+
+/** The least that the record of a put has besides its key and value. */
+const RECORD_OVERHEAD_BYTES = 8;
+
+/** Throws MalformedError. */
+export function* measureData(source: ByteSource): Steps<DataSize> {
+  const bolt = new BoltReader(source);
+  let memoryBytes = 0;
+  function* measure(bucket: string, bytesOf: (recordBytes: number) => number): Steps<number> {
+    let count = 0;
+    for (const { value } of bolt.records(bucket)) {
+      memoryBytes += bytesOf(value.length);
+      count++;
+      yield value.length;
+    }
+    return count;
+  }
+  const versions = yield* measure("key", (bytes) => {
+    return FIXED.versionBytes + Math.max(0, bytes - RECORD_OVERHEAD_BYTES);
+  });
+  const leases = yield* measure("lease", () => FIXED.leaseBytes);
+  yield* measure("authUsers", (bytes) => FIXED.userBytes + FIXED.grantBytes + bytes);
+  yield* measure("authRoles", (bytes) => FIXED.roleBytes + FIXED.permissionBytes + bytes);
+  return { memoryBytes, backendBytes: inEtcdUnits(memoryBytes, { versions, leases }) };
+}
