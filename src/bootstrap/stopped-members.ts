@@ -60,6 +60,16 @@ export function nameIn(configuration: Configuration, id: NodeId): string {
   return memberOf(configuration, id)?.profile?.name || id;
 }
 
+/** The current voters, as the value of `--initial-cluster`. */
+export function initialClusterOf(configuration: Configuration): string {
+  const voters = configuration.members.filter(({ id }) => configuration.voters.includes(id));
+  const pairs = voters.flatMap(({ id, peerUrl, profile }) => {
+    const urls = profile?.peerUrls.length ? profile.peerUrls : [peerUrl];
+    return urls.map((url) => `${nameIn(configuration, id)}=${url}`);
+  });
+  return pairs.join(",");
+}
+
 function newerOf(a: StoppedMember, b: StoppedMember): StoppedMember {
   if (a.identity.cluster !== b.identity.cluster) {
     throw new StorageError(`${a.dataDir} and ${b.dataDir} belong to different clusters`);

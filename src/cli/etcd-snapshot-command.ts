@@ -7,7 +7,7 @@ import type { Output, OutputFlags } from "./output.ts";
 import { type WritePiece, writeOutputFile } from "./output-file.ts";
 import { Progress } from "./progress.ts";
 import { warn } from "./session.ts";
-import { size } from "./units.ts";
+import { counted, size } from "./units.ts";
 
 const NOTES = `
 Stop all members first, in any order. The snapshot has the whole log of the newest directory, and
@@ -37,7 +37,9 @@ export function addEtcdSnapshotCommand(program: Command): void {
 
 async function saveSnapshot(file: string, dataDirs: string[], output: Output): Promise<void> {
   // Imported here, as the other commands start faster without them.
-  const { nameIn, readNewestState } = await import("../bootstrap/stopped-members.ts");
+  const { initialClusterOf, nameIn, readNewestState } = await import(
+    "../bootstrap/stopped-members.ts"
+  );
   const { etcdSnapshot, passwordWarning } = await import("../etcd-data/snapshot-writer.ts");
   const { member, store, unchecked } = await readNewestState(dataDirs);
   const state = store.freeze();
@@ -48,10 +50,13 @@ async function saveSnapshot(file: string, dataDirs: string[], output: Output): P
   const { term, index } = member.last;
   const { revision, liveKeys: keys } = store;
   const name = nameIn(configuration, identity.id);
+  const cluster = initialClusterOf(configuration);
+  const source = { name, data_dir: dataDir, term, index };
   output.say(
     `${file} has the data of ${name} up to term ${term}, index ${index}: ` +
-      `revision ${revision}, ${keys} keys, ${size(bytes)}`,
-    { file, name, data_dir: dataDir, term, index, revision, keys, bytes, unchecked },
+      `revision ${revision}, ${counted(keys, "key")}, ${size(bytes)}.\n` +
+      `Restore it with --initial-cluster ${cluster}`,
+    { file, ...source, revision, keys, bytes, initial_cluster: cluster, unchecked },
   );
   const passwords = passwordWarning(state.fields);
   if (passwords !== null) warn(passwords);

@@ -74,6 +74,7 @@ test("applies the whole log, and leaves the directory unchanged", async () => {
   expect(byteString(store.get("tail").value)).toBe("2");
   const revision = backup.store.revision + 2;
   expect(printed).toMatchObject({ name: "n2", term: 5, index, revision, unchecked: [] });
+  expect(printed.initial_cluster).toBe([...MEMBERS].map((pair) => pair.join("=")).join());
   expect(stderr).toBe("");
   expect(filesIn(n2)).toEqual(before);
 });
