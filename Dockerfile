@@ -1,3 +1,6 @@
+# An image of etcd, from which the target etcd copies etcdctl and etcdutl. The default has neither.
+ARG ETCD_IMAGE=base
+
 # The build bundles the dependencies, so the final image needs no node_modules.
 FROM node:26-bookworm-slim AS build
 WORKDIR /app
@@ -25,9 +28,21 @@ RUN ln -s /opt/quorate/quorate.js /usr/local/bin/quorate \
 WORKDIR /app
 RUN ln -s /opt/quorate dist
 
+FROM ${ETCD_IMAGE} AS etcd-image
+
+# The image of etcd 3.4 has no etcdutl, and some images have several versions of each program.
+FROM base AS etcd-tools
+ARG ETCD_IMAGE
+COPY --from=etcd-image /usr/local/bin/etcd* /tools/
+RUN find /tools -mindepth 1 ! -name etcdctl ! -name etcdutl -delete \
+    && if [ "$ETCD_IMAGE" != base ] && [ ! -x /tools/etcdctl ]; then \
+         echo "$ETCD_IMAGE has no /usr/local/bin/etcdctl" >&2; exit 1; \
+       fi
+
 # `docker build --target etcd` makes an image to use in place of etcd's. Like that one it runs as
 # root, as installers such as kubeadm mount files that only root can read.
 FROM base AS etcd
+COPY --from=etcd-tools /tools/ /usr/local/bin/
 ENV QUORATE_DATA_DIR= QUORATE_CLIENT_LISTEN=
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380

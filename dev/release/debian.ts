@@ -62,7 +62,7 @@ export function buildEtcdDebian(folder: string, time: number): string {
   writeFileSync(place("usr/share/doc/quorate-etcd/copyright"), COPYRIGHT);
   writeFileSync(place("usr/share/doc/quorate-etcd/changelog.gz"), changelog(time));
   writeFileSync(place("DEBIAN/control"), ETCD_CONTROL);
-  for (const name of ["preinst", "postinst", "postrm"]) {
+  for (const name of ["preinst", "postinst", "prerm", "postrm"]) {
     copyFileSync(join(ROOT, "deploy/debian/etcd", name), place(`DEBIAN/${name}`));
   }
   return pack();

@@ -21,14 +21,14 @@ beforeEach(() => {
   }
 });
 
-/** Runs a script with its absolute paths moved below the root. Returns the calls of tools. */
+/** Runs a script with its absolute paths moved below the root. Returns its output. */
 function run(script: string, ...args: string[]): string {
   const text = readFileSync(join(ROOT, "deploy/debian", script), "utf8");
   const moved = text.replace(/ \/(?=(var|etc|run)\/)/g, ` ${root}/`);
   const env = { PATH: `${join(root, "bin")}:${process.env["PATH"]}` };
   const { status, stdout, stderr } = spawnSync("sh", ["-c", moved, script, ...args], { env });
   expect(status, String(stderr)).toBe(0);
-  return String(stdout);
+  return `${stdout}${stderr}`;
 }
 
 test("removal stops the service, and only a purge disables it", () => {
@@ -49,4 +49,9 @@ test.skipIf(!canMount())("a purge empties a data directory that is a mount point
   writeFileSync(join(data, "identity.json"), "{}");
   expect(run("postrm", "purge")).toContain("userdel quorate");
   expect(readdirSync(data)).toEqual([]);
+});
+
+test("removing quorate-etcd warns that the data must be restored, and an upgrade does not", () => {
+  expect(run("etcd/prerm", "remove")).toMatch(/^WARNING.*quorate etcd-snapshot/s);
+  expect(run("etcd/prerm", "upgrade", "0.4.0")).toBe("");
 });
