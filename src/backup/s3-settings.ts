@@ -10,7 +10,8 @@ export interface S3Settings {
   readonly prefix: string;
   /** Null: Amazon's. */
   readonly endpoint: string | null;
-  readonly region: string;
+  /** Null: that of the profile. */
+  readonly region: string | null;
   readonly attemptsMax: number;
 }
 
@@ -27,7 +28,7 @@ export function s3SettingsOf(text: string): S3Settings {
     bucket: url.hostname,
     prefix: prefixOf(url),
     endpoint: given ? endpointOf(given, text) : null,
-    region: env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || "us-east-1",
+    region: env["AWS_REGION"] || env["AWS_DEFAULT_REGION"] || null,
     attemptsMax: Number(env["AWS_MAX_ATTEMPTS"]) || ATTEMPTS_DEFAULT,
   };
   // The SDK's last resort is EC2's metadata service, which would hide that credentials are missing.

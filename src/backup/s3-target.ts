@@ -1,30 +1,24 @@
 /** Backups in a bucket of S3, or of a server with the same API. */
-import { createHash } from "node:crypto";
 import http from "node:http";
 import https from "node:https";
 import type { Socket } from "node:net";
-import { addAbortSignal, type Readable } from "node:stream";
+import type { Readable } from "node:stream";
 import {
-  AbortMultipartUploadCommand,
-  type CompletedPart,
-  CompleteMultipartUploadCommand,
-  CreateMultipartUploadCommand,
   DeleteObjectCommand,
   GetObjectCommand,
-  PutObjectCommand,
   paginateListObjectsV2,
   S3Client,
   type S3ClientConfig,
-  UploadPartCommand,
 } from "@aws-sdk/client-s3";
+import { download } from "./s3-download.ts";
 import { type S3Settings, s3SettingsOf } from "./s3-settings.ts";
+import { upload } from "./s3-upload.ts";
 import { type BackupTarget, type StoredBackup, storedBackup } from "./target.ts";
-
-/** Each part is in memory, and is hashed in one turn. There can be 10,000 parts. */
-const PART_BYTES = 8 * 1024 * 1024;
 
 /** A server that neither sends nor takes a byte for so long has failed. */
 const SILENCE_MS = 60_000;
+
+const REGION_DEFAULT = "us-east-1";
 
 /** Opens `s3://bucket/prefix?endpoint=url`. Throws StartError. */
 export function openS3(text: string, silenceMs = SILENCE_MS): BackupTarget {
@@ -35,7 +29,7 @@ class S3Target implements BackupTarget {
   readonly text: string;
   readonly #settings: S3Settings;
   readonly #silenceMs: number;
-  #region: string;
+  #region: string | null;
 
   constructor(settings: S3Settings, silenceMs: number) {
     this.text = `s3://${settings.bucket}/${settings.prefix}`.slice(0, -1);
@@ -56,23 +50,14 @@ class S3Target implements BackupTarget {
     }
   }
 
-  async write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
-    const parts = partsOf(addAbortSignal(signal, source));
-    const upload = { client: this.#client(), object: this.#object(name), abortSignal: signal };
-    try {
-      const first = await parts.next();
-      if (first.done !== true) return await putParts(upload, first.value, parts);
-      const put = new PutObjectCommand({ ...upload.object, ...bodyOf(first.value) });
-      await upload.client.send(put, { abortSignal: signal });
-    } catch (error) {
-      source.destroy();
-      throw signal.aborted ? signal.reason : error;
-    }
+  write(name: string, source: Readable, signal: AbortSignal): Promise<void> {
+    return upload(this.#client(), { ...this.#object(name), Body: source }, signal);
   }
 
-  async read(name: string): Promise<Readable> {
-    const { Body } = await this.#client().send(new GetObjectCommand(this.#object(name)));
-    return Body as Readable;
+  read(name: string): Promise<Readable> {
+    return download((range) => {
+      return this.#client().send(new GetObjectCommand({ ...this.#object(name), ...range }));
+    }, this.#settings.attemptsMax);
   }
 
   async remove(name: string): Promise<void> {
@@ -92,7 +77,7 @@ class S3Target implements BackupTarget {
     return found;
   }
 
-  #object(name: string): Upload["object"] {
+  #object(name: string): { readonly Bucket: string; readonly Key: string } {
     return { Bucket: this.#settings.bucket, Key: this.#settings.prefix + name };
   }
 
@@ -101,7 +86,7 @@ class S3Target implements BackupTarget {
     const { endpoint, attemptsMax } = this.#settings;
     const config: S3ClientConfig & { readonly ignoreCache: boolean } = {
       ...(endpoint !== null && { endpoint, forcePathStyle: true }),
-      region: this.#region,
+      region: this.#region ?? configuredRegion,
       followRegionRedirects: true,
       maxAttempts: attemptsMax,
       ignoreCache: true,
@@ -118,6 +103,11 @@ class S3Target implements BackupTarget {
   }
 }
 
+/** The region of the profile in `~/.aws/config` or the credentials file, as the SDK finds it. */
+function configuredRegion(): Promise<string> {
+  return new S3Client().config.region().catch(() => REGION_DEFAULT);
+}
+
 /** The SDK's timeouts do not cover the body of a response that begins promptly. */
 function withTimeout<Agent extends http.Agent>(agent: Agent, silenceMs: number): Agent {
   const connect = agent.createConnection.bind(agent);
@@ -129,61 +119,4 @@ function withTimeout<Agent extends http.Agent>(agent: Agent, silenceMs: number):
     });
   };
   return agent;
-}
-
-/** Yields full parts, and returns the rest, which may be empty. */
-async function* partsOf(source: AsyncIterable<Uint8Array>): AsyncGenerator<Buffer, Buffer> {
-  let pieces: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const piece of source) {
-    pieces.push(piece);
-    bytes += piece.length;
-    // Cloudflare's R2 requires parts of equal size.
-    for (; bytes >= PART_BYTES; bytes -= PART_BYTES) {
-      const joined = Buffer.concat(pieces);
-      pieces = [joined.subarray(PART_BYTES)];
-      yield joined.subarray(0, PART_BYTES);
-    }
-  }
-  return Buffer.concat(pieces);
-}
-
-interface Upload {
-  readonly client: S3Client;
-  readonly object: { readonly Bucket: string; readonly Key: string };
-  readonly abortSignal: AbortSignal;
-}
-
-async function putParts(
-  { client, object, abortSignal }: Upload,
-  first: Buffer,
-  others: AsyncIterator<Buffer, Buffer>,
-): Promise<void> {
-  const { UploadId } = await client.send(new CreateMultipartUploadCommand(object), { abortSignal });
-  const upload = { ...object, UploadId };
-  const Parts: CompletedPart[] = [];
-  const put = async (bytes: Buffer) => {
-    const PartNumber = Parts.length + 1;
-    const command = new UploadPartCommand({ ...upload, PartNumber, ...bodyOf(bytes) });
-    const { ETag } = await client.send(command, { abortSignal });
-    Parts.push({ PartNumber, ETag });
-  };
-  try {
-    await put(first);
-    for (let isLast = false; !isLast; ) {
-      const { value, done = false } = await others.next();
-      if (value.length > 0) await put(value);
-      isLast = done;
-    }
-    const complete = new CompleteMultipartUploadCommand({ ...upload, MultipartUpload: { Parts } });
-    await client.send(complete, { abortSignal });
-  } catch (error) {
-    // The policy may not allow this, and the first error says what is wrong.
-    client.send(new AbortMultipartUploadCommand(upload)).catch(() => {});
-    throw error;
-  }
-}
-
-function bodyOf(Body: Buffer): { readonly Body: Buffer; readonly ContentMD5: string } {
-  return { Body, ContentMD5: createHash("md5").update(Body).digest("base64") };
 }

@@ -1,4 +1,5 @@
 /** Backups in S3: settings, and servers that fail or differ from Amazon's. */
+import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -12,8 +13,10 @@ import { type BackupTarget, backupName } from "../../src/backup/target.ts";
 import { StartError } from "../../src/process/lifetime.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
+import { until } from "../support/until.ts";
 
-const LARGE = 8 * 1024 * 1024 + 1;
+const MIB = 1024 * 1024;
+const LARGE = 8 * MIB + 1;
 const EMPTY_LIST = "<ListBucketResult></ListBucketResult>";
 
 let credentialsFile: string;
@@ -179,4 +182,98 @@ test("restore reports a name that is neither a prefix nor an object", async () =
     return response.writeHead(404).end("<Error><Code>NoSuchKey</Code></Error>");
   });
   await expect(readBackup(`s3://bucket/none?endpoint=${url}`)).rejects.toThrow("no backup in");
+});
+
+test("the region comes from the environment, or else from the profile", async () => {
+  const regions: unknown[] = [];
+  const { url } = await serve(({ headers }, response) => {
+    regions.push(/([^/]+)\/s3\//.exec(headers.authorization ?? "")?.[1]);
+    response.end(EMPTY_LIST);
+  });
+  const list = () => openS3(`s3://bucket?endpoint=${url}`).list();
+  await list();
+  const file = `${credentialsFile}.regions`;
+  writeFileSync(file, "[default]\nregion = eu-west-1\n[profile other]\nregion = ap-south-1\n");
+  vi.stubEnv("AWS_CONFIG_FILE", file);
+  await list();
+  writeFileSync(credentialsFile, "[other]\naws_access_key_id=id\naws_secret_access_key=secret\n");
+  vi.stubEnv("AWS_ACCESS_KEY_ID", undefined);
+  vi.stubEnv("AWS_PROFILE", "other");
+  await list();
+  vi.stubEnv("AWS_DEFAULT_REGION", "eu-north-1");
+  await list();
+  expect(regions).toEqual(["us-east-1", "eu-west-1", "ap-south-1", "eu-north-1"]);
+});
+
+test("each part has its MD5, and the source is read only as fast as it is sent", async () => {
+  let yielded = 0;
+  const parts: unknown[] = [];
+  const { target } = await serve((request, response) => {
+    if (request.method === "PUT") parts.push([request.headers["content-md5"], yielded]);
+    multipart("<CompleteMultipartUploadResult/>")(request, response);
+  });
+  function* source() {
+    for (; yielded < 32; yielded++) yield Buffer.alloc(MIB);
+  }
+  const bytes = Readable.from(source(), { objectMode: false });
+  await target.write("b", bytes, new AbortController().signal);
+  const md5 = hash("md5", Buffer.alloc(8 * MIB), "base64");
+  const atMost = (limit: number) => expect.toSatisfy((count) => count <= limit);
+  expect(parts).toEqual([1, 2, 3, 4].map((part) => [md5, atMost(8 * part + 3)]));
+});
+
+test("a cancelled backup stops its request, and aborts the multipart upload", async () => {
+  const cancel = new AbortController();
+  const { target, seen } = await serve((request, response) => {
+    if (request.method === "PUT") cancel.abort(new Error("the node stops"));
+    else multipart("")(request, response);
+  });
+  const written = target.write("b", Readable.from([Buffer.alloc(LARGE)]), cancel.signal);
+  await expect(written).rejects.toThrow("the node stops");
+  await until("the upload is aborted", () => seen.at(-1) === "DELETE /bucket/of/b?uploadId=u");
+});
+
+test("a failed part is reported, even if the upload may not be aborted", async () => {
+  const { target } = await serve((request, response) => {
+    if (request.method === "POST") return multipart("")(request, response);
+    return response.writeHead(403).end(`<Error><Message>no ${request.method}</Message></Error>`);
+  });
+  await expect(write(target, LARGE)).rejects.toThrow("no PUT");
+});
+
+const OBJECT = randomBytes(100_000);
+
+/** Closes the connection after 30,000 bytes of each response. */
+function interrupted({ etag = (): string => '"a"', hasRanges = true } = {}): Respond {
+  return ({ headers }, response) => {
+    const start = hasRanges ? Number(/\d+/.exec(headers.range ?? "0")?.[0]) : 0;
+    const range = `bytes ${start}-${OBJECT.length - 1}/${OBJECT.length}`;
+    if (start > 0) response.setHeader("content-range", range).statusCode = 206;
+    response.setHeader("etag", etag()).setHeader("content-length", OBJECT.length - start);
+    response.write(OBJECT.subarray(start, start + 30_000), () => response.socket?.end());
+  };
+}
+
+test("a download resumes as long as it makes progress", async () => {
+  vi.stubEnv("AWS_MAX_ATTEMPTS", "3");
+  const { target } = await serve(interrupted());
+  expect(OBJECT.equals(await target.read("b").then(buffer))).toBe(true);
+});
+
+test("a download does not join parts that do not fit", async () => {
+  let version = 0;
+  const changing = await serve(interrupted({ etag: () => `"${version++}"` }));
+  await expect(changing.target.read("b").then(buffer)).rejects.toThrow("cannot be resumed");
+  const withoutRanges = await serve(interrupted({ hasRanges: false }));
+  await expect(withoutRanges.target.read("b").then(buffer)).rejects.toThrow();
+});
+
+test("a download without progress ends after its attempts", async () => {
+  vi.stubEnv("AWS_MAX_ATTEMPTS", "2");
+  const { target, seen } = await serve((_, response) => {
+    response.writeHead(200, { etag: '"a"', "content-length": 10 }).flushHeaders();
+    response.socket?.end();
+  });
+  await expect(target.read("b").then(buffer)).rejects.toThrow();
+  expect(seen).toHaveLength(2);
 });
