@@ -33,13 +33,16 @@ function load(version: string) {
     ...(rest as { history: ReturnType<typeof historyIn>; clusterId: string; memberId: string }),
     snapshot: Buffer.from(snapshot, "base64"),
     wal: Buffer.from(folders.stopped["member/wal/0000000000000000-0000000000000000.wal"], "base64"),
-    unpack(folder: Folder, dataDir: string): void {
-      for (const [path, content] of Object.entries<string>(folders[folder])) {
-        mkdirSync(dirname(join(dataDir, path)), { recursive: true });
-        writeFileSync(join(dataDir, path), content, "base64");
-      }
-    },
+    unpack: (folder: Folder, dataDir: string) => unpackFolder(folders[folder], dataDir),
   };
+}
+
+/** The reverse of `packFolder` in members.ts. */
+export function unpackFolder(files: Record<string, string>, dataDir: string): void {
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(dataDir, path)), { recursive: true });
+    writeFileSync(join(dataDir, path), content, "base64");
+  }
 }
 
 export function sourceOf(data: Uint8Array): ByteSource {

@@ -7,27 +7,14 @@
  * ```
  */
 import { execFileSync } from "node:child_process";
-import { globSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { brotliCompressSync } from "node:zlib";
-import { bytes, fill, historyOf, Members, snapshotOf } from "./members.ts";
+import { bytes, fill, historyOf, Members, packFolder, snapshotOf } from "./members.ts";
 
 const [version = "", etcd = "", restorer = ""] = process.argv.slice(2);
 const members = await Members.of(1);
 const dataDir = members.dataDir(0);
-
-/** Without most of the zeros that etcd preallocates for its log. */
-function files(): Record<string, string> {
-  const paths = globSync("**", { cwd: dataDir }).filter((path) =>
-    statSync(join(dataDir, path)).isFile(),
-  );
-  const entries = paths.map((path) => {
-    const content = readFileSync(join(dataDir, path));
-    const end = path.includes("wal") ? content.findLastIndex((byte) => byte !== 0) + 64 : undefined;
-    return [path, content.subarray(0, end).toString("base64")];
-  });
-  return Object.fromEntries(entries);
-}
 
 try {
   const clients = await members.startAll([etcd, "--bcrypt-cost=4"]);
@@ -38,19 +25,19 @@ try {
   await clients.kv.deleteRange({ key: bytes("absent") });
   await clients.signIn("root", "pw");
   await members.stop(0);
-  const stopped = files();
+  const stopped = packFolder(dataDir);
 
   const again = await members.startAll([etcd]);
   await again.signIn("root", "pw");
   await again.put("later", "v");
   await members.stop(0);
-  const ranAgain = files();
+  const ranAgain = packFolder(dataDir);
 
   const slow = await members.startAll([etcd, "--backend-batch-interval=1h"]);
   await slow.signIn("root", "pw");
   await slow.put("acknowledged", "v");
   await members.stop(0, "SIGKILL");
-  const crashed = files();
+  const crashed = packFolder(dataDir);
 
   rmSync(dataDir, { recursive: true });
   writeFileSync(join(members.folder, "snapshot.db"), snapshot);
@@ -61,7 +48,7 @@ try {
   });
 
   const ids = { clusterId: String(header?.clusterId), memberId: String(header?.memberId) };
-  const folders = { stopped, ranAgain, crashed, restored: files() };
+  const folders = { stopped, ranAgain, crashed, restored: packFolder(dataDir) };
   const fixture = JSON.stringify({
     history,
     ...ids,

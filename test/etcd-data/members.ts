@@ -1,7 +1,7 @@
 /** Processes of real etcd or of `quorate etcd`, and what clients see there. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createClient } from "@connectrpc/connect";
@@ -12,16 +12,17 @@ import { until } from "../support/until.ts";
 
 export const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 export const bytes = (text: string) => Buffer.from(text, "latin1");
-const text = (data: Uint8Array) => Buffer.from(data).toString("latin1");
+export const text = (data: Uint8Array) => Buffer.from(data).toString("latin1");
 
 export type Clients = ReturnType<typeof clientsOf>;
 
-export function clientsOf(baseUrl: string) {
+export function clientsOf(baseUrl: string, timeoutMs?: number) {
   const sessionManager = new Http2SessionManager(baseUrl);
   let token = "";
   const transport = createGrpcTransport({
     baseUrl,
     sessionManager,
+    ...(timeoutMs !== undefined && { defaultTimeoutMs: timeoutMs }),
     interceptors: [
       (next) => (request) => {
         if (token !== "") request.header.set("token", token);
@@ -50,6 +51,19 @@ export function clientsOf(baseUrl: string) {
 
 export async function snapshotOf({ maintenance }: Clients): Promise<Buffer> {
   return Buffer.concat(await Array.fromAsync(maintenance.snapshot({}), ({ blob }) => blob));
+}
+
+/** The files of a data directory in base64, without most of the zeros at the end of the log. */
+export function packFolder(dataDir: string): Record<string, string> {
+  const paths = globSync("**", { cwd: dataDir }).filter((path) =>
+    statSync(join(dataDir, path)).isFile(),
+  );
+  const entries = paths.map((path) => {
+    const content = readFileSync(join(dataDir, path));
+    const end = path.includes("wal") ? content.findLastIndex((byte) => byte !== 0) + 64 : undefined;
+    return [path, content.subarray(0, end).toString("base64")];
+  });
+  return Object.fromEntries(entries);
 }
 
 interface Shown {
