@@ -26,18 +26,21 @@ export async function describeDirectory(
   options: { readonly convertsEtcdData: boolean; readonly signal: AbortSignal },
 ): Promise<DirectoryContents> {
   const names = namesIn(paths.dataDir);
-  const top = migrationIn(paths) ?? nodeFilesAmong(names);
+  const migration = migrationIn(paths);
+  const top = migration ?? nodeFilesAmong(names);
   const member = isDirectory(paths.quorate) ? nodeFilesAmong(namesIn(paths.quorate)) : null;
   // To `quorate serve`, any other `member/` is foreign, and need not be readable.
   const readsEtcd = options.convertsEtcdData || member !== null || names.includes(ORIGIN_FILE);
   const etcd = readsEtcd ? etcdDataIn(paths) : "none";
+  const hasEtcdData = etcd === "data";
   const isNew = names.length > 0 && top !== "complete" && member !== "complete";
   return {
     top,
     member,
     layout: layoutIn(paths),
     etcd,
-    oldConversion: await oldConversionIn(paths, { ...options, hasEtcdData: etcd === "data" }),
+    oldConversion:
+      migration === null ? await oldConversionIn(paths, { ...options, hasEtcdData }) : null,
     foreignFile: isNew ? foreignDataIn(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }

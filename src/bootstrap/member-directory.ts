@@ -100,9 +100,7 @@ export function retireEtcdData(paths: MemberPaths, options: RetireOptions = {}):
   const { files = durableFiles, verify } = options;
   if (isDirectory(paths.snap)) {
     if (!isRetiring(paths)) blockEtcd(paths, files, verify);
-    files.mkdir(paths.retired.member);
-    // After a crash, a failed start of etcd may have created another one.
-    files.rename(paths.snap, unusedPath(dirname(paths.retired.database)));
+    retireDatabase(paths, files);
   }
   files.mkdir(paths.member);
   if (!existsSync(paths.snap)) replace(files, paths.snap, GUARD_TEXT);
@@ -143,6 +141,19 @@ function blockEtcd(paths: MemberPaths, files: DurableFiles, verify?: () => void)
     check();
   } catch (error) {
     files.remove(paths.walBlocker);
+    throw error;
+  }
+}
+
+function retireDatabase(paths: MemberPaths, files: DurableFiles): void {
+  files.mkdir(paths.retired.member);
+  try {
+    // After a crash, a failed start of etcd may have created `snap` again.
+    files.rename(paths.snap, unusedPath(dirname(paths.retired.database)));
+  } catch (error) {
+    // A mount point can never be moved, so etcd must remain able to start.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "EBUSY" || code === "EXDEV") files.remove(paths.walBlocker);
     throw error;
   }
 }

@@ -3,7 +3,13 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
-import { clusterIdOf, identityFor, permissionToStart } from "../../src/bootstrap/first-start.ts";
+import {
+  clusterIdOf,
+  identityFor,
+  isOwner,
+  permissionToStart,
+} from "../../src/bootstrap/first-start.ts";
+import { readIdentity } from "../../src/node/identity.ts";
 import type { Log } from "../../src/process/log.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
@@ -78,6 +84,25 @@ test("another cluster's directory is refused", async () => {
   const { n1 } = URLS;
   await expect(identityFor(disk, configOf("n1", { n1 }), start)).rejects.toThrow(
     `${path} belongs to another cluster`,
+  );
+});
+
+const asEtcd = (config) => ({ ...config, allowsRename: true, initialCluster: null });
+
+test("under quorate etcd, a lone member takes a new name and address, and keeps them", async () => {
+  const made = await identityFor(disk, configOf("n1", { n1: URLS.n1 }), start);
+  const moved = configOf("n2", { n2: URLS.n2 });
+  await expect(identityFor(disk, moved, start)).rejects.toThrow("belongs to node n1");
+  const renamed = await identityFor(disk, asEtcd(moved), start);
+  expect(renamed).toMatchObject({ id: "n1", cluster: made.cluster, incarnation: made.incarnation });
+  // The name must still be accepted when the member is no longer alone.
+  expect(isOwner(readIdentity(disk), { name: "n2" })).toBe(true);
+});
+
+test("under quorate etcd, a copy of one of several members is refused elsewhere", async () => {
+  await identityFor(disk, configOf("n1"), start);
+  await expect(identityFor(disk, asEtcd(configOf("n2")), start)).rejects.toThrow(
+    "belongs to node n1",
   );
 });
 
