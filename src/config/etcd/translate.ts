@@ -22,7 +22,12 @@ import { Translation } from "./translation.ts";
 import { CLIENT_ALLOWED_CN, parseConfigFile } from "./yaml-file.ts";
 
 /** A member has data if its directory has one of these. A failed start leaves `member/` without. */
-const MEMBER_DATA = ["identity.json", "member/quorate/identity.json", "member/snap/db"];
+const MEMBER_DATA = [
+  "identity.json",
+  "member/quorate/identity.json",
+  "member/snap/db",
+  "member/etcd/snap/db",
+];
 
 export interface Translated {
   readonly config: Config;
