@@ -80,13 +80,18 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   }
   // Clients could not renew their leases during the pause, so cluster time does not include it.
   leader.startedAt = Math.min(leader.startedAt + stalledMs, core.now) as Millis;
-  if (core.diskHangs) return stepDown(core, leader);
+  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
   // Without a quorum this leader can neither commit nor read (CheckQuorum, §6.2 of the thesis).
   const silence = core.now - quorumContact(core, leader, core.now);
   if (silence >= core.options.electionMs) return core.becomeFollower(core.term);
   onTransferTick(core, leader);
   onMembersTick(core, leader);
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
+}
+
+/** Otherwise no leader can commit without this node's disk, and stepping down gains nothing. */
+function hasQuorumWithoutSelf(core: Core): boolean {
+  return quorumReached(core.configuration, (id) => (id === core.id ? 0 : 1)) > 0;
 }
 
 /** When this leader last heard a quorum. It hears itself at any time. */

@@ -286,7 +286,7 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: `  if (core.diskHangs) return stepDown(core, leader);
+        from: `  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
 `,
         to: "",
       },
@@ -298,9 +298,9 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: `  if (core.diskHangs) return stepDown(core, leader);
+        from: `  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
 `,
-        to: "  if (core.diskHangs) return core.becomeFollower(core.term);\n",
+        to: "  if (core.diskHangs && hasQuorumWithoutSelf(core)) return core.becomeFollower(core.term);\n",
       },
     ],
   },
