@@ -134,11 +134,12 @@ export class Freshness {
   /**
    * Catches up before an operator's request that needs no quorum, so that current rights apply. If
    * no leader responds, the request goes on: a cluster that has lost its quorum needs backups most.
+   * Resolves to whether this node has caught up.
    */
-  async refreshRights({ deadline }: Call): Promise<void> {
+  async refreshRights({ deadline }: Call): Promise<boolean> {
     const { leaders, clock } = this.#deps;
-    if (leaders.leader === null) return;
-    await this.tryCatchUp(Math.min(REFRESH_MS, (deadline - clock.now()) / 2));
+    if (leaders.leader === null) return false;
+    return this.tryCatchUp(Math.min(REFRESH_MS, (deadline - clock.now()) / 2));
   }
 
   #count(begunAt: Millis): void {

@@ -78,6 +78,11 @@ export class Backend {
     return service;
   }
 
+  /** False: the cluster id, from which member ids are derived, is not known yet. */
+  get hasIds(): boolean {
+    return this.#cluster() !== null;
+  }
+
   /** The id of this node. */
   get name(): NodeId {
     return this.#answering.members.self;
@@ -124,7 +129,7 @@ export class Backend {
 
   /** Whether this node is a learner for clients of etcd. */
   get isLearner(): boolean {
-    const { configuration } = this.#currentIds();
+    const { configuration } = this.#answering.members.current();
     return configuration.members.some((member) => {
       return member.id === this.name && isLearnerIn(configuration, member);
     });
@@ -142,7 +147,8 @@ export class Backend {
   #currentIds(): Ids {
     const { members } = this.#answering;
     const { configuration } = members.current();
-    const cluster = this.#cluster() ?? "";
+    const cluster = this.#cluster();
+    if (cluster === null) throw this.gate.notStarted();
     const known = this.#ids;
     if (known?.configuration === configuration && known.cluster === cluster) return known;
     const member = configuration.members.find(({ id }) => id === members.self);

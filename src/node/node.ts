@@ -16,6 +16,7 @@ import type { FrozenState, StateMachine, Transport } from "./ports.ts";
 import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
 import { ApplyError } from "./apply-error.ts";
+import { CommitRecorder } from "./commit-recorder.ts";
 import type { SnapshotChunk } from "./incoming.ts";
 import { SleepWatch } from "./sleep-watch.ts";
 import type { ChunkAnswer, SavedSnapshot, Snapshots } from "./snapshots.ts";
@@ -32,7 +33,7 @@ const GATHER_MS = 5;
 
 export interface NodeDeps<Result> {
   readonly raft: Raft;
-  readonly log: Pick<Wal, "write">;
+  readonly log: Pick<Wal, "write" | "commitRecord">;
   readonly transport: Transport;
   readonly runtime: Runtime;
   readonly machine: StateMachine<Result>;
@@ -82,6 +83,7 @@ type ReadsAsked = Readonly<Record<ReadProof, ReadDone[]>>;
  * iteration, so everything that arrived together shares one log write and one message per peer.
  */
 export class RaftNode<Result> {
+  readonly commitRecorder: CommitRecorder;
   private readonly deps: NodeDeps<Result>;
   private readonly waiters: Waiters<Result>;
   private inbox: Input[] = [];
@@ -103,6 +105,7 @@ export class RaftNode<Result> {
 
   constructor(deps: NodeDeps<Result>) {
     this.deps = deps;
+    this.commitRecorder = new CommitRecorder(deps.raft.core, deps.log);
     this.waiters = new Waiters((result) => deps.machine.resultBytes(result), deps.guard);
     this.lastStatus = deps.raft.status(deps.runtime.now());
     this.sleep = new SleepWatch(deps.runtime, deps.raft.core.options.electionMs);
@@ -123,7 +126,8 @@ export class RaftNode<Result> {
     const { raft, guard } = this.deps;
     guard.critical(() => {
       raft.stepDown();
-      const { messages, readsLost } = raft.drain();
+      const { messages, readsLost, committed } = raft.drain();
+      if (committed[0] !== undefined) raft.core.log.giveBackFrom(committed[0].index);
       this.send(messages);
       for (const token of readsLost) this.answerRead(token, null, "quorum");
       this.isRetired = true;
@@ -314,6 +318,7 @@ export class RaftNode<Result> {
     this.beginReads();
     this.carryOut(raft.drain());
     if (this.requests.length > 0 && !this.isGathering) this.wake();
+    this.commitRecorder.afterTurn(now);
     runtime.doing("snapshots");
     this.deps.snapshots.afterTurn(raft);
     this.notifyConfiguration();
@@ -399,7 +404,8 @@ export class RaftNode<Result> {
       this.writesUnderWay -= 1;
       this.enqueue({ type: "persisted", write: write.number });
     };
-    this.deps.log.write(write, () => this.deps.guard.critical(written));
+    const recorded = write && { ...write, commit: this.commitRecorder.current };
+    this.deps.log.write(recorded, () => this.deps.guard.critical(written));
   }
 
   private apply(ready: Ready): void {

@@ -3,16 +3,16 @@ import { must } from "../lib/assert.ts";
 import { NewerError } from "../lib/bytes.ts";
 import type { Random } from "../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
-import type { Write } from "../raft/message.ts";
 import { Raft } from "../raft/raft.ts";
 import type { RaftStatus } from "../raft/status.ts";
+import type { CommitRecord } from "../storage/commit-record.ts";
 import type { Disk } from "../storage/disk.ts";
 import { Headroom } from "../storage/headroom.ts";
 import { type OpenStorage, openStorage } from "../storage/open.ts";
 import { Scrub } from "../storage/scrub.ts";
 import { readSnapshotChunks, type SnapshotFile, snapshotNames } from "../storage/snapshot-files.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
-import type { Wal } from "../storage/wal.ts";
+import { EMPTY_WRITE, type Wal } from "../storage/wal.ts";
 import { startNumber } from "./identity.ts";
 import { type CurrentConfiguration, RaftNode } from "./node.ts";
 import type { Runtime } from "../lib/clock.ts";
@@ -38,13 +38,16 @@ export interface OpenNodeOptions<Result> {
   readonly onSnapshot: (event: SnapshotEvent) => void;
 }
 
-const NOTHING: Write = { number: 0, hardState: null, reset: null, entries: [] };
-
 /** A node that is ready to start. */
 export interface OpenNode<Result> {
   readonly node: RaftNode<Result>;
   readonly raft: Raft;
   readonly wal: Wal;
+  /**
+   * The node applies its log up to this record without a leader. Null: it may have served more than
+   * it can restore by itself.
+   */
+  readonly commit: CommitRecord | null;
   /** The number of this start, greater than those of all before it on the same disk. */
   readonly start: number;
   /** To be called every SCRUB_STEP_MS. */
@@ -72,7 +75,10 @@ export function openNode<Result>(
       headroom.fitReserve(() => {
         // On a full disk this may free the space for the first write.
         headroom.look();
-        wal.write(NOTHING, () => done(assemble(options, { ...storage, headroom })));
+        const commit = storage.commit && { ...storage.commit, isFinal: false };
+        wal.write({ ...EMPTY_WRITE, commit }, () =>
+          done(assemble(options, { ...storage, headroom })),
+        );
       });
     });
   });
@@ -141,9 +147,10 @@ function assemble<Result>(
 ): OpenNode<Result> {
   const { runtime, transport, machine, disk } = options;
   const { guard } = machine;
-  const { wal, headroom } = storage;
+  const { wal, headroom, commit } = storage;
   const raftOptions = { ...options.raft, random: options.random };
   const raft = new Raft(raftOptions, storage.saved, runtime.now());
+  if (commit !== null) raft.core.log.commitTo(commit.index);
   const snapshots = new Snapshots({
     id: raftOptions.id,
     disk,
@@ -173,5 +180,5 @@ function assemble<Result>(
   const node = new RaftNode({ raft, log: wal, transport, runtime, machine, snapshots, ...events });
   const segment = must(wal.durable.at(-1), "the start has created a segment").sequence;
   const start = startNumber(segment, options.random);
-  return { node, raft, wal, start, scrub, headroom, notes: storage.notes };
+  return { node, raft, wal, commit, start, scrub, headroom, notes: storage.notes };
 }

@@ -98,6 +98,7 @@ export async function openNode(
     ...sharedWithService(context),
     scrubStatus: () => opened.scrub.counters(),
     ...serviceOptions(config, { log, self, peers, transport, opened }),
+    warn: (line) => log.warn(line),
     clusterIds: newClusterIds(self),
     foundedAt: foundedAt({ self, book, opened, store }),
   });

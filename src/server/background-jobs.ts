@@ -25,7 +25,7 @@ export function startBackgroundJobs(parts: Parts, gate: Gate, context: Context):
   jobs.onStop(parts.opened.node.start());
   jobs.onStop(parts.service.start());
   jobs.onStop(startDivergenceCheck(parts, log));
-  jobs.onStop(announceReady(() => gate.service !== null && parts.leaders.leader !== null, log));
+  jobs.onStop(announceReady(() => gate.isReady, log));
   startMembershipJobs(parts, context);
   startMaintenanceJobs(parts, context);
 }

@@ -5,7 +5,7 @@ import type { Parts } from "./parts.ts";
 import { publicClusterId } from "./members/cluster-id.ts";
 
 export function backupSourceOf(parts: Parts): BackupSource {
-  const { self, leaders, opened, peers, service, store } = parts;
+  const { self, leaders, opened, peers, service } = parts;
   const isRunning = (id: NodeId): boolean => id === self.id || peers.get(id)?.answers !== false;
   return {
     backups: service.backups,
@@ -13,6 +13,6 @@ export function backupSourceOf(parts: Parts): BackupSource {
       const { voters } = opened.node.currentMembers().configuration;
       return rankOf(self.id, leaders.leader, voters.filter(isRunning));
     },
-    clusterId: () => (store.commands === 0 ? null : publicClusterId(parts)),
+    clusterId: () => publicClusterId(parts),
   };
 }

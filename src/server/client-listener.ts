@@ -39,7 +39,7 @@ const HEALTHY_MS = 5_000;
 
 const MEMBER_METRICS: MetricTable<{ gate: Gate; backend: Backend }> = {
   etcd_server_id: gauge("The member id of this node, in hexadecimal.", ({ gate, backend }) => {
-    if (gate.service === null) return null;
+    if (gate.service === null || !backend.hasIds) return null;
     return [{ labels: { server_id: backend.idOf(backend.name).toString(16) }, value: 1 }];
   }),
 };
@@ -99,7 +99,7 @@ export class ClientListener {
   }
 
   /** The cluster id is unknown until the node is open. */
-  reportClusterId(clusterId: () => string): void {
+  reportClusterId(clusterId: () => string | null): void {
     this.#clusterId = clusterId;
   }
 

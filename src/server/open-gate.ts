@@ -1,56 +1,94 @@
 /**
- * Lets clients in after a start, when the node knows who may do what. Until then its state may lack
- * users or changes of their rights: those in the log since its snapshot, and those that were made
- * while the node was down. A stale read would ask no other node.
+ * Opens a started node to clients, in one of two ways.
+ *
+ * - It has caught up with a leader. So it also has the permissions that changed while it was down.
+ * - It cannot reach a quorum, and has restored the state that it served before.
+ *
+ * A node that has neither a quorum nor that state reports only its status.
  */
-import { decodeType } from "../kv/commands/command.ts";
-import { MalformedError } from "../lib/bytes.ts";
-import type { OpenNode } from "../node/open-node.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { hasRestoredState, isReplaying, unappliedCommands } from "../node/restart.ts";
+import type { Jobs } from "../process/jobs.ts";
+import { ownCall } from "../request/call.ts";
+import { asServiceError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
-import type { KvService } from "../service/kv-service.ts";
-import { pendingCommands } from "./pending-commands.ts";
+import { publicClusterId } from "./members/cluster-id.ts";
+import type { Parts } from "./parts.ts";
+import { canReachQuorum } from "./quorum-probe.ts";
 
-interface Started {
-  readonly opened: Pick<OpenNode<unknown>, "raft">;
-  readonly service: KvService;
+interface Options {
+  readonly config: { readonly electionMs: number };
+  readonly jobs: Jobs;
 }
 
-/**
- * Clients wait for so many election timeouts, and are then told why. A node that has heard no
- * leader until then serves the state that it has, for stale reads.
- */
-const PATIENCE = 4;
+/** Requests wait for so many election timeouts. Then they fail with the reason. */
+const QUEUE_ELECTIONS = 4;
+/** One probe can fail while a busy process opens its connections. */
+const FAILED_PROBES_MIN = 2;
 
-/** Opens the gate when the node has caught up, or hears no leader and lacks nothing it knows of. */
-export function openGate(gate: Gate, { opened, service }: Started, electionMs: number): void {
-  const waiting: (() => void)[] = [];
+export function openGate(gate: Gate, parts: Parts, options: Options): void {
+  const { service, opened } = parts;
+  const { config, jobs } = options;
   const defer = (run: () => void) => service.scheduler.defer("requests queued during startup", run);
-  const endWait = () => {
-    gate.catchingUp = null;
-    for (const release of waiting.splice(0)) defer(release);
-  };
+  queueRequests(gate, defer, QUEUE_ELECTIONS * config.electionMs);
+  gate.waitsFor = "a leader, to confirm current permissions";
+  let isCaughtUp = false;
+  let failedProbes = 0;
   const open = () => {
-    clearTimeout(timer);
+    opened.node.commitRecorder.start();
     gate.waitsFor = null;
     gate.serve(service, defer);
   };
-  const timer = setTimeout(() => {
-    const isAlone = service.raftStatus().lastContactMs === null;
-    if (isAlone && ![...pendingCommands(opened)].some(isAboutUsers)) open();
-    else endWait();
-  }, PATIENCE * electionMs).unref();
-  gate.catchingUp = () => new Promise((resolve) => waiting.push(resolve));
-  gate.whenStarted(endWait);
-  gate.waitsFor = "a leader, to confirm current permissions";
-  service.whenCaughtUp(open);
+  const probe = jobs.every("the quorum probe", config.electionMs, async () => {
+    if (gate.service === null) {
+      failedProbes = (await canReachQuorum(parts, config.electionMs)) ? 0 : failedProbes + 1;
+      const isAlone = failedProbes >= FAILED_PROBES_MIN && !isReplaying(opened);
+      // Such a node never catches up. The gate refuses all requests but those for its status.
+      const isRetired = gate.quarantined !== null || gate.removed !== null;
+      if (isCaughtUp || !(isAlone || isRetired) || mayLackPermissions(parts)) return;
+    }
+    // This runs again after the gate has opened, as a peer may reveal a rollback later.
+    if (hasRestoredState(opened)) return open();
+    gate.waitsFor = "a leader, as this node may lack data that it has served before";
+    gate.serve(service, defer);
+  });
+  probe.run();
+  service.whenCaughtUp(() => {
+    isCaughtUp = true;
+    probe.cancel();
+    void settleClusterId(parts, options).then((isSettled) => isSettled && open());
+  });
 }
 
-function isAboutUsers(bytes: Uint8Array): boolean {
-  try {
-    return decodeType(bytes) === "auth";
-  } catch (error) {
-    // It ends the node when it is applied, with an error that says more.
-    if (error instanceof MalformedError) return true;
-    throw error;
+function queueRequests(gate: Gate, defer: (run: () => void) => void, timeoutMs: number): void {
+  const waiting: (() => void)[] = [];
+  const release = () => {
+    clearTimeout(timer);
+    gate.catchingUp = null;
+    for (const run of waiting.splice(0)) defer(run);
+  };
+  const timer = setTimeout(release, timeoutMs).unref();
+  gate.catchingUp = () => new Promise((resolve) => waiting.push(resolve));
+  gate.whenStarted(release);
+}
+
+/** Unless it was stopped cleanly, the node may have enforced a change that it cannot replay. */
+function mayLackPermissions({ opened, store }: Parts): boolean {
+  if (opened.commit?.isFinal === true && !isReplaying(opened)) return false;
+  return unappliedCommands(opened.raft).some((command) => store.typeOf(command) === "auth");
+}
+
+/**
+ * The first command of a new cluster sets its id. The leader may have failed before it proposed
+ * one, so this node proposes a command without effect. Resolves to false if the node stops first.
+ */
+async function settleClusterId(parts: Parts, { config, jobs }: Options): Promise<boolean> {
+  const { service, leaders } = parts;
+  while (publicClusterId(parts) === null) {
+    if (jobs.signal.aborted || leaders.isRemoved) return false;
+    const call = ownCall(QUEUE_ELECTIONS * config.electionMs);
+    const result = await service.write({ type: "clock" }, call).catch(asServiceError);
+    if (result instanceof ServiceError) await sleep(config.electionMs);
   }
+  return true;
 }

@@ -8,13 +8,13 @@ import { memberPathsOf } from "../bootstrap/member-directory.ts";
 import { INSECURE_FILE } from "../bootstrap/node-file-names.ts";
 import { decodeType } from "../kv/commands/command.ts";
 import { mayHaveFirstRelease } from "../kv/quota.ts";
+import { unappliedCommands } from "../node/restart.ts";
 import { replaceFile, RESERVE } from "../storage/disk.ts";
 import type { Parts } from "./parts.ts";
 import { type Config, ConfigError } from "../config/config.ts";
 import { asAddress, isLoopback } from "../config/values.ts";
 import { StartError } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
-import { pendingCommands } from "./pending-commands.ts";
 import { flagOf } from "../config/settings.ts";
 
 const NOTE = "Data of Quorate 0.1.0. Delete this file to require TLS or --insecure.\n";
@@ -59,5 +59,5 @@ function problemOf(config: Config): string | null {
 
 function isFromFirstRelease({ self, store, opened }: Parts): boolean {
   if (!self.joined || !mayHaveFirstRelease(store)) return false;
-  return ![...pendingCommands(opened)].some((data) => LATER_COMMANDS.has(decodeType(data)));
+  return !unappliedCommands(opened.raft).some((data) => LATER_COMMANDS.has(decodeType(data)));
 }

@@ -80,8 +80,8 @@ async function openPeerPort(parts: Parts, context: Context): Promise<PeerPort> {
 }
 
 function startServing(parts: Parts, { gate, clients, peerPort }: Ports, context: Context): void {
-  const { config, log } = context;
-  openGate(gate, parts, config.electionMs);
+  const { log } = context;
+  openGate(gate, parts, context);
   const quarantine = watchOverState({ parts, gate, cutClients: () => clients.cut() }, log);
   peerPort.activate(() => quarantine(PUT_BACK));
   startBackgroundJobs(parts, gate, context);
@@ -97,5 +97,5 @@ async function shutDown(parts: Parts, ports: Ports, { log, jobs }: Context): Pro
   jobs.stop();
   await ports.peerPort.app.close();
   await transport.close();
-  await new Promise<void>((resolve) => opened.wal.write(null, resolve));
+  await new Promise<void>((resolve) => opened.node.commitRecorder.finish(resolve));
 }

@@ -44,6 +44,7 @@ export interface BackupDeps {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly permissions: Permissions;
+  readonly warn?: (line: string) => void;
 }
 
 export class Backups {
@@ -71,13 +72,14 @@ export class Backups {
     }
     this.#shares.take(client);
     try {
-      if (call.consistency === "stale") await freshness.refreshRights(call);
+      const isCurrent = call.consistency !== "stale" || (await freshness.refreshRights(call));
       const how = await freshness.reach(call);
       // `freeze` would do all postponed work of the store at once.
       while (!store.settle()) await nextSlice(scheduler, "a backup");
       return await permissions.operate(call, ["back up"], async () => {
         permissions.authorize(call, { key: FIRST_KEY, end: null, right: "read" });
         const backup = this.#freeze(client, how, encode);
+        if (!isCurrent) this.#deps.warn?.(unconfirmedLine(backup));
         call.scope?.retain(() => backup.replacedBytes());
         call.scope?.onClose(() => backup.release());
         return backup;
@@ -137,6 +139,13 @@ export class Backups {
       },
     };
   }
+}
+
+function unconfirmedLine({ revision }: Backup): string {
+  return (
+    `a backup at revision ${revision} may lack acknowledged writes, because no leader confirmed ` +
+    "that this node is up to date"
+  );
 }
 
 function encodedBy(encode: Encode, state: FrozenStore): Pick<FrozenStore, "chunks" | "release"> {

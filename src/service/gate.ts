@@ -10,7 +10,7 @@ import { ProbeCounts } from "./probe-counts.ts";
 export class Gate {
   /** Requests wait for it before `open`, each by a call. Null: there is nothing that ends soon. */
   catchingUp: (() => Promise<void>) | null = null;
-  /** What the start waits for, as a noun. Null: nothing in particular. */
+  /** What the start waits for, as a noun. Until it is null, the node reports only its status. */
   waitsFor: string | null = null;
   /** Why all requests are refused: the state is corrupt. Null: it is not known to be. */
   quarantined: string | null = null;
@@ -56,14 +56,14 @@ export class Gate {
     if (this.#isStopping) throw new ServiceError("SHUTTING_DOWN", "this node is shutting down");
     if (this.quarantined !== null) throw new ServiceError("CORRUPT", this.quarantined);
     if (this.removed !== null) throw new ServiceError("MEMBER_REMOVED", this.removed);
-    if (this.#service !== null) return this.#service;
+    if (this.#service !== null && this.waitsFor === null) return this.#service;
     throw this.notStarted();
   }
 
   /** The node is ready if all of these are ok. */
   checks(): readonly Check[] {
     return [
-      { name: "started", ok: this.#service !== null, why: this.#waiting },
+      { name: "started", ok: this.#isStarted, why: this.#waiting },
       ...(this.#service?.checks() ?? []),
       { name: "not-stopping", ok: !this.#isStopping },
       { name: "same-state", ok: this.quarantined === null, why: this.quarantined },
@@ -80,7 +80,7 @@ export class Gate {
   /** Whether `open` would return the service. */
   get isOpen(): boolean {
     const isRefusing = this.#isStopping || this.quarantined !== null || this.removed !== null;
-    return this.#service !== null && !isRefusing;
+    return this.#isStarted && !isRefusing;
   }
 
   get isReady(): boolean {
@@ -89,6 +89,10 @@ export class Gate {
 
   notStarted(): ServiceError {
     return new ServiceError("NOT_READY", this.#waiting ?? "this node is starting");
+  }
+
+  get #isStarted(): boolean {
+    return this.#service !== null && this.waitsFor === null;
   }
 
   get #waiting(): string | null {

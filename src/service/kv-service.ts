@@ -74,6 +74,8 @@ export interface KvServiceDeps extends Addresses {
   readonly formatOf: (id: NodeId) => number | null;
   /** As in QuotaKeeperDeps. */
   readonly clusterIds?: ClusterIds;
+  /** Logs a warning for the operator. */
+  readonly warn?: (line: string) => void;
   /** The last entry that the cluster has before its first election. Left out: 0. */
   readonly foundedAt?: number;
 }

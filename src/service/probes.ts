@@ -95,7 +95,7 @@ async function problemOf(gate: Gate, name: CheckName): Promise<string | null> {
   if (name === "data_corruption") return isCorrupt(gate) ? "alarm activated: CORRUPT" : null;
   if (name === "non_learner") return failed === undefined ? null : "not supported for learner";
   const { service } = gate;
-  if (service === null) return "etcdserver: server is starting";
+  if (service === null || failed === "started") return "etcdserver: server is starting";
   if (name === "serializable_read")
     return failed === undefined ? null : "etcdserver: server stopped";
   const unserved = await problemOf(gate, "serializable_read");

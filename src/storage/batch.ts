@@ -19,6 +19,7 @@
  *                 position: index (8), term (8)
  *                 reset: index (8), term (8)
  *      …     …  entries, each in its own encoding (src/raft/entry.ts), one after another
+ *      …     …  padding, which may end with a commit record (commit-record.ts)
  * ```
  *
  * The header has the location, which shows whether a batch was moved. The chain names the batch
@@ -38,8 +39,10 @@ import {
 import { crc32c } from "../lib/crc32c.ts";
 import { decodeEntry, type Entry, entryLength, entryMemory } from "../raft/entry.ts";
 import { asIndex, asTerm, type HardState, isNodeId, type Position } from "../raft/types.ts";
+import { type CommitRecord, putCommitRecord, readCommitRecord } from "./commit-record.ts";
 import {
   asTag,
+  paddingOf,
   SECTOR_BYTES,
   SectorReader,
   sectorsFor,
@@ -58,6 +61,8 @@ export interface Batch {
   readonly reset: Position | null;
   /** An entry replaces the one with the same index, and all after that. */
   readonly entries: readonly Entry[];
+  /** It is written only if the padding has room for it. */
+  readonly commit: CommitRecord | null;
 }
 
 /** The position of a batch on disk, and the batch before it. */
@@ -75,6 +80,8 @@ export type UnchainedLocation = Omit<Location, "chain"> & { readonly chain: numb
 export interface EncodedBatch {
   readonly bytes: Uint8Array;
   readonly checksum: number;
+  /** The commit record that the bytes contain. */
+  readonly commit: CommitRecord | null;
 }
 
 export type ReadBatch =
@@ -126,18 +133,20 @@ export function encodeBatch(batch: Batch, location: Location): EncodedBatch {
   header.u32(entriesLength);
   header.u32(0);
 
-  const sectors = new SectorWriter(HEADER_BYTES + state.length + entriesLength, tagAt(location));
+  const length = HEADER_BYTES + state.length + entriesLength;
+  const sectors = new SectorWriter(length, tagAt(location));
   sectors.put(header.finish());
   sectors.put(state);
   for (const entry of batch.entries) sectors.put(entry.bytes);
   const bytes = sectors.finish();
+  const commit = batch.commit && putCommitRecord(paddingOf(bytes, length), batch.commit);
 
   // The checksum of the header covers the one of the content, so it is made last.
   header.setU32(CONTENT_CHECKSUM_AT, crc32c(bytes.subarray(HEAD_BYTES)));
   const checksum = headerChecksum(header.finish());
   header.setU32(4, checksum);
   bytes.set(header.finish(), TAG_BYTES);
-  return { bytes, checksum };
+  return { bytes, checksum, commit };
 }
 
 /** Reads a batch of a segment file, which must have whole sectors, and one at the offset. */
@@ -192,7 +201,8 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
   const header = decodeHeader(headerBytes, location);
   if (header === null) return damaged(offset, "the batch's header is damaged");
   const { stateLength, entriesLength, checksum } = header;
-  const end = offset + sectorsFor(HEADER_BYTES + stateLength + entriesLength);
+  const length = HEADER_BYTES + stateLength + entriesLength;
+  const end = offset + sectorsFor(length);
   const trouble = missing(file, location, end);
   if (trouble !== null) return trouble;
   const content = file.subarray(offset + HEAD_BYTES, end);
@@ -204,7 +214,8 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
     reader.take(HEADER_BYTES);
     const state = decodeState(reader.take(stateLength));
     const entries = decodeEntries(reader.take(entriesLength, entryMemory(entriesLength)));
-    return { kind: "whole", batch: { ...state, entries }, end, checksum };
+    const commit = readCommitRecord(paddingOf(file.subarray(offset, end), length));
+    return { kind: "whole", batch: { ...state, entries, commit }, end, checksum };
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
     if (error instanceof NewerError) return { kind: "newer", offset, what: error.message };
@@ -285,7 +296,7 @@ function encodeState({ hardState, position, reset }: Batch): Uint8Array {
   return writer.finish();
 }
 
-function decodeState(bytes: Uint8Array): Omit<Batch, "entries"> {
+function decodeState(bytes: Uint8Array): Omit<Batch, "entries" | "commit"> {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
   if (flags > (WITH_HARD_STATE | WITH_POSITION | WITH_RESET)) {

@@ -7,6 +7,7 @@
  */
 import { type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
 import type { Saved } from "../raft/options.ts";
+import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments } from "./covered-segments.ts";
 import type { Disk, Done } from "./disk.ts";
 import { type RecoveredLog, recoverLog } from "./recovery.ts";
@@ -18,6 +19,8 @@ import { Wal } from "./wal.ts";
 
 export interface OpenStorage {
   readonly saved: Saved;
+  /** Null: it is unknown how much the node has served, or its log may lack some of that. */
+  readonly commit: CommitRecord | null;
   /** The file to restore the state from, with readSnapshotChunks. Null: the state is empty. */
   readonly snapshotName: string | null;
   readonly wal: Wal;
@@ -74,6 +77,7 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
   });
   return {
     saved: { hardState, snapshot, base, entries, recoveringAs },
+    commit: recoveringAs === null ? log.commit : null,
     snapshotName: newest?.name ?? null,
     wal,
     snapshots,

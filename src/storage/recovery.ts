@@ -11,6 +11,7 @@ import { MalformedError, malformedIn } from "../lib/bytes.ts";
 import type { Entry } from "../raft/entry.ts";
 import { asIndex, type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
 import { type Batch, readBatch } from "./batch.ts";
+import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { FileEnd } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
@@ -29,6 +30,8 @@ export interface RecoveredLog {
   readonly base: Position;
   /** Contiguous, from `base.index + 1`. */
   readonly entries: readonly Entry[];
+  /** Null: the log does not say how much of it the node has served. */
+  readonly commit: CommitRecord | null;
   /** Oldest first. */
   readonly segments: readonly Segment[];
   /** The segment to be written next, and the checksum of the last batch before it. */
@@ -89,6 +92,7 @@ function recoverFrom(
     hardState: replay.hardState,
     base: replay.base ?? NOWHERE,
     entries: replay.entries,
+    commit: replay.commit,
     segments: walk.segments,
     next: walk.next,
     tear: walk.tear,
@@ -193,6 +197,7 @@ class Replay {
   hardState: HardState = { term: NOWHERE.term, vote: null };
   base: Position | null = null;
   entries: Entry[] = [];
+  commit: CommitRecord | null = null;
   /** Whether the base is of a snapshot. Then no entry before it can be replaced. */
   private baseIsFinal = false;
 
@@ -207,6 +212,7 @@ class Replay {
         this.entries = [];
       }
       for (const entry of batch.entries) this.takeEntry(entry);
+      this.takeCommit(batch);
     });
     return problem?.message ?? null;
   }
@@ -261,6 +267,14 @@ class Replay {
       throw new MalformedError(`${show(entry)} has an older term than ${show(before)}`);
     }
     this.entries.push(entry);
+  }
+
+  private takeCommit(batch: Batch): void {
+    this.commit = commitRecordAfter(this.commit, batch);
+    const end = this.end(must(this.base, "the first batch of a segment has a position"));
+    if (this.commit !== null && this.commit.index > end.index) {
+      throw new MalformedError(`the commit index ${this.commit.index} is beyond ${show(end)}`);
+    }
   }
 
   private end(base: Position): Position {

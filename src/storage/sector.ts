@@ -20,6 +20,11 @@ export function sectorsFor(length: number): number {
   return Math.ceil(length / CONTENT_BYTES) * SECTOR_BYTES;
 }
 
+/** The unused end of the last sector, where `sectors` hold `length` bytes. */
+export function paddingOf(sectors: Uint8Array, length: number): Uint8Array {
+  return sectors.subarray(length + (sectors.length / SECTOR_BYTES) * TAG_BYTES);
+}
+
 /** Fills the rest of the last sector with zeros. */
 export class SectorWriter {
   private readonly buffer: Uint8Array;

@@ -9,6 +9,7 @@ import type { Entry } from "../raft/entry.ts";
 import type { Write } from "../raft/message.ts";
 import { asIndex, type HardState, type Index, type Position } from "../raft/types.ts";
 import { type Batch, encodeBatch } from "./batch.ts";
+import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { Disk, Done } from "./disk.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
@@ -40,14 +41,21 @@ const BATCH_BYTES_MAX = 2 * 1024 * 1024;
 const WRITE_OVERHEAD_BYTES = 128;
 
 /** The log needs only the position of a snapshot. */
-export type LogWrite = Omit<Write, "reset"> & { readonly reset: Position | null };
+export interface LogWrite extends Omit<Write, "reset"> {
+  readonly reset: Position | null;
+  /** The log must reach its index after this write. Left out: the last record is repeated. */
+  readonly commit?: CommitRecord | null;
+}
+
+/** A write without entries. It still appends a batch. */
+export const EMPTY_WRITE: Write = { number: 0, hardState: null, reset: null, entries: [] };
 
 interface Waiting {
   readonly write: LogWrite | null;
   readonly done: Done;
 }
 
-type Content = Pick<Batch, "hardState" | "reset" | "entries">;
+type Content = Pick<Batch, "hardState" | "reset" | "entries" | "commit">;
 
 /** A crash may lose the last writes whose `done` was not called, but never a part of a write. */
 export class Wal {
@@ -64,6 +72,7 @@ export class Wal {
   private current: Segment | null = null;
   private nextSequence: number;
   private chain: number;
+  private commit: CommitRecord | null = null;
   private released = asIndex(0);
   private batches = 0;
   private bytesWritten = 0;
@@ -94,6 +103,11 @@ export class Wal {
   release(index: Index): void {
     if (index > this.released) this.released = index;
     this.removeReleased();
+  }
+
+  /** The commit record that a restart finds once the append in progress is durable. */
+  get commitRecord(): CommitRecord | null {
+    return this.commit;
   }
 
   /** The durable part of the segments, oldest first. The last one can grow. */
@@ -145,17 +159,19 @@ export class Wal {
     let hardState: HardState | null = null;
     let reset = this.owedReset;
     let entries: Entry[] = [];
+    let { commit } = this;
     for (const { write } of group) {
       if (write === null) continue;
       isEmpty = false;
       hardState = write.hardState ?? hardState;
+      commit = write.commit ?? commit;
       if (write.reset !== null) {
         reset = write.reset;
         entries = [];
       }
       for (const entry of write.entries) entries.push(entry);
     }
-    return isEmpty ? null : { hardState, reset, entries };
+    return isEmpty ? null : { hardState, reset, entries, commit };
   }
 
   private append(content: Content, done: Done): void {
@@ -173,8 +189,9 @@ export class Wal {
     const batch = begins
       ? { ...content, hardState: this.hardState, position }
       : { ...content, position: null };
-    const { bytes, checksum } = encodeBatch(batch, location);
+    const { bytes, checksum, commit } = encodeBatch(batch, location);
     this.chain = checksum;
+    this.commit = commitRecordAfter(this.commit, { hardState: batch.hardState, commit });
     const written = {
       sequence,
       bytes: location.offset + bytes.length,

@@ -10,6 +10,7 @@ import { members } from "./catalogue/members.ts";
 import { ranges } from "./catalogue/ranges.ts";
 import { replication } from "./catalogue/replication.ts";
 import { requests } from "./catalogue/requests.ts";
+import { restarts } from "./catalogue/restarts.ts";
 import { restores } from "./catalogue/restores.ts";
 import { room } from "./catalogue/room.ts";
 import { sessions } from "./catalogue/sessions.ts";
@@ -33,6 +34,7 @@ export const catalogue: readonly Mutation[] = [
   ...storage,
   ...snapshots,
   ...recoveringNodes,
+  ...restarts,
   ...clients,
   ...sessions,
   ...userRights,

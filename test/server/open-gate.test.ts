@@ -1,67 +1,103 @@
-/** When a node that starts lets clients in, who may be users that it does not know yet. */
+/** When a node that starts opens to clients. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { encodeCommand, type Command } from "../../src/kv/commands/command.ts";
-import { openGate } from "../../src/server/open-gate.ts";
-import { Gate } from "../../src/service/gate.ts";
+import { encodeCommand } from "../../src/kv/commands/command.ts";
+import { KvStore } from "../../src/kv/store.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
+import { Jobs } from "../../src/process/jobs.ts";
+import { configurationOf } from "../../src/raft/membership.ts";
+import { ServiceError } from "../../src/request/errors.ts";
+import { publicClusterId } from "../../src/server/members/cluster-id.ts";
+import { openGate } from "../../src/server/open-gate.ts";
+import { Gate } from "../../src/service/gate.ts";
+import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { eventually } from "../support/eventually.ts";
 
-const ELECTION_MS = 500;
-const LONG_MS = 100 * ELECTION_MS;
-beforeEach(() => void vi.useFakeTimers());
-afterEach(() => void vi.useRealTimers());
+const ELECTION_MS = 50;
+const clock = { type: "clock" };
+const enable = { type: "auth", change: { type: "enable", passwordHash: "h" } };
+const CRASHED = { index: 1, isFinal: false };
 
-/** A node that has this command in its log, and may hear a leader. */
-function start(command: Command, lastContactMs: number | null, bytesMax?: number) {
-  const entryAt = () => ({ kind: "command", data: encodeCommand(command).slice(0, bytesMax) });
-  const raft = { core: { log: { applied: 0, lastIndex: 1, entryAt } } };
-  let catchUp = () => {};
-  const whenCaughtUp = (run: () => void) => {
-    catchUp = run;
+let jobs;
+beforeEach(() => {
+  vi.useFakeTimers();
+  jobs = new Jobs();
+});
+afterEach(() => {
+  jobs.stop();
+  vi.useRealTimers();
+});
+
+const waitLong = () => vi.advanceTimersByTimeAsync(20 * ELECTION_MS);
+
+/** One of three voters. It has applied entry 1, and `tail` is entry 2. */
+function start({ commit = CRASHED, tail = clock, peers = "down", isNew = false } = {}) {
+  const configuration = configurationOf({ voters: ["n1", "n2", "n3"] });
+  const entryAt = () => ({ kind: "command", data: encodeCommand(tail) });
+  const log = { applied: 1, lastIndex: 2, entryAt };
+  const core = { log, recovering: null, isRolledBack: false };
+  const commitRecorder = { start: vi.fn() };
+  const node = { commitRecorder, status: () => ({ id: "n1", leader: null, configuration }) };
+  const calls = {
+    async hello(peer) {
+      if (peers === "down") throw new PeerCallError(peer, "refused", { sent: false });
+      return { fresh: peers === "new" };
+    },
+    report: async () => ({ counts: peers === "voting" }),
   };
+  const store = new KvStore();
+  if (!isNew) store.apply(encodeCommand(clock), 0);
+  const caughtUp = [];
   // Each slice uses up the time of its iteration.
   let now = 0;
   const scheduler = new Scheduler({ ...nodeClock, now: () => (now += 5) });
-  const service = { scheduler, whenCaughtUp, raftStatus: () => ({ lastContactMs }) };
+  const service = { scheduler, whenCaughtUp: (run) => caughtUp.push(run), write: vi.fn() };
+  const parts = {
+    self: { cluster: "founding", bootstrap: configuration },
+    opened: { node, raft: { core }, commit },
+    transport: { calls },
+    leaders: { isRemoved: false },
+    store,
+    service,
+  };
   const gate = new Gate();
-  openGate(gate, { opened: { raft }, service } as never, ELECTION_MS);
-  return { gate, catchUp: () => catchUp() };
+  openGate(gate, parts, { config: { electionMs: ELECTION_MS }, jobs });
+  return { gate, core, parts, commitRecorder, catchUp: () => caughtUp[0]() };
 }
 
-const clock = { type: "clock" } as const;
-const enable = { type: "auth", change: { type: "enable", passwordHash: "h" } } as const;
-
-test("requests wait until the node has caught up, and after a while are told why", async () => {
-  const { gate, catchUp } = start(clock, 0);
-  const quick = start(clock, 0);
-  const wait = quick.gate.catchingUp?.();
+test("with a quorum, requests wait until the node has caught up, or get the reason", async () => {
+  const { gate, catchUp, commitRecorder } = start({ peers: "voting" });
+  const quick = start({ peers: "voting" });
+  const wait = quick.gate.catchingUp();
   quick.catchUp();
   await vi.advanceTimersByTimeAsync(1);
   await wait;
-  expect(quick.gate.open()).toBe(quick.gate.service);
+  expect(quick.gate.isOpen).toBe(true);
   expect(gate.catchingUp).not.toBe(null);
-  vi.advanceTimersByTime(LONG_MS);
+  await waitLong();
   expect(gate.catchingUp).toBe(null);
   expect(() => gate.open()).toThrow("waiting for a leader, to confirm current permissions");
+  expect(commitRecorder.start).not.toHaveBeenCalled();
   catchUp();
-  expect(gate.open()).toBe(gate.service);
+  await waitLong();
+  expect(gate.isOpen).toBe(true);
+  expect(commitRecorder.start).toHaveBeenCalled();
 });
 
-test("those that have waited go on in slices, as together they would hold the loop", async () => {
+test("queued requests continue in slices, so that they do not block the event loop", async () => {
   vi.useRealTimers();
-  const { gate, catchUp } = start(clock, 0);
+  const { gate, catchUp } = start({ peers: "voting" });
   let gone = 0;
-  for (let i = 0; i < 100; i++) void gate.catchingUp?.().then(() => gone++);
+  for (let i = 0; i < 100; i++) void gate.catchingUp().then(() => gone++);
   catchUp();
   for (let i = 0; i < 3; i++) await new Promise(setImmediate);
   expect(gone).toBeOneOf([1, 2, 3]);
   await eventually(() => expect(gone).toBe(100));
 });
 
-test("connections that have waited are accepted one by one, and all at a stop", async () => {
+test("queued connections are accepted one by one, and all at shutdown", async () => {
   vi.useRealTimers();
-  const { gate, catchUp } = start(clock, 0);
+  const { gate, catchUp } = start({ peers: "voting" });
   let accepted = 0;
   for (let i = 0; i < 100; i++) gate.whenStarted(() => void accepted++);
   catchUp();
@@ -71,23 +107,66 @@ test("connections that have waited are accepted one by one, and all at a stop", 
   expect(accepted).toBe(100);
 });
 
-test("who hears none serves what it has, unless its log tells of changes of users", () => {
-  const { gate } = start(clock, null);
-  expect(gate.service).toBe(null);
-  vi.advanceTimersByTime(LONG_MS);
+test.each(["down", "new", "recovering"])(
+  "opens after the replay if peers are %s",
+  async (peers) => {
+    const { gate, core } = start({ peers, commit: { index: 2, isFinal: true } });
+    await waitLong();
+    expect(gate.service).toBe(null);
+    core.log.applied = 2;
+    await waitLong();
+    expect(gate.isOpen).toBe(true);
+  },
+);
+
+test("without a commit record, only the status is served until the node catches up", async () => {
+  const { gate, catchUp, commitRecorder } = start({ commit: null });
+  await waitLong();
   expect(gate.service).not.toBe(null);
-  const other = start(enable, null);
-  vi.advanceTimersByTime(LONG_MS);
-  expect(other.gate.service).toBe(null);
+  expect(() => gate.open()).toThrow("may lack data that it has served before");
+  expect(commitRecorder.start).not.toHaveBeenCalled();
+  catchUp();
+  await waitLong();
+  expect(gate.isOpen).toBe(true);
 });
 
-test("only the types of the commands are read, as a long log would hold the event loop", () => {
-  const author = { user: "root", authRevision: 1 };
-  const change = start({ type: "as", author, command: enable }, null);
-  const typeOnly = start({ type: "compact", revision: 7 }, null, 2);
-  const noType = start(clock, null, 1);
-  vi.advanceTimersByTime(LONG_MS);
-  expect(change.gate.service).toBe(null);
-  expect(typeOnly.gate.service).not.toBe(null);
-  expect(noType.gate.service).toBe(null);
+test("the gate closes again when a peer reveals a rollback", async () => {
+  const { gate, core } = start();
+  await waitLong();
+  expect(gate.isOpen).toBe(true);
+  core.isRolledBack = true;
+  await waitLong();
+  expect(gate.isOpen).toBe(false);
+});
+
+test("an unapplied change of users keeps the gate closed, except after a clean stop", async () => {
+  const tail = { type: "as", author: { user: "root", authRevision: 1 }, command: enable };
+  const commits = [null, CRASHED, { index: 1, isFinal: true }];
+  const gates = commits.map((commit) => start({ commit, tail }).gate);
+  await waitLong();
+  expect(gates.map((gate) => gate.service !== null)).toEqual([false, false, true]);
+});
+
+test("a quarantined node reports its status, although it never catches up", async () => {
+  const { gate } = start({ peers: "voting", commit: { index: 2, isFinal: true } });
+  gate.quarantined = "its state differs";
+  await waitLong();
+  expect(gate.service).not.toBe(null);
+  expect(() => gate.open()).toThrow("its state differs");
+});
+
+test("a new cluster has no id and serves nothing until its first command is applied", async () => {
+  vi.useRealTimers();
+  const { gate, parts, catchUp } = start({ peers: "voting", commit: null, isNew: true });
+  const applied = Promise.withResolvers();
+  parts.service.write.mockRejectedValueOnce(new ServiceError("NO_LEADER", "an election"));
+  parts.service.write.mockReturnValue(applied.promise);
+  catchUp();
+  await eventually(() => expect(parts.service.write).toHaveBeenCalledTimes(2));
+  expect([gate.isOpen, publicClusterId(parts)]).toEqual([false, null]);
+  const clusterIds = { founding: "founding", drawn: "drawn" };
+  parts.store.apply(encodeCommand({ type: "format", format: 3, clusterIds }), 0);
+  applied.resolve({});
+  await eventually(() => expect(gate.isOpen).toBe(true));
+  expect(publicClusterId(parts)).toBe("drawn");
 });

@@ -20,8 +20,9 @@ import { Operators } from "./operators.ts";
 import { Promises } from "./promises.ts";
 import { watchRaft } from "./raft-watch.ts";
 import { RareStates } from "./rare-states.ts";
+import { Restarts } from "./restarts.ts";
 import { roomAt } from "./room.ts";
-import { drawFills, drawSchedule, namesOf, type Scheduled } from "./schedule.ts";
+import { drawFills, drawSchedule, drawShutdowns, namesOf, type Scheduled } from "./schedule.ts";
 import { leaderOf, SimNode } from "./sim-node.ts";
 import { Sessions } from "./sessions.ts";
 import { SimServices } from "./sim-service.ts";
@@ -63,7 +64,8 @@ export function scenarioOf(seed: string): Scenario {
   const troubles = drawSchedule(new Prng(`${seed}/trouble`), options);
   const changes = drawChanges(new Prng(`${seed}/members`), options);
   const fills = drawFills(new Prng(`${seed}/room`), options);
-  return { seed, options, schedule: [...troubles, ...changes, ...fills] };
+  const shutdowns = drawShutdowns(new Prng(`${seed}/shutdowns`), options);
+  return { seed, options, schedule: [...troubles, ...changes, ...fills, ...shutdowns] };
 }
 
 export class SimCluster {
@@ -85,6 +87,7 @@ export class SimCluster {
   private readonly watchers: Watchers;
   private readonly troubles: Troubles;
   private readonly sometimes = new Sometimes();
+  private readonly restarts = new Restarts(this.sometimes);
   private readonly keepTrace: boolean;
 
   /** What happens goes to `lines`: the last of it, or, with `trace`, all. */
@@ -127,7 +130,7 @@ export class SimCluster {
     const operators = new Operators({ nodes, checker, network, joining, sometimes, trace });
     this.operators = operators;
     const troubled = { schedule, events, network, nodes, configurations, operators };
-    this.troubles = new Troubles({ ...troubled, sometimes, trace });
+    this.troubles = new Troubles({ ...troubled, restarts: this.restarts, sometimes, trace });
     const told = { events, nodes: present, services, sometimes };
     const randomOf = (what: string) => new Prng(`${seed}/${what}`);
     this.clients = new Clients({ ...told, random: randomOf("clients"), options, trace });
@@ -158,6 +161,7 @@ export class SimCluster {
             this.promises.start(node, life);
             watchRaft(life.raft, configurations, sometimes);
             this.services.start(node, life);
+            this.restarts.start(node, life, must(this.services.serviceOf(node), "it has started"));
             this.watchers.start(life);
           },
           onSend: (node, message) => this.promises.sent(node, message),
@@ -174,6 +178,7 @@ export class SimCluster {
   private look(node: SimNode): void {
     this.checker.check(node);
     this.promises.afterEvent(node);
+    this.restarts.afterEvent(node);
     this.rareStates.look(node);
     this.memberStates.look(node);
     this.operators.afterEvent();

@@ -17,6 +17,7 @@ export interface Death {
 /** Links are given as `from>to`; nodes by their number. */
 export type Trouble =
   | ({ readonly kind: "death"; readonly node: number } & Death)
+  | { readonly kind: "shutdown"; readonly node: number; readonly downMs: number }
   | { readonly kind: "blackout"; readonly downMs: readonly number[] }
   | { readonly kind: "pause"; readonly node: number; readonly ms: number }
   | { readonly kind: "hang"; readonly node: number; readonly ms: number }
@@ -109,6 +110,21 @@ export function drawFills(random: Prng, options: SwarmOptions): Scheduled[] {
       if (!isCommon && node !== one) continue;
       const free = random.pick([0, 700, 5_000, 50_000]);
       const trouble = { kind: "fill", node, free, ms: random.between(100, 4_000) } as const;
+      schedule.push({ when: { at }, trouble });
+    }
+  }
+  return schedule;
+}
+
+/** Nodes are shut down cleanly in half of the runs, and sometimes all at once. */
+export function drawShutdowns(random: Prng, options: SwarmOptions): Scheduled[] {
+  const { everyMs, lastsMs } = options.trouble;
+  if (everyMs === 0 || random.chance(50)) return [];
+  const schedule: Scheduled[] = [];
+  for (let at = random.between(1, 6_000); at < lastsMs; at += random.between(1, 12_000)) {
+    const all = Array.from({ length: namesOf(options) }, (_, node) => node);
+    for (const node of random.chance(30) ? all : [random.pick(all)]) {
+      const trouble = { kind: "shutdown", node, downMs: random.between(1, 2_000) } as const;
       schedule.push({ when: { at }, trouble });
     }
   }

@@ -8,10 +8,10 @@ import { KvStore, type KvResult } from "../../src/kv/store.ts";
 import type { RaftNode } from "../../src/node/node.ts";
 import { type NodeIdentity, writeIdentity } from "../../src/node/identity.ts";
 import { canRecover, recoveringIdentity, type Repaired } from "../../src/node/repair.ts";
+import type { Restarted } from "../../src/node/restart.ts";
 import type { SnapshotEvent } from "../../src/node/snapshots.ts";
 import type { Transport } from "../../src/node/ports.ts";
 import type { Message } from "../../src/raft/message.ts";
-import type { Raft } from "../../src/raft/raft.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import { configurationOf, isJoint, isVoter, memberOf } from "../../src/raft/membership.ts";
 import { asIndex, type Configuration, type Index, type NodeId } from "../../src/raft/types.ts";
@@ -57,9 +57,8 @@ export interface SimNodeDeps {
 }
 
 /** A process that runs, from one start to its end. */
-export interface Life {
+export interface Life extends Restarted {
   readonly node: RaftNode<KvResult>;
-  readonly raft: Raft;
   readonly store: KvStore;
   readonly wal: Wal;
   readonly scrub: Scrub;
@@ -207,10 +206,10 @@ export class SimNode {
     };
     openData(this, options, ({ opened, identity }, book) => {
       if (generation !== this.generation) return;
-      const { node, raft, wal, scrub, headroom, start } = opened;
+      const { node, raft, wal, scrub, headroom, start, commit } = opened;
       this.identity = identity;
       this.hasLost = identity.since === null || this.isRolledBack;
-      this.life = { node, raft, store, wal, scrub, start };
+      this.life = { node, raft, store, wal, scrub, start, commit };
       this.noteStart(opened);
       deps.onStart?.(this, this.life);
       node.start();

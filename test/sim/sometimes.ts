@@ -14,6 +14,7 @@ const RARE = [
   "a paused leader woke up deposed",
   "a snapshot was installed",
   "a node began with a snapshot",
+  "a node served without a leader after a clean shutdown",
   "a start cut off a torn append",
   "a write failed on a leader with entries under way",
   "a write ended after its leader had stepped down",

@@ -3,6 +3,7 @@ import { type Configurations, couldGoOn } from "./configurations.ts";
 import type { EventQueue } from "./events.ts";
 import type { SimNetwork } from "./network.ts";
 import type { Operators } from "./operators.ts";
+import type { Restarts } from "./restarts.ts";
 import {
   type Aftermath,
   type Death,
@@ -22,6 +23,7 @@ export interface TroublesDeps {
   readonly nodes: readonly SimNode[];
   readonly configurations: Configurations;
   readonly operators: Operators;
+  readonly restarts: Restarts;
   readonly sometimes: Sometimes;
   readonly trace: (line: string) => void;
 }
@@ -100,6 +102,8 @@ export class Troubles {
     switch (trouble.kind) {
       case "death":
         return this.crash(node, trouble);
+      case "shutdown":
+        return this.shutDown(node, trouble.downMs);
       case "blackout":
         trouble.downMs.forEach((downMs, at) => {
           this.crash(nodes[at] as SimNode, { how: "power", downMs, loss: null });
@@ -152,6 +156,18 @@ export class Troubles {
     events.after(trouble.ms, () => {
       if (this.cuts === cut) network.partition([]);
     });
+  }
+
+  /** The machine loses power as soon as the process may exit. */
+  private shutDown(node: SimNode, downMs: number): void {
+    if (!node.isUp || node.clock.isPaused) return;
+    const { generation } = node;
+    this.deps.trace(`${node.id} shuts down`);
+    this.deps.restarts.shutDown(node, () =>
+      this.later(0, () => {
+        if (node.generation === generation) this.crash(node, { how: "power", downMs, loss: null });
+      }),
+    );
   }
 
   private crash(node: SimNode, { how, downMs, loss }: Death): void {

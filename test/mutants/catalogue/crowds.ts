@@ -121,13 +121,19 @@ export const crowds: readonly Mutation[] = [
   {
     id: "B7-all-accepted-at-once",
     breaks: "All connections of gRPC that came while the node started are set up in one turn.",
-    edits: [{ file: "src/server/open-gate.ts", from: "(service, defer)", to: "(service)" }],
+    edits: [
+      {
+        file: "src/server/open-gate.ts",
+        from: "null;\n    gate.serve(service, defer)",
+        to: "null;\n    gate.serve(service)",
+      },
+    ],
     tests: ["test/server/open-gate.test.ts"],
   },
   {
     id: "B7-all-let-in-at-once",
     breaks: "All requests that came while the node started are begun in one turn.",
-    edits: [{ file: "src/server/open-gate.ts", from: "defer(release);", to: "release();" }],
+    edits: [{ file: "src/server/open-gate.ts", from: "defer(run);", to: "run();" }],
     tests: ["test/server/open-gate.test.ts"],
   },
   {

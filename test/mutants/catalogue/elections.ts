@@ -298,9 +298,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: `  if (core.diskHangs && hasQuorumWithoutSelf(core)) return stepDown(core, leader);
-`,
-        to: "  if (core.diskHangs && hasQuorumWithoutSelf(core)) return core.becomeFollower(core.term);\n",
+        from: "return stepDown(core, leader);",
+        to: "return core.becomeFollower(core.term);",
       },
     ],
   },

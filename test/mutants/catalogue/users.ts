@@ -129,9 +129,7 @@ export const userRights: readonly Mutation[] = [
   {
     id: "X14-strangers-at-the-start",
     breaks: "A node that starts or joins lets anybody read before it knows that there are users.",
-    edits: [
-      { file: "src/server/open-gate.ts", from: "service.whenCaughtUp(open);", to: "open();" },
-    ],
+    edits: [{ file: "src/server/open-gate.ts", from: "  probe.run();", to: "  open();" }],
     tests: ["test/server/open-gate.test.ts"],
   },
   {

@@ -1,0 +1,31 @@
+/** Decides what a restarted node may serve before it has heard a leader. */
+import type { Raft } from "../raft/raft.ts";
+import { asIndex } from "../raft/types.ts";
+import type { CommitRecord } from "../storage/commit-record.ts";
+
+export interface Restarted {
+  readonly raft: Raft;
+  /** The record that the node found at startup. */
+  readonly commit: CommitRecord | null;
+}
+
+/** Whether the node is still applying its log up to the commit record. */
+export function isReplaying({ raft, commit }: Restarted): boolean {
+  return commit !== null && raft.core.log.applied < commit.index;
+}
+
+/** Whether the state includes what the node served before, but for the last moment of a crash. */
+export function hasRestoredState(node: Restarted): boolean {
+  const { recovering, isRolledBack } = node.raft.core;
+  return node.commit !== null && !isReplaying(node) && recovering === null && !isRolledBack;
+}
+
+/** The encoded commands in the log that are not applied yet, in order. */
+export function unappliedCommands({ core: { log } }: Raft): readonly Uint8Array[] {
+  const commands: Uint8Array[] = [];
+  for (let index = log.applied + 1; index <= log.lastIndex; index++) {
+    const { kind, data } = log.entryAt(asIndex(index));
+    if (kind === "command") commands.push(data);
+  }
+  return commands;
+}

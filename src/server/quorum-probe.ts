@@ -1,0 +1,30 @@
+/** Finds out whether a node without a leader can expect one. */
+import { quorumReached } from "../raft/quorum.ts";
+import type { NodeId } from "../raft/types.ts";
+import { asCallError } from "../cluster/leader-calls.ts";
+import { PeerCallError } from "../transport/peer-link.ts";
+import type { Parts } from "./parts.ts";
+import { hello } from "./peer-transport.ts";
+
+type Prober = Pick<Parts, "opened" | "transport">;
+
+/** Resolves to whether this node has a leader, or reaches enough voters to elect one. */
+export async function canReachQuorum(parts: Prober, timeoutMs: number): Promise<boolean> {
+  const { node } = parts.opened;
+  const { id: self, configuration } = node.status();
+  const peers = configuration.members.map(({ id }) => id).filter((id) => id !== self);
+  const votes = await Promise.all(peers.map((peer) => canVote(parts, peer, timeoutMs)));
+  const voting = new Set(peers.filter((_, at) => votes[at]));
+  const { leader, isRecovering, isRolledBack, diskHangs } = node.status();
+  if (!isRecovering && !isRolledBack && !diskHangs) voting.add(self);
+  return leader !== null || quorumReached(configuration, (id) => (voting.has(id) ? 1 : 0)) > 0;
+}
+
+/** The hello also tells this node if its data directory is an older copy. */
+async function canVote({ transport }: Prober, peer: NodeId, timeoutMs: number): Promise<boolean> {
+  const reply = await hello(transport, peer);
+  if (reply === null || reply.fresh) return false;
+  const report = await transport.calls.report(peer, null, timeoutMs).catch(asCallError);
+  // The first release has no reports.
+  return report instanceof PeerCallError || report.counts;
+}

@@ -1,0 +1,54 @@
+/** What a real node serves when it restarts without a quorum. */
+import { expect, test } from "vitest";
+import { call, get, keyUrl, put } from "../support/client.ts";
+import { Cluster, type Member } from "../support/cluster.ts";
+import { eventually } from "../support/eventually.ts";
+import { until } from "../support/until.ts";
+
+const READY = "ready to serve client requests";
+
+/** The first response to a stale read that is not a refusal of a starting node. */
+function firstStaleRead(node: Member) {
+  return until("it serves", async () => {
+    const reply = await call(`${keyUrl(node, "k")}?consistency=stale`).catch(() => null);
+    return reply !== null && reply.status !== 503 && reply;
+  });
+}
+
+/** Where a watch from the present starts. */
+async function watchStart(node: Member) {
+  const { status, headers, body } = await fetch(`${node.url}/v1/watch?key=k&consistency=stale`);
+  await body.cancel();
+  expect(status).toBe(200);
+  return [headers.get("quorate-cluster-id"), headers.get("quorate-store-revision")];
+}
+
+test("a node serves and backs up what it served before, and is ready once caught up", async () => {
+  await using cluster = await Cluster.start({ partitionable: true });
+  const [node] = await cluster.followers();
+  const other = cluster.members.find((member) => member !== node);
+  await eventually(() => put(node, "k", "served"));
+  const before = await watchStart(node);
+  await node.stop();
+  await eventually(() => put(other, "k", "missed"));
+
+  cluster.isolate(node);
+  const restarted = node.start();
+  const read = await firstStaleRead(node);
+  expect(read.body["value"]).toBe("served");
+  expect(await watchStart(node)).toEqual(before);
+  const backup = await fetch(`${node.url}/v1/admin/backup?consistency=stale`);
+  expect(Buffer.from(await backup.arrayBuffer()).includes("served")).toBe(true);
+  await restarted.said(/^a backup at revision \d+ may lack acknowledged writes/);
+
+  // It hears the leader, but none of its requests arrive.
+  node.proxy.heal();
+  await until("it knows a leader", async () => (await node.status())?.leader);
+  const linearizable = await call(`${keyUrl(node, "k")}?timeout=200ms`);
+  expect(linearizable.status).not.toBe(200);
+  expect(restarted.messages("info")).not.toContain(READY);
+  cluster.heal();
+  await restarted.said(new RegExp(READY));
+  expect((await firstStaleRead(node)).body["value"]).toBe("missed");
+  expect(await eventually(() => get(node, "k"))).toBe("missed");
+});

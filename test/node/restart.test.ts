@@ -1,0 +1,125 @@
+/** The commit record, and the state that a node restores from it without a quorum. */
+import { expect, test } from "vitest";
+import { hasRestoredState } from "../../src/node/restart.ts";
+import { openStorage } from "../../src/storage/open.ts";
+import { EMPTY_WRITE } from "../../src/storage/wal.ts";
+import { World } from "../repair/world.ts";
+import { ELECTION_MS } from "../sim/options.ts";
+import { coreOf } from "../sim/sim-node.ts";
+
+/** Three nodes that serve clients, and a follower that has applied `k=old`. */
+function serving() {
+  const world = new World("restart");
+  world.startAll();
+  world.write("k", "old");
+  world.mustBecome("whole", () => world.isWhole);
+  for (const { life } of world.nodes) life.node.commitRecorder.start();
+  const node = world.nodes.find((each) => each !== world.leader);
+  const idle = (ms) => world.runUntil(() => false, ms);
+  const write = (value) => {
+    world.write("k", value);
+    world.mustBecome("applied", () => world.read(node, "k") === value);
+  };
+  const shutDown = () => {
+    let isDone = false;
+    node.life.node.commitRecorder.finish(() => (isDone = true));
+    world.mustBecome("the final record is durable", () => isDone);
+  };
+  const cutPower = () => {
+    for (const each of world.nodes) if (each.isRunning) each.stop("power");
+  };
+  /** What the node serves if it starts alone. */
+  const restart = () => {
+    cutPower();
+    node.start();
+    idle(ELECTION_MS);
+    return hasRestoredState(node.life) ? world.read(node, "k") : "nothing";
+  };
+  return { world, node, idle, write, shutDown, cutPower, restart };
+}
+
+test("a clean shutdown keeps the last write, also over later crashes", () => {
+  const { write, shutDown, restart } = serving();
+  write("new");
+  shutDown();
+  expect([restart(), restart()]).toEqual(["new", "new"]);
+});
+
+test("a clean shutdown keeps an entry that was applied before it was on disk", () => {
+  const { node, write, shutDown, restart } = serving();
+  node.hangDisk();
+  write("new");
+  expect(coreOf(node).log.durable).toBeLessThan(coreOf(node).log.applied);
+  node.diskTroubles.release();
+  shutDown();
+  expect(restart()).toBe("new");
+});
+
+test("a crash under load loses at most the last write", () => {
+  const { write, restart } = serving();
+  for (let i = 0; i < 5; i++) write(`v${i}`);
+  expect(restart()).toBeOneOf(["v3", "v4"]);
+});
+
+test("an idle node saves its commit index once", () => {
+  const { node, idle, write, restart } = serving();
+  write("new");
+  idle(ELECTION_MS / 2);
+  const before = node.life.wal.counters().batches;
+  idle(20 * ELECTION_MS);
+  expect(node.life.wal.counters().batches).toBe(before + 1);
+  expect(restart()).toBe("new");
+});
+
+test("steady writes take one batch each", () => {
+  const { node, idle, write } = serving();
+  const before = node.life.wal.counters().batches;
+  for (let i = 0; i < 20; i++) {
+    write(`v${i}`);
+    idle(ELECTION_MS / 2);
+  }
+  expect(node.life.wal.counters().batches).toBe(before + 20);
+});
+
+test("values that leave no padding for the record are restored too", () => {
+  for (let bytes = 400; bytes < 440; bytes += 4) {
+    const { idle, write, restart } = serving();
+    write("a".repeat(bytes));
+    write("b".repeat(bytes));
+    idle(2 * ELECTION_MS);
+    expect(restart()).toBe("b".repeat(bytes));
+  }
+});
+
+test("a writer that keeps no record, like an earlier release, cancels the last one", () => {
+  const { node, idle, write, shutDown, cutPower, restart } = serving();
+  write("new");
+  shutDown();
+  cutPower();
+  openStorage(node.disk, { segmentBytesMax: 1e6 }).wal.write(EMPTY_WRITE, () => {});
+  idle(ELECTION_MS);
+  expect(restart()).toBe("nothing");
+  // The node has not caught up since, so its own shutdown proves nothing either.
+  shutDown();
+  expect(restart()).toBe("nothing");
+});
+
+test("a node that has lost its log serves nothing from its snapshot", () => {
+  const { node, write, shutDown, cutPower, restart } = serving();
+  for (let i = 0; i < 20; i++) write(`v${i}`);
+  shutDown();
+  cutPower();
+  for (const name of node.disk.list()) if (name.startsWith("wal-")) node.disk.corrupt(name, null);
+  expect(restart()).toBe("nothing");
+  expect(coreOf(node).log.applied).toBeGreaterThan(0);
+});
+
+test("a node that learns of a rollback stops serving", () => {
+  const { node, idle, shutDown, restart } = serving();
+  shutDown();
+  expect(restart()).toBe("old");
+  node.life.node.enqueue({ type: "rolledBack" });
+  idle(ELECTION_MS);
+  expect(hasRestoredState(node.life)).toBe(false);
+  expect(restart()).toBe("nothing");
+});

@@ -1,0 +1,56 @@
+/** I16: after a clean shutdown, a node never serves less than it served before. */
+import { assert, must } from "../../src/lib/assert.ts";
+import { hasRestoredState } from "../../src/node/restart.ts";
+import type { KvService } from "../../src/service/kv-service.ts";
+import { whoIs } from "./configurations.ts";
+import { coreOf, type Life, type SimNode } from "./sim-node.ts";
+import type { Sometimes } from "./sometimes.ts";
+
+/** A node serves as early as the gate could let it: as if it never reached a quorum. */
+export class Restarts {
+  /** The applied index of each machine at its last clean shutdown, by `whoIs`. */
+  private readonly served = new Map<string, number>();
+  private readonly serving = new WeakSet<Life>();
+  private readonly sometimes: Sometimes;
+
+  constructor(sometimes: Sometimes) {
+    this.sometimes = sometimes;
+  }
+
+  start(node: SimNode, life: Life, service: KvService): void {
+    // Until a peer tells it, a node cannot know that its disk is an older copy.
+    if (node.isRolledBack) this.served.delete(whoIs(node));
+    service.whenCaughtUp(() => this.open(node, life));
+  }
+
+  afterEvent(node: SimNode): void {
+    const life = must(node.life, "it runs");
+    if (this.serving.has(life) || !hasRestoredState(life)) return;
+    if (this.served.has(whoIs(node)) && coreOf(node).leader === null) {
+      this.sometimes.saw("a node served without a leader after a clean shutdown");
+    }
+    this.open(node, life);
+  }
+
+  /** Calls `done` when the process may exit. Never, if it crashes first. */
+  shutDown(node: SimNode, done: () => void): void {
+    const life = must(node.life, "it runs");
+    const served = this.serving.has(life) ? life.raft.core.log.applied : null;
+    life.node.commitRecorder.finish(() => {
+      if (served !== null) {
+        assert(life.wal.commitRecord !== null, () => `${node.id} will not serve without a leader`);
+        this.served.set(whoIs(node), served);
+      }
+      done();
+    });
+  }
+
+  private open(node: SimNode, life: Life): void {
+    if (node.life !== life) return;
+    const { applied } = life.raft.core.log;
+    const before = this.served.get(whoIs(node)) ?? 0;
+    assert(applied >= before, () => `${node.id} serves ${applied}, after ${before} before`);
+    this.serving.add(life);
+    life.node.commitRecorder.start();
+  }
+}
