@@ -50,7 +50,13 @@ export function commonNameOf(socket: Socket): string | undefined {
 export function isFor(certificate: X509Certificate, hosts: readonly string[]): boolean {
   return hosts.some((host) => {
     if (isIP(host) !== 0) return certificate.checkIP(host) !== undefined;
-    return certificate.checkHost(host, { subject: "never" }) !== undefined;
+    const name = host.replace(/\.$/, "");
+    if (name === "") return false;
+    if (certificate.checkHost(name, { subject: "never" }) !== undefined) return true;
+    // OpenSSL wants two labels after a wildcard. As in Go, `*.etcd` also matches `m1.etcd`.
+    const [, parent] = /^[\w-]+\.(.+)$/.exec(name) ?? [];
+    const literal = { subject: "never", wildcards: false } as const;
+    return parent !== undefined && certificate.checkHost(`*.${parent}`, literal) !== undefined;
   });
 }
 

@@ -3,6 +3,7 @@ import { constants, type X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { certificateProblem } from "../client/tls-problem.ts";
+import { goOnlyProblem } from "../lib/node-certificate-limits.ts";
 import { addressOf } from "../lib/node-network.ts";
 import { noteTlsConnection, type TlsRefusal } from "../lib/node-tls.ts";
 import { socketBelow } from "./node-internals.ts";
@@ -80,9 +81,13 @@ function refusalOfShown(
 ): TlsRefusal | null {
   const problem = socket.authorized
     ? check(socket, shown)
-    : certificateProblem(String(socket.authorizationError));
+    : verificationProblem(String(socket.authorizationError), shown);
   if (problem === null) return null;
   return { code: "CERTIFICATE_REFUSED", text: `the client's certificate ${problem}` };
+}
+
+function verificationProblem(code: string, shown: X509Certificate): string {
+  return goOnlyProblem(code, shown) ?? certificateProblem(code);
 }
 
 /**

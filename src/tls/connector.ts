@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
 import { isPlainAnswer, tlsProblem } from "../client/tls-problem.ts";
+import { TAKEN_FOR_SELF_SIGNED } from "../lib/node-certificate-limits.ts";
 import { isFor } from "../lib/node-tls.ts";
 import type { LiveCredentials } from "./live-credentials.ts";
 import type { CertificateCheck } from "./trust.ts";
@@ -56,7 +57,7 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
         return callback(new Error(why), null);
       }
       const needsPlain = target !== asked && isPlainAnswer(error);
-      const problem = needsPlain ? NO_TLS : tlsProblem(error);
+      const problem = needsPlain ? NO_TLS : handshakeProblem(error);
       if (problem !== null) onProblem(`${asked.protocol}//${asked.host}: ${problem}`);
       callback(needsPlain ? new Error(NO_TLS) : error, null);
     });
@@ -67,6 +68,13 @@ export function connectorWith(options: ConnectorOptions): buildConnector.connect
 function withTls(target: buildConnector.Options): buildConnector.Options {
   if (target.protocol === "https:") return target;
   return { ...target, protocol: "https:", port: target.port || "80" };
+}
+
+/** The certificate is not available after a failed handshake, so both causes are named. */
+function handshakeProblem(error: NodeJS.ErrnoException): string | null {
+  const hint = error.code === TAKEN_FOR_SELF_SIGNED ? ", or has the same subject as its CA" : "";
+  const problem = tlsProblem(error);
+  return problem && problem + hint;
 }
 
 function problemOf(socket: TLSSocket, check: CertificateCheck): string | null {

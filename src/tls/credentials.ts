@@ -1,6 +1,12 @@
 /** Reads certificates, keys and revocation lists, and says what is wrong with them. */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import {
+  cannotSignAsClient,
+  isTakenForSelfSigned,
+  NO_SIGNATURE_USAGE,
+  SAME_SUBJECT,
+} from "../lib/node-certificate-limits.ts";
 import { type PemKind, readPemFile } from "../lib/node-pem.ts";
 import { InputError, readFileBytes } from "../lib/node-text.ts";
 import { StartError } from "../process/lifetime.ts";
@@ -15,6 +21,8 @@ export interface TlsFiles {
   readonly crl: string | null;
   /** The certificate for connections to others, if it is another one. */
   readonly outgoing?: { readonly cert: string; readonly key: string };
+  /** Whether other nodes verify it as a client certificate too. */
+  readonly isMutual?: boolean;
 }
 
 /** The TLS versions and cipher suites that are allowed. */
@@ -31,6 +39,8 @@ export interface TlsCredentials {
   readonly context: SecureContext;
   /** Null: there is no list. */
   readonly crl: string | null;
+  /** Why other nodes will refuse these certificates, although etcd accepts them. */
+  readonly problems: readonly string[];
 }
 
 /** Throws StartError, in one line, if the files cannot be used. */
@@ -46,16 +56,56 @@ export function readCredentials(files: TlsFiles, policy: TlsPolicy = {}): TlsCre
     ...policy,
     ...(ca !== null && { ca: ca.replace(CERTIFICATES, anchorOf) }),
   };
-  const open = (pair: typeof own) => {
-    return parsed(files.cert, "valid PEM file", () => createSecureContext({ ...options, ...pair }));
+  const open = (file: string, { cert, key }: typeof own) => {
+    return contextOf(file, { ...options, cert, key });
   };
-  let context = open(own);
-  if (files.outgoing !== undefined) {
-    const { cert, key } = readPair(files.outgoing);
-    context = open({ cert, key });
+  let context = open(files.cert, own);
+  const { outgoing, isMutual = false } = files;
+  const isClient = isMutual && outgoing === undefined;
+  const problems = problemsOf(files.cert, certificate, { authorities, isClient });
+  if (outgoing !== undefined) {
+    const pair = readPair(outgoing);
+    context = open(outgoing.cert, pair);
+    problems.push(...problemsOf(outgoing.cert, pair.certificate, { authorities, isClient: true }));
   }
   const authority = authorities && lastToEnd(authorities);
-  return { certificate, authority, authorities: authorities ?? [], options, context, crl };
+  return {
+    certificate,
+    authority,
+    authorities: authorities ?? [],
+    options,
+    context,
+    crl,
+    problems,
+  };
+}
+
+function contextOf(file: string, options: SecureContextOptions): SecureContext {
+  try {
+    return createSecureContext(options);
+  } catch (cause) {
+    const { code = "", message } = cause as NodeJS.ErrnoException;
+    const problem = /_KEY_TOO_SMALL$/.test(code)
+      ? "has a key that is too short for OpenSSL: use RSA with 2048 bits or more, or P-256"
+      : `is not a valid PEM file: ${message}`;
+    throw new StartError(`${file} ${problem}`, { cause });
+  }
+}
+
+interface Use {
+  readonly authorities: Certificates | null;
+  readonly isClient: boolean;
+}
+
+function problemsOf(file: string, certificate: X509Certificate, use: Use): string[] {
+  const problems = [
+    isTakenForSelfSigned(certificate, use.authorities ?? []) && SAME_SUBJECT,
+    use.isClient && cannotSignAsClient(certificate) && NO_SIGNATURE_USAGE,
+  ];
+  const lines = problems.filter((problem) => problem !== false);
+  return lines.map(
+    (problem) => `other nodes will refuse the certificate ${file}, which ${problem}`,
+  );
 }
 
 function readPair(files: Pick<TlsFiles, "cert" | "key">) {

@@ -98,7 +98,8 @@ export class LiveCredentials {
   }
 
   #apply(): void {
-    const { isRevoked, authorities } = this.#current;
+    const { isRevoked, authorities, problems } = this.#current;
+    for (const problem of problems) this.#log.error(problem);
     this.#checkDates();
     for (const run of this.#onChange) run(this.#current);
     if (isRevoked !== null) this.revocations.update(isRevoked, authorities);

@@ -1,14 +1,14 @@
 /** Which certificates, TLS versions and cipher suites a node accepts, by real handshakes. */
 import "reflect-metadata"; // First, since the next module needs it.
 import * as x509 from "@peculiar/x509";
-import { KeyObject, randomBytes, webcrypto } from "node:crypto";
+import { KeyObject, randomBytes, webcrypto, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { type ConnectionOptions, connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
-import { commonNameOf, tlsConnectionOf } from "../../src/lib/node-tls.ts";
+import { commonNameOf, isFor, tlsConnectionOf } from "../../src/lib/node-tls.ts";
 import { handshaker, type TlsOptions } from "../../src/net/tls.ts";
 import { openSecurity } from "../../src/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
@@ -70,7 +70,8 @@ async function securityWith(given: Record<string, string | Buffer>) {
   });
   const before = process.listeners("SIGHUP");
   const warnings: string[] = [];
-  const log = { info() {}, error() {}, warn: (line: string) => warnings.push(line) };
+  const note = (line: string) => warnings.push(line);
+  const log = { info() {}, error: note, warn: note };
   const security = await openSecurity(configWith(Object.fromEntries(flags)), log as never);
   for (const added of process.listeners("SIGHUP").slice(before.length))
     process.off("SIGHUP", added);
@@ -143,6 +144,41 @@ test.each([
   const { ask } = await clientPortWith(flags);
   expect(await ask(ann)).toBe("ann");
   expect(await ask(eve)).toContain(refusal);
+});
+
+test.for<[string, string, boolean]>([
+  ["*.etcd", "m1.etcd", true],
+  ["*.etcd", "M_1.etcd.", true],
+  ["*.etcd", "etcd", false],
+  ["*.etcd", "a.m1.etcd", false],
+  ["*.etcd", "m1.other", false],
+  ["m*.etcd", "m1.etcd", false],
+  ["*", "m1", false],
+])("a certificate for %s is valid for %s: %s", async ([name, host, isValid]) => {
+  const { pem } = await certify("wild", ours, [forHost(name)]);
+  expect(isFor(new X509Certificate(pem), [host])).toBe(isValid);
+});
+
+const usage = (flags: number, isCritical = false) => new x509.KeyUsagesExtension(flags, isCritical);
+const { keyEncipherment, keyAgreement, digitalSignature } = x509.KeyUsageFlags;
+const keyId = new x509.SubjectKeyIdentifierExtension("01");
+const signerId = new x509.AuthorityKeyIdentifierExtension("02");
+
+test.for<[string, x509.Extension[], string | null]>([
+  ["root", [keyId], "has the same subject as its CA"],
+  ["root", [signerId], "has the same subject as its CA"],
+  ["root", [keyId, signerId], null],
+  ["ann", [usage(keyEncipherment)], "lacks the key usage digitalSignature"],
+  ["ann", [usage(keyEncipherment, true)], "lacks the key usage digitalSignature"],
+  ["ann", [usage(keyAgreement)], null],
+  ["ann", [usage(digitalSignature | keyEncipherment, true)], null],
+])("startup predicts what only OpenSSL refuses: %#", async ([name, extensions, reason]) => {
+  const { pem: cert, key } = await certify(name, root, extensions);
+  const { ask } = await clientPortWith({ "trusted-ca-file": root.pem });
+  const own = { "peer-cert-file": cert, "peer-key-file": key, "peer-trusted-ca-file": root.pem };
+  const { warnings } = await securityWith(own);
+  expect(warnings).toEqual(reason === null ? [] : [expect.stringContaining(reason)]);
+  expect(await ask({ cert, key })).toContain(reason ?? name);
 });
 
 test("a certificate can admit a client without making it a user", async () => {
