@@ -18,12 +18,22 @@ export interface ListenAddress {
   readonly tls: TlsOptions | null;
 }
 
-/** The addresses of a setting. `tls` is for those that use TLS. */
+/**
+ * The addresses of a setting. `tls` is for those that use TLS. An address that is listed with and
+ * without TLS gets one listener, which serves both.
+ */
 export function withTls(
   addresses: readonly Listen<Address | SocketFile>[],
   tls: TlsOptions | null,
 ): readonly ListenAddress[] {
-  return addresses.map((address) => ({ address, tls: address.isTls ? must(tls, "no TLS") : null }));
+  return addresses.flatMap((address): ListenAddress | [] => {
+    const hasBoth = addresses.some((other) => {
+      return other.isTls !== address.isTls && addressText(other) === addressText(address);
+    });
+    if (!address.isTls) return hasBoth ? [] : { address, tls: null };
+    const options = must(tls, "no TLS");
+    return { address, tls: hasBoth ? { ...options, allowPlain: true } : options };
+  });
 }
 
 /** Listens on all addresses. Throws StartError if it cannot. `flag` is the setting with them. */

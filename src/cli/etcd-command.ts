@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { endWithoutOutput } from "./session.ts";
 import { variableWarnings } from "./variables.ts";
 import { start } from "./serve-command.ts";
+import { setProcessName } from "../process/process-name.ts";
 import { parseArguments } from "../config/etcd/sources.ts";
 
 const NOTES = `
@@ -23,12 +24,17 @@ export function addEtcdCommand(program: Command): void {
 }
 
 /** The arguments for `runAsEtcd`. Null: the program was not invoked as etcd. */
-export function etcdArguments({ argv, argv0 }: Pick<NodeJS.Process, "argv" | "argv0">) {
-  const [, script = "", ...args] = argv;
-  // The single executable has its name in `argv0`.
-  const isNamedEtcd = [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
-  if (isNamedEtcd) return args;
+export function etcdArguments(invocation: Invocation) {
+  const args = invocation.argv.slice(2);
+  if (isNamedEtcd(invocation)) return args;
   return args[0] === "etcd" ? args.slice(1) : null;
+}
+
+type Invocation = Pick<NodeJS.Process, "argv" | "argv0">;
+
+/** The single executable has its name in `argv0`. */
+function isNamedEtcd({ argv: [, script = ""], argv0 }: Invocation): boolean {
+  return [script, argv0].some((path) => /^etcd(\.js|\.exe)?$/.test(basename(path)));
 }
 
 /** Rejects with InputError if the configuration cannot be used. */
@@ -41,6 +47,8 @@ export async function runAsEtcd(args: readonly string[], program: Command): Prom
     process.stdout.write(flags === null ? helpText() : versionText());
     return;
   }
+  // Scripts and audit tools find etcd with `ps -C etcd`, and read its flags there.
+  if (isNamedEtcd(process)) setProcessName("etcd", args);
   const { translate, withEtcdFlags } = await import("../config/etcd/translate.ts");
   const { config, warnings } = translate(flags, process.env);
   await start(config, [...warnings, ...variableWarnings(program, process.env)], withEtcdFlags);

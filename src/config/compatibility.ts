@@ -16,6 +16,8 @@ export interface Compatibility {
   readonly keepsRecordedPeerUrl: boolean;
   /** The scheme of a peer URL alone decides whether a connection to it uses TLS. */
   readonly peerSchemeSelectsTls: boolean;
+  /** Self-signed certificates are in `fixtures/`, and are kept until they expire. */
+  readonly usesEtcdCertificateFiles: boolean;
   /** Adding a member is refused if the enlarged cluster would have no running quorum. */
   readonly checksQuorumOnAdd: boolean;
   /** A learner serves only the requests that etcd's learners serve. */
@@ -44,6 +46,7 @@ function allSetTo(value: boolean): Compatibility {
     ignoresStaleInitialCluster: value,
     keepsRecordedPeerUrl: value,
     peerSchemeSelectsTls: value,
+    usesEtcdCertificateFiles: value,
     checksQuorumOnAdd: value,
     restrictsLearners: value,
     exitsWhenRemoved: value,

@@ -51,6 +51,8 @@ export interface EtcdMode extends Compatibility {
   readonly forcesNewCluster: boolean;
   /** Whether `quotaBytes` comes from `--quota-backend-bytes`, and so is in etcd's unit. */
   readonly quotaCountsLikeEtcd: boolean;
+  /** False: client ports serve only gRPC, probes and metrics. */
+  readonly servesHttpApis: boolean;
 }
 
 const NOT_ETCD: EtcdMode = {
@@ -59,6 +61,7 @@ const NOT_ETCD: EtcdMode = {
   walDir: null,
   forcesNewCluster: false,
   quotaCountsLikeEtcd: false,
+  servesHttpApis: true,
 };
 
 export type Config = Omit<Values, keyof Derived> & Derived & EtcdMode;
@@ -86,6 +89,8 @@ interface ConfigFile {
 
 /** An election timeout must survive a few lost heartbeats. */
 const HEARTBEATS_PER_ELECTION = 5;
+/** The system chooses a free port. */
+const ANY_PORT = 0;
 /** The longest default heartbeat interval. */
 const HEARTBEAT_MS_MAX = 100;
 
@@ -188,22 +193,22 @@ function addressesOf(values: Values): Derived & Pick<Values, "join"> {
   };
 }
 
-/** The URL of a listener. Other nodes cannot connect to "all addresses", or to a socket. */
+/** The URL of a listener. Other nodes cannot connect to "all addresses", port 0 or a socket. */
 function urlOf(
   addresses: readonly ListenAddress[],
   schemeOf: (isTls: boolean) => string,
   flag: string,
 ): string {
   const ports = addresses.filter((address) => "port" in address);
-  const reachable = ports.filter(({ host }) => !isAnyHost(host));
+  const reachable = ports.filter(({ host, port }) => !isAnyHost(host) && port !== ANY_PORT);
   // Of several, other machines can use only one that is not on loopback.
   const best = reachable.find(({ host }) => !isLoopback(host)) ?? reachable[0];
   if (best !== undefined) return `${schemeOf(best.isTls)}://${addressText(best)}`;
   const [first] = ports;
   // The image sets this. Unlike QUORATE_CLIENT_URL, it follows the port and overrides no setting.
   const byDefault = flag === "--client-url" && process.env["DEFAULT_CLIENT_HOST"];
-  if (byDefault && first) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
-  const place = first?.host ?? "a socket";
+  if (byDefault && first?.port) return `${schemeOf(first.isTls)}://${byDefault}:${first.port}`;
+  const place = first?.port === ANY_PORT ? "port 0" : (first?.host ?? "a socket");
   throw new ConfigError(
     `${flag} is required when a node listens on ${place}: set it to the URL at which others ` +
       "reach this node",
@@ -259,17 +264,22 @@ function checkRelations(config: Config): void {
   checkPorts(config);
 }
 
-/** No two listeners can have the same port on the same host. */
+/** No two listeners can share a port. One client address may be listed with and without TLS. */
 function checkPorts(config: Config): void {
   const all = (["clientListen", "peerListen", "metricsListen"] as const).flatMap((key) => {
-    return config[key].flatMap((at) => ("port" in at ? { ...at, flag: `--${flagOf(key)}` } : []));
+    return config[key].flatMap((at) =>
+      "port" in at && at.port !== ANY_PORT ? { ...at, key } : [],
+    );
   });
-  for (const [at, { host, port, flag }] of all.entries()) {
+  for (const [at, { host, port, key, isTls }] of all.entries()) {
     const other = all.slice(at + 1).find((each) => {
-      return each.port === port && (each.host === host || isAnyHost(each.host) || isAnyHost(host));
+      if (each.port !== port) return false;
+      if (each.host !== host) return isAnyHost(each.host) || isAnyHost(host);
+      return key !== "clientListen" || each.key !== key || each.isTls === isTls;
     });
     if (other === undefined) continue;
-    const who = other.flag === flag ? `two addresses of ${flag}` : `${flag} and ${other.flag}`;
+    const [flag, otherFlag] = [key, other.key].map((each) => `--${flagOf(each)}`);
+    const who = other.key === key ? `two addresses of ${flag}` : `${flag} and ${otherFlag}`;
     throw new ConfigError(`${who} both use port ${port}: choose different ports`);
   }
 }

@@ -96,9 +96,12 @@ function rulesForUrls(config: TlsSettings): readonly Rule[] {
       hasTls(peerListen) && !peers,
       "--peer-listen has an https address: add --peer-cert-file and --peer-key-file",
     ],
-    [isHttps && !peers, `the peer URL ${peerUrl} needs TLS: add --peer-cert-file, or use http://`],
+    // etcd allows the next two, as a proxy may be in between.
     [
-      // etcd allows it, as a proxy may be in between.
+      isHttps && !peers && !peerSchemeSelectsTls,
+      `the peer URL ${peerUrl} needs TLS: add --peer-cert-file, or use http://`,
+    ],
+    [
       !isHttps && !acceptsPlain && !peerSchemeSelectsTls,
       `the peer URL ${peerUrl} is plain HTTP, but the peer port requires TLS: use https://, or ` +
         "add --allow-plain while the cluster moves to TLS",

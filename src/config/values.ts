@@ -110,7 +110,7 @@ export function yesOrNo() {
 function addressIn(text: string): Address | null {
   const [, inBrackets, plain, digits] =
     /^(?:\[([0-9a-fA-F:.]+)\]|([^:\s]+))?:(\d{1,5})$/.exec(text) ?? [];
-  const port = wholeWithin(Number(digits), 1, 65_535);
+  const port = wholeWithin(Number(digits), 0, 65_535);
   return port === null ? null : { host: inBrackets ?? plain ?? "0.0.0.0", port };
 }
 
@@ -219,7 +219,8 @@ function list<T>(read: (part: string) => T | null, must: string) {
   return parsedBy((text): readonly T[] | null => parseList(text, read), must);
 }
 
-function hostOf(text: string): string | null {
+/** Normalizes a host name or address. Null: it is invalid, or has a port. */
+export function hostOf(text: string): string | null {
   const isHost = /^([\w.-]+|\[[\da-fA-F:.]+\])$/.test(text);
   return isHost ? (URL.parse(`http://${text}`)?.hostname ?? null) : null;
 }

@@ -1,5 +1,6 @@
 /** The log of the server: text at a terminal, JSON in a pipe. Nothing waits for it. */
-import { openSync } from "node:fs";
+import { existsSync, mkdirSync, openSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import { type DestinationStream, type Logger, pino, stdTimeFunctions } from "pino";
 import { prettyFactory } from "pino-pretty";
 import { InputError } from "../lib/node-text.ts";
@@ -22,7 +23,7 @@ export interface LogOptions {
 
 type Sink = DestinationStream & Pick<LogSink, "flushSync">;
 
-/** Opens a place of `--log-output`. Throws InputError. */
+/** Opens a place of `--log-output`, and creates its folder. Throws InputError. */
 export function openLogOutput(place: string): number {
   const stream = /^(?:\/dev\/)?(stdout|stderr)$/.exec(place)?.[1] as
     | "stdout"
@@ -31,9 +32,25 @@ export function openLogOutput(place: string): number {
   // Opening a stream makes Node set a pipe or socket to non-blocking, which the log relies on.
   if (stream !== undefined) return process[stream].on("error", () => {}).fd;
   try {
+    createFolder(dirname(resolve(place)));
     return openSync(place, "a", 0o640);
   } catch (cause) {
     throw new InputError(`cannot open the log file: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/**
+ * It is private, as it may become the data directory. The recursive mode of `mkdirSync` never
+ * returns for a path below /proc.
+ */
+function createFolder(path: string): void {
+  if (existsSync(path)) return;
+  createFolder(dirname(path));
+  try {
+    mkdirSync(path, 0o700);
+  } catch (error) {
+    // Another member on this machine may have created it meanwhile.
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
   }
 }
 

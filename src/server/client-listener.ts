@@ -6,6 +6,7 @@ import { Backend, ETCD_VERSION } from "../etcd/backend.ts";
 import { addGateway } from "../etcd/gateway.ts";
 import { GrpcServer, messageBytesFor } from "../grpc/server.ts";
 import type { AccessRules } from "../http/access.ts";
+import { noRoute } from "../http/errors.ts";
 import { clientServerLimits } from "../http/limits.ts";
 import type { About } from "../http/routes/status.ts";
 import { type ClientServer, createClientServer } from "../http/server.ts";
@@ -18,7 +19,7 @@ import { profileOf } from "../bootstrap/local-identity.ts";
 import type { Monitoring } from "./monitoring/monitoring.ts";
 import { drainable, listen, withTls } from "../bootstrap/listen.ts";
 import type { Log } from "../process/log.ts";
-import { metricsListener } from "./metrics-listener.ts";
+import { isMonitoringRequest, metricsListener } from "./metrics-listener.ts";
 import { gauge, type MetricTable } from "../metrics/registry.ts";
 import { PROBE_METRICS } from "../metrics/probe-metrics.ts";
 import { addGrpcMetrics, addHttpMetrics } from "../metrics/request-metrics.ts";
@@ -152,6 +153,11 @@ function httpServer(
     access: accessRules(config),
   });
   server.app.server.prependListener("request", () => requests.scheduler.onWork("a client request"));
+  if (!config.servesHttpApis) {
+    server.app.addHook("onRequest", ({ raw }, _reply, done) => {
+      done(isMonitoringRequest(raw) ? undefined : noRoute());
+    });
+  }
   return server;
 }
 

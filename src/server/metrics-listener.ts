@@ -1,5 +1,5 @@
 /** The addresses of `--metrics-listen`, which serve metrics and probes, and no data. */
-import type { RequestListener } from "node:http";
+import type { IncomingMessage, RequestListener } from "node:http";
 import Fastify from "fastify";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
@@ -9,13 +9,17 @@ const PATHS = /^\/(metrics|health|version|(livez|readyz)(\/[\w-]+)?)(\?|$)/;
 const CONNECTIONS_MAX = 32;
 const REQUEST_MS = 10_000;
 
+/** Whether the request is for metrics, a probe or the version. */
+export function isMonitoringRequest({ method, url = "" }: IncomingMessage): boolean {
+  return (method === "GET" || method === "HEAD") && PATHS.test(url);
+}
+
 /** `serve` is the handler of the client port, so that both give the same responses. */
 export function metricsListener(serve: RequestListener): Listener {
   // An import would also load the WebSocket client of that module, which delays each start.
   const { createServer } = process.getBuiltinModule("node:http");
   const server = createServer({ requestTimeout: REQUEST_MS }, (request, response) => {
-    const { method, url = "" } = request;
-    if ((method === "GET" || method === "HEAD") && PATHS.test(url)) return serve(request, response);
+    if (isMonitoringRequest(request)) return serve(request, response);
     response.writeHead(404, { "content-type": "text/plain; charset=utf-8" });
     response.end("this port serves only /metrics, /health, /livez, /readyz and /version\n");
   });

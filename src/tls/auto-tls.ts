@@ -1,9 +1,10 @@
 /** Certificates that a node makes for itself. They encrypt, but do not say who is there. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { hostIn, isFor } from "../lib/node-tls.ts";
 import type { Config } from "../config/config.ts";
+import { asAddress } from "../config/values.ts";
 import type { TlsFiles } from "./credentials.ts";
 
 /** In the data directory. */
@@ -12,36 +13,67 @@ const DAY_MS = 86_400_000;
 /** A certificate that ends sooner is replaced at the next start. */
 const LEFT_DAYS = 90;
 
-/** The files, which are made if there are none, or if they are for another address. */
-export async function autoFiles(config: Config): Promise<TlsFiles> {
-  const { name, dataDir, clientUrls, peerUrls, autoTlsDays } = config;
-  const folder = join(dataDir, FOLDER);
-  const files = { cert: join(folder, "node.crt"), key: join(folder, "node.key") };
-  const advertised = [...clientUrls, ...peerUrls].map(hostIn);
-  const hosts = [...new Set([...advertised, name, "localhost", "127.0.0.1"])];
-  if (!isUsable(files, hosts)) {
-    // Imported here, as other nodes never need it.
-    const { periodOf, selfSign } = await import("./certs/authority.ts");
-    const { certificate, key } = await selfSign({ name, hosts }, periodOf(autoTlsDays));
-    mkdirSync(folder, { recursive: true, mode: 0o700 });
-    rmSync(files.key, { force: true });
-    writeFileSync(files.key, key, { mode: 0o600 });
-    writeFileSync(files.cert, certificate);
-  }
+type Pair = Pick<TlsFiles, "cert" | "key">;
+
+/** The files for a port, which are created or replaced if necessary. */
+export async function autoFiles(config: Config, port: "client" | "peer"): Promise<TlsFiles> {
+  const files = config.usesEtcdCertificateFiles
+    ? await etcdPair(config, port)
+    : await ownPair(config);
   return { ...files, ca: null, crl: null };
 }
 
-function isUsable(
-  { cert, key }: Pick<TlsFiles, "cert" | "key">,
-  hosts: readonly string[],
-): boolean {
+function ownPaths({ dataDir }: Config): Pair {
+  return { cert: join(dataDir, FOLDER, "node.crt"), key: join(dataDir, FOLDER, "node.key") };
+}
+
+/** One pair for both ports, which is replaced if it lacks an address or expires soon. */
+async function ownPair(config: Config): Promise<Pair> {
+  const files = ownPaths(config);
+  const hosts = advertisedHosts(config);
+  const certificate = certificateIn(files, LEFT_DAYS);
+  const isUsable = certificate !== null && hosts.every((host) => isFor(certificate, [host]));
+  if (!isUsable) await create(files, hosts, config);
+  return files;
+}
+
+/** Probes name these files, and clients may trust the certificate that etcd created there. */
+async function etcdPair(config: Config, port: "client" | "peer"): Promise<Pair> {
+  const folder = join(config.dataDir, "fixtures", port);
+  const files = { cert: join(folder, "cert.pem"), key: join(folder, "key.pem") };
+  if (certificateIn(files, 0) === null) {
+    const listening = config[`${port}Listen`].map((address) => asAddress(address).host);
+    await create(files, [...new Set([...advertisedHosts(config), ...listening])], config);
+  }
+  // Version 0.2.0 served its own pair here too, so its clients trust that one.
+  return existsSync(ownPaths(config).cert) ? ownPair(config) : files;
+}
+
+function advertisedHosts({ name, clientUrls, peerUrls }: Config): readonly string[] {
+  return [
+    ...new Set([...[...clientUrls, ...peerUrls].map(hostIn), name, "localhost", "127.0.0.1"]),
+  ];
+}
+
+async function create(files: Pair, hosts: readonly string[], config: Config): Promise<void> {
+  // Imported here, as other nodes never need it.
+  const { periodOf, selfSign } = await import("./certs/authority.ts");
+  const subject = { name: config.name, hosts };
+  const { certificate, key } = await selfSign(subject, periodOf(config.autoTlsDays));
+  mkdirSync(dirname(files.cert), { recursive: true, mode: 0o700 });
+  rmSync(files.key, { force: true });
+  writeFileSync(files.key, key, { mode: 0o600 });
+  writeFileSync(files.cert, certificate);
+}
+
+/** Null: the files are not a pair that is valid for this many more days. */
+function certificateIn({ cert, key }: Pair, days: number): X509Certificate | null {
   try {
     const certificate = new X509Certificate(readFileSync(cert));
-    if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) return false;
-    const isLong = Date.parse(certificate.validTo) - Date.now() > LEFT_DAYS * DAY_MS;
-    return isLong && hosts.every((host) => isFor(certificate, [host]));
+    if (!certificate.checkPrivateKey(createPrivateKey(readFileSync(key)))) return null;
+    return Date.parse(certificate.validTo) - Date.now() > days * DAY_MS ? certificate : null;
   } catch {
     // A file is missing, or a power loss has left it incomplete.
-    return false;
+    return null;
   }
 }

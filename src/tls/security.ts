@@ -117,16 +117,17 @@ function endsOf(ports: Readonly<Record<string, LiveCredentials | null>>) {
 async function clientFiles(config: Config): Promise<TlsFiles> {
   const { certFile: cert, keyFile: key, trustedCaFile: ca, clientCrlFile: crl } = config;
   return cert === null || key === null
-    ? { ...(await autoFiles(config)), ca, crl }
+    ? { ...(await autoFiles(config, "client")), ca, crl }
     : { cert, key, ca, crl };
 }
 
 async function peerFiles(config: Config): Promise<TlsFiles> {
   const { peerCertFile: cert, peerKeyFile: key, peerTrustedCaFile: ca, peerCrlFile: crl } = config;
-  if (cert === null || key === null) return autoFiles(config);
+  if (cert === null || key === null) return autoFiles(config, "peer");
   const { peerClientCertFile, peerClientKeyFile } = config;
-  if (peerClientCertFile === null || peerClientKeyFile === null) return { cert, key, ca, crl };
-  return { cert, key, ca, crl, outgoing: { cert: peerClientCertFile, key: peerClientKeyFile } };
+  const files = { cert, key, ca, crl, isMutual: true };
+  if (peerClientCertFile === null || peerClientKeyFile === null) return files;
+  return { ...files, outgoing: { cert: peerClientCertFile, key: peerClientKeyFile } };
 }
 
 function connectorsWith(credentials: LiveCredentials, config: Config, log: Log) {

@@ -101,6 +101,7 @@ test("without any setting, a single node on loopback", () => {
     statusSeconds: 10,
     ...NATIVE_BEHAVIOR,
     walDir: null,
+    servesHttpApis: true,
   });
 });
 
@@ -167,7 +168,7 @@ test.each([
   [{ "client-listen": "unix:/run/q" }, "--client-url is required when a node listens on a socket"],
   [{ "client-listen": "4001" }, '--client-listen cannot be "4001": use host:port'],
   [{ "client-listen": "127.0.0.1:65536" }, "--client-listen cannot be"],
-  [{ "client-listen": "127.0.0.1:0" }, "--client-listen cannot be"],
+  [{ "client-listen": "127.0.0.1:0" }, "--client-url is required when a node listens on port 0"],
   [{ "client-listen": "0.0.0.0:4001" }, "--client-url is required when a node listens on 0.0.0.0"],
   [{ "client-listen": "10.0.0.1:4001" }, "--client-listen 10.0.0.1 has no TLS: anyone who can"],
   [{ "peer-listen": "10.0.0.1:5001" }, "--peer-listen 10.0.0.1 has no TLS: anyone who can"],

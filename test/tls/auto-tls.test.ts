@@ -1,8 +1,10 @@
 /** The certificate that a node makes for itself. */
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
 import { autoFiles } from "../../src/tls/auto-tls.ts";
+import { periodOf, selfSign } from "../../src/tls/certs/authority.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 test.each(["cert", "key"])("it is kept, but replaced if its %s file is empty", async (file) => {
@@ -16,4 +18,41 @@ test.each(["cert", "key"])("it is kept, but replaced if its %s file is empty", a
   await autoFiles(config);
   const certificate = new X509Certificate(readFileSync(files.cert));
   expect(certificate.checkPrivateKey(createPrivateKey(readFileSync(files.key)))).toBe(true);
+});
+
+describe("with etcd's file names", () => {
+  function setUp() {
+    const dataDir = temporaryFolder();
+    const clientListen = [{ host: "10.0.0.1", port: 1, isTls: true }];
+    const addresses = { clientUrls: [], peerUrls: [], clientListen, peerListen: [] };
+    const config = { name: "n1", dataDir, autoTlsDays: 365, ...addresses };
+    const folder = join(dataDir, "fixtures", "client");
+    const open = () => autoFiles({ ...config, usesEtcdCertificateFiles: true }, "client");
+    return { config, folder, open, cert: join(folder, "cert.pem") };
+  }
+
+  test("a new certificate names the listen address", async () => {
+    const { open, cert } = setUp();
+    expect((await open()).cert).toBe(cert);
+    expect(new X509Certificate(readFileSync(cert)).checkIP("10.0.0.1")).toBe("10.0.0.1");
+  });
+
+  test.each([
+    [1, true],
+    [-0.5, false],
+  ])("a certificate for another host with %d days left is kept: %s", async (days, isKept) => {
+    const { open, folder, cert } = setUp();
+    const old = await selfSign({ name: "old", hosts: ["old"] }, periodOf(days));
+    mkdirSync(folder, { recursive: true });
+    writeFileSync(cert, old.certificate);
+    writeFileSync(join(folder, "key.pem"), old.key);
+    expect(readFileSync((await open()).cert, "utf8") === old.certificate).toBe(isKept);
+  });
+
+  test("the certificate that version 0.2.0 served stays in use", async () => {
+    const { config, open, cert } = setUp();
+    const served = readFileSync((await autoFiles(config, "client")).cert, "utf8");
+    expect(readFileSync((await open()).cert, "utf8")).toBe(served);
+    expect(existsSync(cert)).toBe(true);
+  });
 });

@@ -22,34 +22,44 @@ export function translateAddresses(to: Translation): void {
   if (peers.some((url) => SOCKET_URL.test(url))) {
     throw new ConfigError("--listen-peer-urls cannot have a Unix socket: use http or https");
   }
-  to.set("clientListen", allClients.map(listenText).join(), "listen-client-urls");
-  to.set("peerListen", peers.map(listenText).join(), "listen-peer-urls");
-  if (metrics) to.set("metricsListen", metrics.map(listenText).join(), "listen-metrics-urls");
+  to.set("clientListen", listenersOf(allClients), "listen-client-urls");
+  to.set("peerListen", listenersOf(peers), "listen-peer-urls");
+  if (metrics) to.set("metricsListen", listenersOf(metrics), "listen-metrics-urls");
   to.set("clientUrl", advertisedToClients(to, clients).join(), "advertise-client-urls");
   translateMembers(to, peers);
-  // etcd checks the Host header only on connections without TLS.
-  const hasPlain = allClients.some((url) => /^(http|unix):/.test(url));
-  const hosts = hasPlain ? to.get("host-whitelist")?.text : undefined;
-  to.set("allowHost", hosts ?? "*", "host-whitelist");
 }
 
 /** Sorted, as in etcd. Null: the flag is not set. */
 function urlsOf(given: Given | null): readonly string[] | null {
   if (given === null) return null;
-  const urls = parseList(given.text, (url) =>
-    PORT_URL.test(url) || SOCKET_URL.test(url) ? url : null,
-  );
+  const urls = parseList(given.text, (text) => {
+    const url = text.replace(/^[a-z]+:/i, (scheme) => scheme.toLowerCase());
+    return PORT_URL.test(url) || SOCKET_URL.test(url) ? url : null;
+  });
   if (urls !== null) return [...new Set(urls)].toSorted();
   const must = "use URLs with a port and without a path, such as http://127.0.0.1:2379";
   throw invalidValue(given, must);
 }
 
+/** With `--socket-reuse-port`, etcd's URLs may overlap. One listener is enough for those. */
+function listenersOf(urls: readonly string[]): string {
+  const all = new Set(urls.map(listenText));
+  const isCovered = (url: string) => {
+    const wildcard = url.replace(/\/\/.*:/, `//${allAddresses()}:`);
+    return wildcard !== url && !url.endsWith(":0") && PORT_URL.test(url) && all.has(wildcard);
+  };
+  return [...all].filter((url) => !isCovered(url)).join();
+}
+
 function listenText(url: string): string {
   const [, secure, path] = SOCKET_URL.exec(url) ?? [];
   if (path !== undefined) return `http${secure}+unix:${path}`;
-  // In Go, all addresses include those of IPv6.
-  const hasIpv6 = ownAddresses().some(({ family }) => family === "IPv6");
-  return hasIpv6 ? url.replace(/\/\/(0\.0\.0\.0)?:/, "//[::]:") : url;
+  return url.replace(/\/\/(0\.0\.0\.0)?:/, `//${allAddresses()}:`);
+}
+
+/** In Go, all addresses include those of IPv6. */
+function allAddresses(): string {
+  return ownAddresses().some(({ family }) => family === "IPv6") ? "[::]" : "0.0.0.0";
 }
 
 function ownAddresses() {

@@ -15,6 +15,8 @@ export type EtcdFlag = { readonly type: FlagType; readonly note: string } & (
       readonly use: "refused";
       /** Whether this value is refused. Other values have no effect. */
       readonly refuses: (value: string, isFirstStart: boolean) => boolean;
+      /** As a variable or a key of the file, it only causes a warning. etcd 3.7 ignores those. */
+      readonly isRefusedOnlyAsFlag?: true;
     }
 );
 
@@ -176,14 +178,10 @@ const table = {
     `A cost above ${BCRYPT_COST} is not supported: Quorate uses scrypt, at a fixed cost.`,
     (cost) => Number(cost) > BCRYPT_COST,
   ),
-  "enable-grpc-gateway": refused(
-    "bool",
-    "The HTTP APIs cannot be disabled. They require the same credentials as gRPC.",
-    (isOn) => isOn === "false",
-  ),
+  "enable-grpc-gateway": mapped("bool", null, "false also disables the HTTP API and the console."),
 
   // Logging and monitoring
-  "log-level": mapped("text", "logLevel", "panic and fatal count as error."),
+  "log-level": mapped("text", "logLevel", "dpanic, panic and fatal count as error."),
   debug: mapped("bool", "logLevel"),
   "log-format": mapped("text", "logFormat"),
   "log-outputs": mapped("text", "logOutput", "default and systemd/journal mean stderr."),
@@ -203,8 +201,8 @@ const table = {
   "distributed-tracing-sampling-rate": accepted("number", NO_TRACING),
 
   // Version 2
-  "enable-v2": refused("bool", NO_V2, (isOn) => isOn === "true"),
-  "experimental-enable-v2v3": refused("text", NO_V2),
+  "enable-v2": { ...refused("bool", NO_V2, (isOn) => isOn === "true"), isRefusedOnlyAsFlag: true },
+  "experimental-enable-v2v3": { ...refused("text", NO_V2), isRefusedOnlyAsFlag: true },
   "v2-deprecation": accepted("text", NO_V2),
   proxy: refused("text", "The v2 proxy is not supported.", (mode) => mode !== "off"),
   "proxy-failure-wait": accepted("number", NO_PROXY),

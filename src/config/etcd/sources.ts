@@ -40,11 +40,13 @@ function goInteger(text: string): number | null {
   return sign === "-" ? -value : value;
 }
 
-/** Go also has a bare zero, a sign, and units below a millisecond. */
+/** Go also has a bare zero, a sign, numbers such as `.5` and `1.`, and units below a millisecond. */
 export function goDurationMs(text: string): number | null {
-  if (text === "0") return 0;
-  const inMs = text.replace(/^[+-]/, "").replace(/([\d.]+)([nuµμ])s/g, (_, count, unit) => {
-    return `${(Number(count) / (unit === "n" ? 1e6 : 1e3)).toFixed(6)}ms`;
+  if (/^[+-]?0$/.test(text)) return 0;
+  const parts = /(?<![\d.])(\d+\.?\d*|\.\d+)([nuµμ]s)?/g;
+  const inMs = text.replace(/^[+-]/, "").replace(parts, (_, count: string, small?: string) => {
+    if (small === undefined) return Number(count).toFixed(9);
+    return `${(Number(count) / (small === "ns" ? 1e6 : 1e3)).toFixed(6)}ms`;
   });
   const ms = parseDuration(inMs);
   return ms !== null && text.startsWith("-") ? -ms : ms;

@@ -10,7 +10,9 @@ import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type Given, invalidValue } from "../config.ts";
 import { flagOf, type Key, keys, variableOf } from "../settings.ts";
 import { translateAddresses } from "./addresses.ts";
-import { COPIED_FLAGS, etcdFlags, type FlagName } from "./flags.ts";
+import { COPIED_FLAGS, etcdFlags } from "./flags.ts";
+import { translateLog } from "./logging.ts";
+import { translateSecurity } from "./security.ts";
 import {
   type Environment,
   type EtcdInput,
@@ -19,7 +21,7 @@ import {
   withVariables,
 } from "./sources.ts";
 import { Translation } from "./translation.ts";
-import { CLIENT_ALLOWED_CN, parseConfigFile } from "./yaml-file.ts";
+import { parseConfigFile } from "./yaml-file.ts";
 
 /** A member has data if its directory has one of these. A failed start leaves `member/` without. */
 const MEMBER_DATA = [
@@ -54,12 +56,10 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
   to.isFirstStart = !MEMBER_DATA.some((each) => existsSync(join(dataDir, each)));
   to.set("name", nodeIdFor(name), "name");
   to.set("dataDir", dataDir, "data-dir");
-  refuseUnsupported(input, to.isFirstStart);
-  for (const [flag, setting] of COPIED_FLAGS) to.copy(setting, flag);
-  const allowedCn = input.values.get(CLIENT_ALLOWED_CN);
-  if (allowedCn?.text) to.settings.set("clientCertAllowedCn", allowedCn);
+  refuseUnsupported(input, to);
   translateAddresses(to);
   translateSecurity(to);
+  for (const [flag, setting] of COPIED_FLAGS) to.copy(setting, flag);
   translateTimes(to);
   translateLimits(to);
   translateCompaction(to);
@@ -69,6 +69,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
     ...ETCD_BEHAVIOR,
     etcdName: name,
     quotaCountsLikeEtcd: to.settings.has("quotaBytes"),
+    servesHttpApis: to.get("enable-grpc-gateway")?.text !== "false",
     walDir: walDir === undefined ? null : resolve(walDir),
     forcesNewCluster: to.isOn("force-new-cluster") && !to.isFirstStart,
   };
@@ -109,38 +110,14 @@ function inputOf(flags: ReadonlyMap<string, Given>, env: Environment): EtcdInput
   return { ...input, warnings: [...input.warnings, `ignored, as ${file.text} is used: ${names}`] };
 }
 
-function refuseUnsupported({ values }: EtcdInput, isFirstStart: boolean): void {
+function refuseUnsupported({ values }: EtcdInput, to: Translation): void {
   for (const [name, { text, where }] of values) {
     const flag = etcdFlags.get(name);
-    if (flag?.use === "refused" && text !== "" && flag.refuses(text, isFirstStart)) {
-      throw new ConfigError(`${where} is refused. ${flag.note}`);
-    }
+    if (flag?.use !== "refused" || text === "" || !flag.refuses(text, to.isFirstStart)) continue;
+    const isIgnored = flag.isRefusedOnlyAsFlag === true && where !== `--${name}`;
+    if (!isIgnored) throw new ConfigError(`${where} is refused. ${flag.note}`);
+    to.warn(`${where} is ignored. ${flag.note}`);
   }
-}
-
-function translateSecurity(to: Translation): void {
-  const has = (flag: FlagName) => to.get(flag) !== null;
-  to.set("insecure", true, "listen-client-urls");
-  to.set("allowOrigin", to.get("cors")?.text ?? "*", "cors");
-  // In etcd an authority alone makes certificates mandatory, but does not make them users.
-  const namesUsers = to.isOn("client-cert-auth");
-  if (namesUsers || has("trusted-ca-file")) to.set("clientCertAuth", true, "client-cert-auth");
-  to.set("clientCertUsers", namesUsers, "client-cert-auth");
-  if (to.isOn("auto-tls") && !has("cert-file")) to.set("autoTls", true, "auto-tls");
-  if (to.isOn("peer-auto-tls") && !has("peer-cert-file")) {
-    to.set("peerAutoTls", true, "peer-auto-tls");
-  }
-  const verifying = (["peer-client-cert-auth", "peer-trusted-ca-file"] as const).find((flag) => {
-    return has(flag) && to.get(flag)?.text !== "false";
-  });
-  if (verifying !== undefined && !has("peer-cert-file")) {
-    throw new ConfigError(
-      `${to.get(verifying)?.where} needs --peer-cert-file: without it, no member is verified`,
-    );
-  }
-  const years = to.number("self-signed-cert-validity");
-  if (years !== 0) to.set("autoTlsDays", 365 * Math.min(years, 100), "self-signed-cert-validity");
-  if (to.number("auth-token-ttl") !== 0) to.copy("authTokenTtl", "auth-token-ttl");
 }
 
 function translateTimes(to: Translation): void {
@@ -188,7 +165,7 @@ function translateCompaction(to: Translation): void {
   const unit = mode === "periodic" ? UNIT_MS.h : 1;
   // In the mode revision, etcd takes a duration as a count of nanoseconds.
   const perMs = mode === "periodic" ? 1 : 1e6;
-  const keep = /^\d+$/.test(text) ? Number(text) * unit : (goDurationMs(text) ?? -1) * perMs;
+  const keep = /^\+?\d+$/.test(text) ? Number(text) * unit : (goDurationMs(text) ?? -1) * perMs;
   if (keep < 0) {
     const must = "use a number of hours or revisions, or a duration such as 30m";
     throw invalidValue({ text, where }, must);
@@ -197,18 +174,4 @@ function translateCompaction(to: Translation): void {
   if (keep === 0) return;
   const policy = `${mode}:${within(keep, 1, 1e14)}${mode === "periodic" ? "ms" : ""}`;
   to.set("autoCompaction", policy, "auto-compaction-retention");
-}
-
-function translateLog(to: Translation): void {
-  const level = to.choice("log-level", ["debug", "info", "warn", "error", "panic", "fatal"]);
-  if (level !== null) to.set("logLevel", level.replace(/panic|fatal/, "error"), "log-level");
-  if (to.isOn("debug")) to.set("logLevel", "debug", "debug");
-  const format = to.choice("log-format", ["json", "console"]);
-  to.set("logFormat", format === "console" ? "pretty" : "json", "log-format");
-  const outputs = (to.get("log-outputs") ?? to.get("log-output"))?.text ?? "default";
-  const places = outputs.split(",").map((place) => {
-    return place.trim().replace(/^(default|systemd\/journal)$/, "stderr");
-  });
-  to.set("logOutput", [...new Set(places)].join(), "log-outputs");
-  if (to.isOn("enable-log-rotation")) to.warn("--enable-log-rotation has no effect");
 }

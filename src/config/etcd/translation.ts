@@ -4,6 +4,10 @@ import { type Given, invalidValue } from "../config.ts";
 import type { Key } from "../settings.ts";
 import type { FlagName } from "./flags.ts";
 import type { EtcdInput } from "./sources.ts";
+import type { CLIENT_ALLOWED_CN } from "./yaml-file.ts";
+
+/** A flag, or a setting that etcd has only in its file. */
+type Name = FlagName | typeof CLIENT_ALLOWED_CN;
 
 export class Translation {
   readonly settings = new Map<Key, Given>();
@@ -11,16 +15,16 @@ export class Translation {
   readonly isFromFile: boolean;
   /** Whether the data directory holds no member yet. */
   isFirstStart = true;
-  readonly #values: ReadonlyMap<string, Given>;
+  readonly #values: Map<string, Given>;
 
   constructor({ values, warnings, isFromFile }: EtcdInput) {
-    this.#values = values;
+    this.#values = new Map(values);
     this.warnings = [...warnings];
     this.isFromFile = isFromFile;
   }
 
   /** The value of a flag, also under its experimental name. Null: it has its default. */
-  get(flag: FlagName): Given | null {
+  get(flag: Name): Given | null {
     const given = this.#values.get(flag) ?? this.#values.get(`experimental-${flag}`);
     return given === undefined || given.text === "" ? null : given;
   }
@@ -51,9 +55,22 @@ export class Translation {
   }
 
   /** Takes the text of the flag, if it is given, as the value of the setting. */
-  copy(setting: Key, flag: FlagName): void {
+  copy(setting: Key, flag: Name): void {
     const given = this.get(flag);
     if (given !== null) this.settings.set(setting, given);
+  }
+
+  /** Whether an address of the setting, which must be translated already, has this scheme. */
+  listens(scheme: "http" | "https", setting: Key): boolean {
+    return new RegExp(`(^|,)${scheme}[:+]`).test(this.settings.get(setting)?.text ?? "");
+  }
+
+  /** Resets the flags to their defaults, with a warning if that changes any. */
+  ignore(flags: readonly Name[], reason: string): void {
+    const given = flags.flatMap((flag) => this.get(flag) ?? []);
+    const names = given.filter(({ text }) => text !== "false").map(({ where }) => where);
+    if (names.length > 0) this.warn(`ignored, as ${reason}: ${names.join(", ")}`);
+    for (const flag of flags) this.#values.delete(flag);
   }
 
   warn(text: string): void {

@@ -41,8 +41,9 @@ const TLS_BLOCKS: ReadonlyMap<string, ReadonlyMap<string, string | null>> = new 
 ]);
 const TLS_FLAGS = new Set([...TLS_BLOCKS.values()].flatMap((block) => [...block.values()]));
 
-/** Keys that are not flags, and have no effect here. */
+/** Keys that have no effect here. */
 const ACCEPTED_KEYS = new Set([
+  "version",
   "socket-options",
   "grpc-additional-server-options",
   "experimental-snapshot-catch-up-entries",
@@ -68,11 +69,7 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
       set(key, [key, value]);
       if (TLS_FLAGS.has(key)) warnings.push(misplacedLine(key, path));
     } else {
-      const known = [...etcdFlags.keys(), ...TLS_BLOCKS.keys()];
-      const advice = `did you mean ${nearestName(key, known)}?`;
-      warnings.push(
-        `${path} has the unknown key ${JSON.stringify(key)}, which is ignored: ${advice}`,
-      );
+      warnings.push(unknownKeyLine(key, path, [...etcdFlags.keys(), ...TLS_BLOCKS.keys()]));
     }
   }
   for (const [name, block] of entries) {
@@ -81,15 +78,16 @@ export function parseConfigFile(text: string, path: string): EtcdInput {
     for (const [key, value] of entriesOf(block, `${name} in ${path}`)) {
       const flag = flags.get(key);
       if (flag === undefined) {
-        const advice = `did you mean ${nearestName(key, flags.keys())}?`;
-        throw new ConfigError(
-          `${name} in ${path} has the unknown key ${JSON.stringify(key)}: ${advice}`,
-        );
-      }
-      if (flag !== null) set(flag, [`${name}.${key}`, value]);
+        warnings.push(unknownKeyLine(key, `${name} in ${path}`, flags.keys()));
+      } else if (flag !== null) set(flag, [`${name}.${key}`, value]);
     }
   }
   return { values, warnings, isFromFile: true };
+}
+
+function unknownKeyLine(key: string, where: string, known: Iterable<string>): string {
+  const advice = `did you mean ${nearestName(key, known)}?`;
+  return `${where} has the unknown key ${JSON.stringify(key)}, which is ignored: ${advice}`;
 }
 
 function misplacedLine(key: string, path: string): string {

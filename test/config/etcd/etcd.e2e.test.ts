@@ -3,8 +3,10 @@ import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { request } from "undici";
+import { Agent, request } from "undici";
 import { expect, onTestFinished, test } from "vitest";
+import { KV } from "../../../src/etcd/proto/etcd_pb.ts";
+import { RpcClient } from "../../etcd/rpc-client.ts";
 import { cleanEnv, PROGRAM } from "../../support/node-process.ts";
 import { freePorts } from "../../support/ports.ts";
 import { until } from "../../support/until.ts";
@@ -27,10 +29,11 @@ async function start(folder: string, args: readonly string[], env = {}) {
     if (child.exitCode !== null) throw new Error(log);
     return log.includes("ready to serve client requests");
   });
-  return async () => {
+  const stop = async () => {
     child.kill();
     expect((await once(child, "exit"))[0]).toBe(0);
   };
+  return Object.assign(stop, { pid: child.pid });
 }
 
 async function post(url: string, body: object, headers = {}) {
@@ -108,4 +111,47 @@ test("a node serves all its addresses, and a survivor can force a new cluster", 
     expect((await post(`${own}/v3/cluster/member/list`, {})).body.members).toMatchObject(expected);
     await stopAgain();
   }
+});
+
+test("a node starts with the unusual settings of etcd's installers", async () => {
+  const folder = temporaryFolder();
+  linkIn(folder);
+  const [port] = await freePorts(1);
+  const [plain, secure] = ["http", "https"].map((scheme) => `${scheme}://127.0.0.1:${port}`);
+  const args = [
+    `--listen-client-urls=${plain},${secure}`,
+    `--advertise-client-urls=${secure}`,
+    "--listen-peer-urls=http://127.0.0.1:0",
+    "--auto-tls",
+    "--enable-grpc-gateway=false",
+    `--log-outputs=stderr,file://${folder}/new/logs/etcd.log`,
+  ];
+  const stop = await start(folder, args);
+  const ca = readFileSync(join(folder, "default.etcd/fixtures/client/cert.pem"));
+  const dispatcher = new Agent({ connect: { ca } });
+  const statusOf = async (url: string, method = "GET") => {
+    const { statusCode, body } = await request(url, { method, dispatcher });
+    await body.dump();
+    return statusCode;
+  };
+  for (const url of [plain, secure]) {
+    for (const path of ["health", "livez", "readyz", "metrics", "version"]) {
+      expect(await statusOf(`${url}/${path}`), path).toBe(200);
+    }
+    for (const path of ["v1/status", "v1/kv?prefix=a", "ui", "docs"]) {
+      expect(await statusOf(`${url}/${path}`), path).toBe(404);
+    }
+    expect(await statusOf(`${url}/v3/maintenance/status`, "POST")).toBe(404);
+  }
+  await dispatcher.close();
+  const client = new RpcClient(plain);
+  expect(await client.call(KV.method.put, { key: Buffer.from("a") })).toHaveProperty("header");
+  client.close();
+  if (process.platform === "linux") {
+    const read = (name: string) => readFileSync(`/proc/${stop.pid}/${name}`, "utf8");
+    expect(read("comm")).toBe("etcd\n");
+    expect(read("cmdline").replace(/\0+$/, "")).toBe(`etcd ${args.join(" ")}`);
+  }
+  await stop();
+  expect(readFileSync(join(folder, "new/logs/etcd.log"), "utf8")).toContain("ready to serve");
 });

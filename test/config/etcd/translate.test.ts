@@ -30,8 +30,10 @@ function usedDirectory(): string {
   return path;
 }
 
-const TLS = "--cert-file=c --key-file=k";
-const PEER_TLS = "--peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a";
+const HTTPS = "--listen-client-urls=https://127.0.0.1:1 --advertise-client-urls=https://a:1";
+const PEER_HTTPS = "--listen-peer-urls=https://127.0.0.1:2";
+const TLS = `${HTTPS} --cert-file=c --key-file=k`;
+const PEER_TLS = `${PEER_HTTPS} --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a`;
 const file = (name: string) => join(process.cwd(), name);
 
 test("the defaults are those of etcd", () => {
@@ -87,6 +89,16 @@ test.each([
   [`${TLS} --auto-tls`, { autoTls: false, certFile: file("c") }],
   [`${PEER_TLS} --peer-cert-allowed-cn=a,b`, { peerCertAllowedCn: ["a", "b"] }],
   ["--host-whitelist=a --cors=https://b", { allowHost: ["a"], allowOrigin: ["https://b"] }],
+  ["--host-whitelist=a:2379,::1,[::2]:1,*.b", { allowHost: ["a", "[::1]", "[::2]"] }],
+  ["--host-whitelist=*.b", { allowHost: [] }],
+  ["--log-level=warning --log-outputs=file:///a%20b", { logLevel: "warn", logOutput: ["/a b"] }],
+  ["--log-level=DPANIC --auth-token-ttl=999999999", { logLevel: "error" }],
+  ["--auto-compaction-retention=.5h1.m", { autoCompaction: { keep: 1_860_000 } }],
+  ["--auto-compaction-retention=+1", { autoCompaction: { keep: 3_600_000 } }],
+  ["--enable-grpc-gateway=false", { servesHttpApis: false }],
+  ["--listen-peer-urls=HTTP://127.0.0.1:0", { peerListen: [{ port: 0 }] }],
+  ["--listen-peer-urls=http://0.0.0.0:1,http://127.0.0.1:1", { peerListen: [{ port: 1 }] }],
+  ["--initial-advertise-peer-urls=https://proxy:1", { peerUrl: "https://proxy:1" }],
   ["--auth-token-ttl=60 --self-signed-cert-validity=2", { authTokenTtl: 60, autoTlsDays: 730 }],
   ["--proxy=off --enable-v2=false --bcrypt-cost=10 --enable-grpc-gateway", { name: "default" }],
   [
@@ -146,15 +158,43 @@ test.each([
   ["--discovery-srv=example.com", "Discovery is not supported"],
   ["--enable-v2", "The v2 API is not supported"],
   // A restriction that cannot be enforced stops the start.
-  ["--client-cert-auth", "needs --trusted-ca-file"],
-  ["--peer-auto-tls --peer-client-cert-auth", "needs --peer-cert-file"],
-  ["--peer-cert-allowed-cn=a", "need --peer-cert-file"],
+  [`${TLS} --client-cert-auth`, "needs --trusted-ca-file"],
+  [`${PEER_HTTPS} --peer-auto-tls --peer-client-cert-auth`, "needs --peer-cert-file"],
+  [`${PEER_HTTPS} --peer-auto-tls --peer-cert-allowed-cn=a`, "need --peer-cert-file"],
   [`${TLS} --client-cert-allowed-hostname=a`, "need --client-cert-auth"],
   ["--bcrypt-cost=14", "--bcrypt-cost is refused"],
-  ["--enable-grpc-gateway=false", "cannot be disabled"],
+  ["--log-outputs=file://elsewhere/etcd.log", "use a path"],
+  ["--auto-compaction-retention=1.2.3h", "--auto-compaction-retention cannot be"],
+  ["--listen-peer-urls=http://127.0.0.1:1,https://127.0.0.1:1 --peer-auto-tls", "both use port 1"],
 ])("%s is refused", (line, expected) => {
   expect(() => run(line)).toThrow(InputError);
   expect(() => run(line)).toThrow(expected);
+});
+
+test.each([
+  ["--cert-file=c --client-cert-auth", "no client URL uses TLS: --cert-file, --client-cert-auth"],
+  ["--peer-key-file=k --peer-client-cert-auth=false", "does not use TLS: --peer-key-file"],
+])("%s is ignored with a warning if no address uses TLS", (line, warning) => {
+  expect(run(line)).toMatchObject({
+    config: { certFile: null, clientCertAuth: false, peerKeyFile: null },
+    warnings: [expect.stringMatching(`${warning}$`)],
+  });
+});
+
+test("certificates stay in use for a metrics address, and for connections to other members", () => {
+  const { filename: pem } = import.meta;
+  const peer = `--peer-cert-file=${pem} --peer-key-file=${pem} --peer-trusted-ca-file=${pem}`;
+  const metrics = "--listen-metrics-urls=https://127.0.0.1:3 --cert-file=c --key-file=k";
+  expect(run(`${peer} ${metrics} --trusted-ca-file=a`)).toMatchObject({
+    config: { peerCertFile: pem, certFile: file("c"), clientCertAuth: true },
+    warnings: [],
+  });
+});
+
+test("enable-v2 only causes a warning as a variable or a key", () => {
+  for (const { warnings } of [run("", { ETCD_ENABLE_V2: "true" }), fromFile("enable-v2: true")]) {
+    expect(warnings).toEqual([expect.stringContaining("is ignored. The v2 API is not supported")]);
+  }
 });
 
 test("a member with data ignores outdated flags for the first start", () => {
@@ -236,6 +276,8 @@ describe("variables", () => {
 describe("the file", () => {
   const YAML = `# A comment
 name: no
+listen-client-urls: https://127.0.0.1:1
+listen-peer-urls: https://127.0.0.1:2
 wal-dir:
 initial-cluster: ~
 quota-backend-bytes: 8.589934592e+09
@@ -277,6 +319,11 @@ peer-transport-security:
     expect(warnings).toEqual([expect.stringMatching(/^ignored, .*: --name, ETCD_NAME$/)]);
   });
 
+  test("keys that etcd ignores do not stop the start", () => {
+    const { warnings } = fromFile("version: 3\npeer-transport-security:\n  ca-file: a");
+    expect(warnings).toEqual([expect.stringContaining('unknown key "ca-file", which is ignored')]);
+  });
+
   test("a security key outside its block is applied, with a warning", () => {
     const { config, warnings } = fromFile("auto-tls: true\nnmae: a");
     expect(config.autoTls).toBe(true);
@@ -288,7 +335,6 @@ peer-transport-security:
     ["name: *missing", "is not valid YAML"],
     ["ETCD_NAME=a", 'must have entries of the form "key: value"'],
     ["name: {a: b}", "must be a value or a list of values"],
-    ["client-transport-security:\n  client-cert-auht: true", "did you mean client-cert-auth?"],
     ["discovery-config:\n  endpoints: [a]", "Discovery is not supported"],
   ])("%j is refused", (text, expected) => {
     expect(() => fromFile(text)).toThrow(InputError);
