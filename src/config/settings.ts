@@ -1,6 +1,7 @@
 /** The settings of a node. Each is a flag, an environment variable, and a key of the file. */
 import { resolve } from "node:path";
 import { z } from "zod";
+import { LONG_TXN_LENGTH_MAX, TXN_LENGTH_MAX } from "../kv/commands/operation.ts";
 import { VALUE_BYTES_MAX } from "../kv/mvcc/key.ts";
 import {
   allowedHosts,
@@ -262,6 +263,12 @@ export const settings = {
     help: "The maximum size of a value.",
     byDefault: String(1.5 * 1024 * 1024),
     parse: size(1024, VALUE_BYTES_MAX),
+  },
+  maxTxnOps: {
+    value: "count",
+    help: `The maximum number of operations in an etcd transaction, up to ${LONG_TXN_LENGTH_MAX}.`,
+    byDefault: String(TXN_LENGTH_MAX),
+    parse: wholeNumber(1, LONG_TXN_LENGTH_MAX),
   },
   historySeconds: {
     value: "seconds",

@@ -22,6 +22,8 @@ export interface MemberSettings {
   /** Whether adding a member requires a running quorum of the enlarged cluster. */
   readonly checksQuorumOnAdd: boolean;
   readonly maxLearners: number;
+  /** The length of each list of a transaction. Left out: 128. */
+  readonly maxTxnOps?: number;
   /** Of this node, which may not have published it yet. */
   readonly profile?: Profile;
 }

@@ -26,12 +26,15 @@ import type { CallAccess } from "./access.ts";
 import type { Encoding } from "./encoding.ts";
 import { asRpcError, failure } from "./errors.ts";
 import type { Exchange, Served } from "./exchange.ts";
-import { type MessageFormat, PROTOBUF } from "./message-format.ts";
+import { fieldsMaxFor } from "./field-count.ts";
+import { type MessageFormat, protobufFormat } from "./message-format.ts";
 import { encoded } from "./messages.ts";
 
 export interface CallDeps {
   readonly requests: RequestLayer;
   readonly access: CallAccess;
+  /** A high value raises the number of fields that a request may have. */
+  readonly maxTxnOps?: number;
 }
 
 /** A method on one transport. */
@@ -55,11 +58,12 @@ const OPEN_CALL_BYTES = 2 * 1024;
 /** The methods for a transport of protobuf messages, by their gRPC paths. */
 export function rpcMethodsOf(
   methods: ReadonlyMap<string, Served>,
-  { requests, access }: CallDeps,
+  { requests, access, maxTxnOps }: CallDeps,
 ): ReadonlyMap<string, RpcMethod> {
+  const format = protobufFormat(fieldsMaxFor(maxTxnOps));
   const all = [...methods].map(([path, served]): [string, RpcMethod] => {
     const { method, stats, unary } = served;
-    const target = { requests, access, served, format: PROTOBUF };
+    const target = { requests, access, served, format };
     const open: RpcMethod["open"] = (caller, transport) =>
       new EtcdCall(target, caller, transport).start();
     const hasRequestStream = method.methodKind === "bidi_streaming";

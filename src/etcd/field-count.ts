@@ -2,15 +2,22 @@
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
-/** Many times what the largest transaction has. */
+/** Many times what the largest transaction has by default. */
 const FIELDS_MAX = 50_000;
+/** Enough for a comparison, and an operation in each branch. */
+const FIELDS_PER_OPERATION = 20;
 /** The limit of the decoder. */
 const DEPTH_MAX = 100;
 
+/** The limit of a request, for a value of `--max-txn-ops`. */
+export function fieldsMaxFor(maxTxnOps = 0): number {
+  return Math.max(FIELDS_MAX, FIELDS_PER_OPERATION * maxTxnOps);
+}
+
 /** Throws an Error if the message has too many fields, with those of the messages in it. */
-export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
+export function checkFieldCount(schema: DescMessage, bytes: Uint8Array, fieldsMax: number): void {
   // A field takes at least one byte.
-  if (bytes.length <= FIELDS_MAX) return;
+  if (bytes.length <= fieldsMax) return;
   const reader = new BinaryReader(bytes);
   let count = 0;
   const countIn = ({ fields }: DescMessage, end: number, depth: number): void => {
@@ -24,7 +31,7 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array): void {
       else countIn(field.message, reader.uint32() + reader.pos, depth + 1);
       // A packed list can have a number in each byte.
       count += field?.fieldKind === "list" && isNumber(field) ? reader.pos - from : 1;
-      if (count > FIELDS_MAX) throw new Error(`it has more than ${FIELDS_MAX} fields`);
+      if (count > fieldsMax) throw new Error(`it has more than ${fieldsMax} fields`);
     }
   };
   countIn(schema, bytes.length, 1);

@@ -15,6 +15,7 @@ import type { RequestScope } from "../request/scope.ts";
 import type { CallDeps, CallTarget } from "./call.ts";
 import { failure } from "./errors.ts";
 import type { Served } from "./exchange.ts";
+import { fieldsMaxFor } from "./field-count.ts";
 import { requestIn } from "./json-requests.ts";
 import { errorBody, jsonBodyOf, JsonTransport } from "./json-transport.ts";
 import type { MessageFormat } from "./message-format.ts";
@@ -108,8 +109,9 @@ const BODY_BYTES_MIN = 8 * MIB;
 /** Adds the routes to the HTTP server, whose hooks have checked the requests. */
 export function addGateway(app: FastifyInstance, options: GatewayOptions): void {
   const bytesMax = options.limitsRequests ? options.messageBytesMax : Number.POSITIVE_INFINITY;
+  const limits = { messageBytesMax: bytesMax, fieldsMax: fieldsMaxFor(options.maxTxnOps) };
   const format: MessageFormat = {
-    decode: (schema, bytes) => requestIn(schema, bytes, bytesMax),
+    decode: (schema, bytes) => requestIn(schema, bytes, limits),
     convert: jsonBodyOf,
   };
   for (const [service, methods] of Object.entries(GATEWAY_PATHS)) {

@@ -11,21 +11,29 @@ import { failure } from "./errors.ts";
 import { messageFromJson } from "./json-mapping.ts";
 
 /** Enough for the largest transaction that gRPC takes, and for the deepest. */
-const OUTLINE_MAX = { parts: 100_000, depth: 160, outside: 1024 * 1024 };
+const PARTS_PER_FIELD = 2;
+const OUTLINE_MAX = { depth: 160, outside: 1024 * 1024 };
 const BACKSLASH = 0x5c;
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
 const SPACE = 0x20;
 const BOM = [0xef, 0xbb, 0xbf];
 
-/**
- * Reads the first object of a body, and ignores the rest as etcd does. `messageBytesMax` is the
- * limit of gRPC, which counts the bytes of protobuf. Throws RpcError.
- */
-export function requestIn(schema: DescMessage, body: Uint8Array, messageBytesMax: number): unknown {
+/** The limits of gRPC, which counts the bytes and fields of protobuf. */
+interface RequestLimits {
+  readonly messageBytesMax: number;
+  readonly fieldsMax: number;
+}
+
+/** Reads the first object of a body, and ignores the rest as etcd does. Throws RpcError. */
+export function requestIn(
+  schema: DescMessage,
+  body: Uint8Array,
+  { messageBytesMax, fieldsMax }: RequestLimits,
+): unknown {
   const message = refusingInvalid(() => {
     const bytes = toUtf8(body, "the body");
-    const excess = excessOf(bytes, OUTLINE_MAX);
+    const excess = excessOf(bytes, { ...OUTLINE_MAX, parts: PARTS_PER_FIELD * fieldsMax });
     if (excess !== null) throw new Error(excess);
     const splitter = new ObjectSplitter();
     const [first] = splitter.push(bytes);

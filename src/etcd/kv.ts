@@ -1,4 +1,5 @@
 /** The service KV: keys, transactions and compaction. */
+import { TXN_LENGTH_MAX } from "../kv/commands/operation.ts";
 import { type Call, type ReadCall, readCallWith } from "../request/call.ts";
 import { PIECE_BYTES } from "../request/limits.ts";
 import { must } from "../lib/assert.ts";
@@ -70,7 +71,8 @@ export function kvHandlers(backend: Backend): Handlers<typeof KV> {
     },
 
     async txn(request, { call }) {
-      const { revision, txn } = await backend.service.txn(txnOf(request), call);
+      const asked = txnOf(request, backend.settings.maxTxnOps ?? TXN_LENGTH_MAX);
+      const { revision, txn } = await backend.service.txn(asked, call);
       return txnResponse(
         backend.header(revision),
         revision,

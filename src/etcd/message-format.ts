@@ -11,16 +11,18 @@ export interface MessageFormat {
   convert(schema: DescMessage, body: LargeBody): LargeBody;
 }
 
-export const PROTOBUF: MessageFormat = {
-  decode(schema, bytes) {
-    try {
-      checkFieldCount(schema, bytes);
-      // Unknown fields would take a hundred times their size.
-      return fromBinary(schema, bytes, { readUnknownFields: false });
-    } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
-      throw new RpcError(Code.internal, `grpc: error unmarshalling request: ${text}`);
-    }
-  },
-  convert: (_schema, body) => body,
-};
+export function protobufFormat(fieldsMax: number): MessageFormat {
+  return {
+    decode(schema, bytes) {
+      try {
+        checkFieldCount(schema, bytes, fieldsMax);
+        // Unknown fields would take a hundred times their size.
+        return fromBinary(schema, bytes, { readUnknownFields: false });
+      } catch (error) {
+        const text = error instanceof Error ? error.message : String(error);
+        throw new RpcError(Code.internal, `grpc: error unmarshalling request: ${text}`);
+      }
+    },
+    convert: (_schema, body) => body,
+  };
+}

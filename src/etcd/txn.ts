@@ -18,9 +18,6 @@ import {
 } from "./proto/etcd_pb.ts";
 import { failure } from "./errors.ts";
 
-/** In each list. A transaction within another one may have what the longest list there leaves. */
-const OPERATIONS_MAX = 128;
-
 /** No key was changed so often. */
 const NO_VERSION = Number.MAX_SAFE_INTEGER;
 const NO_VALUE = new Uint8Array(0);
@@ -39,9 +36,12 @@ const TARGETS: Readonly<Record<number, CompareTarget>> = {
   [Target.LEASE]: "lease",
 };
 
-/** Throws RpcError where etcd refuses the transaction. */
-export function txnOf(request: TxnRequest): Txn {
-  checkLength(request, OPERATIONS_MAX);
+/**
+ * Throws RpcError where etcd refuses the transaction. `lengthMax` applies to each list. A nested
+ * transaction may have what the longest list around it leaves.
+ */
+export function txnOf(request: TxnRequest, lengthMax: number): Txn {
+  checkLength(request, lengthMax);
   const txn = convert(request);
   const problem = validateTxn(txn);
   if (problem === null) return txn;

@@ -85,6 +85,9 @@ export const FIXED = {
   /** Of such a transaction: the compares and operations in all branches, and its depth. */
   largeTxnPartsMax: 16_384,
   largeTxnDepthMax: 128,
+  /** A list above `txnLengthMax` needs format 4. These limit that list, and all parts with it. */
+  longTxnLengthMax: 10_000,
+  longTxnPartsMax: 30_000,
   commandLeasesMax: 10_000,
   idempotencyKeyMax: 128,
   userBytesMax: 256,

@@ -8,8 +8,8 @@ export const SAME_SUBJECT =
   "has the same subject as its CA, so OpenSSL takes it for self-signed: reissue it with another " +
   "subject";
 export const NO_SIGNATURE_USAGE =
-  "lacks the key usage digitalSignature, which OpenSSL requires of a client: reissue it with that " +
-  "usage";
+  "lacks the key usage digitalSignature, which OpenSSL requires of a client: reissue it with " +
+  "that usage";
 
 /** The code of OpenSSL for an untrusted certificate that it takes for self-signed. */
 export const TAKEN_FOR_SELF_SIGNED = "DEPTH_ZERO_SELF_SIGNED_CERT";

@@ -65,7 +65,8 @@ export class ClientListener {
     const methods = etcdApi(backend, { progressMs: config.watchProgressMs, healthyMs });
     const access = new CallAccess(gate);
     const { metrics } = options.monitoring;
-    const rpcMethods = rpcMethodsOf(methods, { requests, access });
+    const deps = { requests, access, maxTxnOps: config.maxTxnOps };
+    const rpcMethods = rpcMethodsOf(methods, deps);
     const messageBytesMax = messageBytesFor(config.valueBytes);
     const grpc = new GrpcServer({
       methods: rpcMethods,
@@ -78,10 +79,9 @@ export class ClientListener {
     this.#http = httpServer(gate, { ...options, cluster }, grpc);
     const { app, receiveBody } = this.#http;
     addGateway(app, {
+      ...deps,
       methods,
-      access,
       gate,
-      requests,
       receiveBody,
       messageBytesMax,
       limitsRequests: config.limitsGatewayRequests,

@@ -101,6 +101,8 @@ test("without any setting, a single node on loopback", () => {
     statusSeconds: 10,
     ...NATIVE_BEHAVIOR,
     walDir: null,
+    quotaCountsLikeEtcd: false,
+    maxTxnOps: 128,
     servesHttpApis: true,
   });
 });

@@ -17,9 +17,13 @@ export type EtcdSite = Awaited<ReturnType<typeof startEtcdSite>>;
 /** Close it in the end, which fails if `fatal` was called. */
 export async function startEtcdSite(
   options: LabOptions = {},
-  { isEtcd = false, limits = {} } = {},
+  { isEtcd = false, limits = {}, maxTxnOps = 128 } = {},
 ) {
-  return serveEtcd(await Site.alone({ lab: options, limits, access: { isEtcd } }), isEtcd);
+  return serveEtcd(
+    await Site.alone({ lab: options, limits, access: { isEtcd } }),
+    isEtcd,
+    maxTxnOps,
+  );
 }
 
 /** The front ends of a follower in a cluster of three. */
@@ -34,15 +38,16 @@ export async function startEtcdFollower(options: LabOptions = {}) {
 async function serveEtcd(
   { site, lab, node }: Awaited<ReturnType<typeof Site.alone>>,
   isEtcd: boolean,
+  maxTxnOps = 128,
 ) {
   const { app, gate, fatal, requests, receiveBody } = site;
   const backend = new Backend({
     gate,
     cluster: () => "test",
-    settings: { hasEtcdProbes: isEtcd, checksQuorumOnAdd: isEtcd, maxLearners: 1 },
+    settings: { hasEtcdProbes: isEtcd, checksQuorumOnAdd: isEtcd, maxLearners: 1, maxTxnOps },
   });
   const methods = etcdApi(backend, { progressMs: 5_000, healthyMs: 0 });
-  const shared = { methods, requests, access: new CallAccess(gate) };
+  const shared = { methods, requests, access: new CallAccess(gate), maxTxnOps };
   site.grpc = new GrpcServer({
     methods: rpcMethodsOf(methods, shared),
     messageBytesMax: messageBytesFor(0),

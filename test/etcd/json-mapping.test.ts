@@ -3,7 +3,8 @@ import { expect, test } from "vitest";
 import { requestIn } from "../../src/etcd/json-requests.ts";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 
-const read = (method, text: string) => requestIn(method.input, Buffer.from(text), 2 ** 21);
+const read = (method, text: string) =>
+  requestIn(method.input, Buffer.from(text), { messageBytesMax: 2 ** 21, fieldsMax: 50_000 });
 const put = (value: string) => read(KV.method.put, JSON.stringify({ value }));
 const range = (limit: string) => read(KV.method.range, `{"limit":${limit}}`);
 

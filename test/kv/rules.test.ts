@@ -65,6 +65,9 @@ const FORMAT_1 = {
   overlapsPerKey: 32,
   largeTxnPartsMax: 16_384,
   largeTxnDepthMax: 128,
+  // Only format 4 uses these.
+  longTxnLengthMax: 10_000,
+  longTxnPartsMax: 30_000,
   sessionsShare: 0.125,
   sessionsMin: 10_000,
   sessionsMax: 200_000,

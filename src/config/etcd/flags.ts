@@ -82,7 +82,7 @@ const table = {
   "election-timeout": mapped("number", "electionMs", "The default is 1000, the minimum 50."),
   "quota-backend-bytes": mapped("number", "quotaBytes", "Data counts at most as much as in etcd."),
   "max-request-bytes": mapped("number", "valueBytes", "The maximum is 8 MiB."),
-  "max-txn-ops": accepted("number", "The limit is always 128. A higher value logs a warning."),
+  "max-txn-ops": mapped("number", "maxTxnOps", "The maximum is 10000."),
   "max-concurrent-streams": accepted("number", "Quorate limits streams by their memory."),
   "snapshot-count": accepted("number", "Snapshots hold all data, so Quorate schedules them."),
   "snapshot-catchup-entries": accepted("number", OWN_SNAPSHOTS),

@@ -40,7 +40,7 @@ function goInteger(text: string): number | null {
   return sign === "-" ? -value : value;
 }
 
-/** Go also has a bare zero, a sign, numbers such as `.5` and `1.`, and units below a millisecond. */
+/** Go also has a bare zero, a sign, numbers such as `.5`, and units below a millisecond. */
 export function goDurationMs(text: string): number | null {
   if (/^[+-]?0$/.test(text)) return 0;
   const parts = /(?<![\d.])(\d+\.?\d*|\.\d+)([nuµμ]s)?/g;

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { nodeIdFor } from "../../cluster/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../kv/mvcc/key.ts";
-import { TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
+import { LONG_TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
 import { readTextFile, variableText } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
@@ -150,8 +150,9 @@ function translateLimits(to: Translation): void {
   const learners = to.get("max-learners") && within(to.number("max-learners"), 0, 255);
   if (learners !== null) to.set("maxLearners", learners, "max-learners");
   const operations = to.number("max-txn-ops");
-  if (operations > TXN_LENGTH_MAX) {
-    to.warn(`--max-txn-ops is ${operations}, but the limit is ${TXN_LENGTH_MAX} operations`);
+  if (operations > 0) to.set("maxTxnOps", Math.min(operations, LONG_TXN_LENGTH_MAX), "max-txn-ops");
+  if (operations > LONG_TXN_LENGTH_MAX) {
+    to.warn(`--max-txn-ops is ${operations}, but the limit is ${LONG_TXN_LENGTH_MAX} operations`);
   }
 }
 

@@ -21,7 +21,7 @@
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteReader, type ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { type Compare, decodeCompare, encodeCompare } from "./compare.ts";
-import type { CommandWriter } from "../format.ts";
+import { type CommandWriter, FORMAT_4 } from "../format.ts";
 import { type Key, VALUE_BYTES_MAX } from "../mvcc/key.ts";
 import {
   decodeFlags,
@@ -95,8 +95,10 @@ export function getOf(query: Query): Operation {
   return get;
 }
 
-/** In each list of a transaction. */
+/** In each list of a transaction, unless `--max-txn-ops` raises it for the etcd API. */
 export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
+/** The highest value of that setting. */
+export const LONG_TXN_LENGTH_MAX = FIXED.longTxnLengthMax;
 /** Transactions in transactions. */
 export const DEPTH_MAX = FIXED.largeTxnDepthMax;
 
@@ -105,7 +107,14 @@ export const RETURN_PREVIOUS = 1;
 export const VALUE_STAYS = 4;
 const LEASES = ["none", "keep", "lease", "oldTtl", "ttl", "mustKeep"] as const;
 
-export function encodeTxn(out: CommandWriter, { compares, success, failure }: Txn): void {
+/** The length of its longest list, without the transactions in it. */
+export function longestListOf({ compares, success, failure }: Txn): number {
+  return Math.max(compares.length, success.length, failure.length);
+}
+
+export function encodeTxn(out: CommandWriter, txn: Txn): void {
+  const { compares, success, failure } = txn;
+  if (longestListOf(txn) > TXN_LENGTH_MAX) out.isNew(FORMAT_4);
   out.varint(compares.length);
   for (const compare of compares) encodeCompare(out, compare);
   for (const list of [success, failure]) {
@@ -171,7 +180,7 @@ export function decodeTxn(source: ByteReader, depth = 0): Txn {
 
 function decodeList<Item>(source: ByteReader, decode: () => Item): Item[] {
   const count = source.varint();
-  if (count > TXN_LENGTH_MAX) throw new MalformedError(`a transaction of ${count} parts`);
+  if (count > LONG_TXN_LENGTH_MAX) throw new MalformedError(`a transaction of ${count} parts`);
   const items: Item[] = [];
   while (items.length < count) items.push(decode());
   return items;

@@ -1,6 +1,14 @@
 /** Checks a transaction as such, without the state: its size, and that it writes no key twice. */
 import type { Key } from "../mvcc/key.ts";
-import { DEPTH_MAX, type Operation, type Txn, TXN_LENGTH_MAX, txnsIn } from "./operation.ts";
+import {
+  DEPTH_MAX,
+  LONG_TXN_LENGTH_MAX,
+  longestListOf,
+  type Operation,
+  type Txn,
+  TXN_LENGTH_MAX,
+  txnsIn,
+} from "./operation.ts";
 import { FIXED } from "../rules.ts";
 import { placeOf } from "../mvcc/tree-node.ts";
 
@@ -16,20 +24,23 @@ export const WRITTEN_TWICE = "a key is written twice in one transaction";
 export function validateTxn(txn: Txn): string | null {
   const all = txnsIn(txn);
   let parts = 0;
-  for (const { compares, success, failure } of all) {
-    parts += compares.length + success.length + failure.length;
-    if (Math.max(compares.length, success.length, failure.length) > TXN_LENGTH_MAX) {
-      return `a transaction has at most ${TXN_LENGTH_MAX} compares, and as many operations`;
-    }
+  let longest = 0;
+  for (const each of all) {
+    parts += each.compares.length + each.success.length + each.failure.length;
+    longest = Math.max(longest, longestListOf(each));
+  }
+  if (longest > LONG_TXN_LENGTH_MAX) {
+    return `a transaction has at most ${LONG_TXN_LENGTH_MAX} compares, and as many operations`;
   }
   if (depthOf(txn) > DEPTH_MAX) return `transactions can be nested ${DEPTH_MAX} deep at most`;
-  if (parts > FIXED.largeTxnPartsMax && isLargeTxn(txn)) {
-    return `nested transactions have at most ${FIXED.largeTxnPartsMax} compares and operations`;
+  const partsMax = longest > TXN_LENGTH_MAX ? FIXED.longTxnPartsMax : FIXED.largeTxnPartsMax;
+  if (parts > partsMax && isLargeTxn(txn)) {
+    return `nested transactions have at most ${partsMax} compares and operations`;
   }
   return writesTwice(txn, all) ? WRITTEN_TWICE : null;
 }
 
-/** Whether it needs format 3. Its result may then be too long for the cache of responses. */
+/** Whether it needs format 3 or 4. Its result may then be too long for the cache of responses. */
 export function isLargeTxn(txn: Txn): boolean {
   return depthOf(txn) > FIXED.txnDepthMax || lengthOf(txn) > TXN_LENGTH_MAX;
 }

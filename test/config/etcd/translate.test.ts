@@ -95,6 +95,8 @@ test.each([
   ["--log-level=DPANIC --auth-token-ttl=999999999", { logLevel: "error" }],
   ["--auto-compaction-retention=.5h1.m", { autoCompaction: { keep: 1_860_000 } }],
   ["--auto-compaction-retention=+1", { autoCompaction: { keep: 3_600_000 } }],
+  ["--max-txn-ops=64", { maxTxnOps: 64 }],
+  ["--max-txn-ops=32768", { maxTxnOps: 10_000 }],
   ["--enable-grpc-gateway=false", { servesHttpApis: false }],
   ["--listen-peer-urls=HTTP://127.0.0.1:0", { peerListen: [{ port: 0 }] }],
   ["--listen-peer-urls=http://0.0.0.0:1,http://127.0.0.1:1", { peerListen: [{ port: 1 }] }],

@@ -151,7 +151,10 @@ test.each<[string, boolean, Txn]>([
   ["put in a transaction in it too", false, txn([putOf("k"), txn([], [putOf("k")])])],
   ["in the failure list", false, txn([], [putOf("k"), putOf("k")])],
   ["deleted in one, put in a later one", false, txn([txn([delOf("k", null)]), txn([putOf("k")])])],
-  ["129 in one list", false, txn([txn(times(129, GET))])],
+  ["10,000 in one list", true, txn([txn(times(10_000, GET))])],
+  ["10,001 in one list", false, txn([txn(times(10_001, GET))])],
+  ["30,000 parts in long lists", true, txn(times(3, txn(times(9_999, GET))))],
+  ["30,003 parts in long lists", false, txn(times(3, txn(times(10_000, GET))))],
   ["64 of 64, as etcd allows", true, txn(times(64, txn(times(64, GET))))],
   ["128 of 128", false, txn(times(128, txn(times(128, GET))))],
   ["many in branches that exclude each other", true, branching(8, times(100, GET))],
@@ -168,6 +171,13 @@ test.each<[string, boolean, Txn]>([
 test("only a transaction beyond the limits of format 2 needs format 3", () => {
   const all = [nested(8), nested(9), txn([txn(times(127, GET))]), txn([txn(times(128, GET))])];
   expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 3, 1, 3]);
+  for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
+});
+
+test("only a list of more than 128 needs format 4", () => {
+  const long = times(129, GET);
+  const all = [txn(times(128, GET)), txn(long), txn([], long), txn([txn(long)])];
+  expect(all.map((each) => encodeCommand(each)[0])).toEqual([1, 4, 4, 4]);
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
@@ -226,7 +236,7 @@ describe("limits", () => {
     ],
     ["an idempotency key with a space", () => once("a b")],
     ["a long idempotency key", () => once("k".repeat(129))],
-    ["a transaction that is too long", () => txn(Array.from({ length: 129 }, () => GET))],
+    ["a transaction that is too long", () => txn(Array.from({ length: 10_001 }, () => GET))],
     ["a transaction that is too deep", () => nested(129)],
     ["a put without a key in a transaction", () => txn([putOf("")])],
     ["a key that is put twice", () => txn([putOf("k"), putOf("k")])],

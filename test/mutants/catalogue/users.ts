@@ -200,7 +200,11 @@ export const userRights: readonly Mutation[] = [
     id: "B9-fields-are-not-counted",
     breaks: "One request with a million fields holds up the event loop.",
     edits: [
-      { file: "src/etcd/message-format.ts", from: "checkFieldCount(schema, bytes);", to: "" },
+      {
+        file: "src/etcd/message-format.ts",
+        from: "checkFieldCount(schema, bytes, fieldsMax);",
+        to: "",
+      },
     ],
     tests: ["test/grpc/bad-input.e2e.test.ts"],
   },
