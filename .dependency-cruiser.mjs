@@ -34,6 +34,7 @@ const allowed = {
     "request",
     "cluster",
     "client",
+    "etcd",
     "etcd-data",
     "process",
     "config",

@@ -23,7 +23,7 @@ import { decideStartup, LAYOUT_VERSION, type Repair } from "./startup-decision.t
 export interface DataDirectory {
   /** The directory of the node's files. */
   readonly path: string;
-  /** `convert`: `member/` holds etcd's data, and `path` at most an unfinished conversion. */
+  /** `convert`: the swap from etcd has yet to begin or to finish. */
   readonly action: "create" | "open" | "join" | "convert";
 }
 

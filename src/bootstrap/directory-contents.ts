@@ -4,6 +4,7 @@ import { z } from "zod";
 import { BoltReader } from "../etcd-data/bolt-reader.ts";
 import { openFile } from "../etcd-data/files.ts";
 import { MalformedError } from "../lib/bytes.ts";
+import { NodeFolder } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { foreignDataIn } from "./foreign-data.ts";
 import {
@@ -17,6 +18,7 @@ import { migrationIn } from "./migration.ts";
 import { nodeFilesAmong } from "./node-file-names.ts";
 import { oldConversionIn, ORIGIN_FILE } from "./old-conversion.ts";
 import type { DirectoryContents } from "./startup-decision.ts";
+import { isSwapUnfinished } from "./swap-status.ts";
 
 const layoutSchema = z.object({ version: z.int().min(2) });
 
@@ -41,6 +43,7 @@ export async function describeDirectory(
     etcd,
     oldConversion:
       migration === null ? await oldConversionIn(paths, { ...options, hasEtcdData }) : null,
+    isSwapping: member !== null && isSwapUnfinished(new NodeFolder(paths.quorate)),
     foreignFile: isNew ? foreignDataIn(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }

@@ -1,69 +1,152 @@
 /**
- * Lets a member that was converted from etcd start only when all voters have the same data.
- *
- * A majority would not be enough: the one that was stopped last may alone have an acknowledged
- * write. And as long as no member has started, the operator can simply start etcd again. The id of
- * the cluster contains a hash of the data, so a member with other data refuses every request.
+ * Decides a member's next step in the swap from etcd, from its own status and those of the members
+ * that respond. docs/DESIGN-NOTES.md#converting-etcds-data has the safety argument.
  */
-import { setTimeout as sleep } from "node:timers/promises";
-import type { NodeId } from "../raft/types.ts";
-import { StorageError } from "../storage/storage-error.ts";
-import { PeerCallError } from "../transport/peer-link.ts";
-import type { KvStore } from "../kv/store.ts";
-import type { HttpTransport } from "../transport/http-transport.ts";
-import type { LocalIdentity } from "./local-identity.ts";
-import type { Log } from "../process/log.ts";
+import { majority } from "../raft/quorum.ts";
+import type { LogPosition, Plan, Report, SwapMember, SwapStatus } from "./swap-status.ts";
 
-const PAUSE_MS = 200;
-const HELLO_TIMEOUT_MS = 1_000;
-const REPORT_MS = 10_000;
-/** A member that has found a difference stays for so long, so that the others find it too. */
-const LINGER_MS = 3_000;
+export type Step =
+  /** This member has the most advanced log, and makes the first state. */
+  | { readonly type: "build"; readonly term: number }
+  /** These members lack the state that this one has made. */
+  | { readonly type: "send"; readonly plan: Plan; readonly members: readonly string[] }
+  | { readonly type: "receive"; readonly plan: Plan }
+  /** The point of no return. */
+  | { readonly type: "retire" }
+  | { readonly type: "start" }
+  /** The cluster runs, and did not wait for this member. Raft will send it the data. */
+  | { readonly type: "follow"; readonly plan: Plan }
+  /** `absent`: they do not respond. `busy`: they have yet to finish a step. */
+  | { readonly type: "wait"; readonly why: WaitReason; readonly members: readonly string[] }
+  | { readonly type: "refuse"; readonly why: RefusalReason; readonly member: string };
 
-interface ConvertedMember {
-  readonly self: LocalIdentity;
-  readonly transport: HttpTransport;
-  readonly store: KvStore;
+/** `otherData`: they already serve a state that this member has not agreed to. */
+export type WaitReason = "absent" | "busy" | "otherData";
+export type RefusalReason = "failed" | "differs" | "incomplete" | "removed";
+
+/** Raft's order: positive if `a` is more up to date. */
+export function comparePositions(a: LogPosition, b: LogPosition): number {
+  return a.term - b.term || a.index - b.index;
 }
 
-/** Rejects with StorageError if a member has other data, and with AbortError. */
-export async function awaitEqualData(
-  { self, transport, store }: ConvertedMember,
-  { log, signal }: { readonly log: Log; readonly signal: AbortSignal },
-): Promise<void> {
-  const missing = new Set(self.bootstrap.voters.filter((id) => id !== self.id));
-  const different = new Set<NodeId>();
-  let isKnown = false;
-  let reportAt = 0;
-  const ask = async (peer: NodeId) => {
-    try {
-      const { knowsAnother } = await transport.calls.hello(peer, null, HELLO_TIMEOUT_MS);
-      isKnown ||= knowsAnother;
-      missing.delete(peer);
-    } catch (error) {
-      if (!(error instanceof PeerCallError)) throw error;
-      if (error.refusal === "CLUSTER_MISMATCH") different.add(peer);
-    }
-  };
-  for (;;) {
-    await Promise.all([...missing].map(ask));
-    if (different.size > 0) break;
-    // A node that was converted a second time recovers from the running cluster.
-    if (missing.size === 0 || isKnown) return;
-    if (performance.now() >= reportAt) {
-      reportAt = performance.now() + REPORT_MS;
-      log.info(
-        `waiting for ${[...missing].join(", ")}, to compare the data from etcd: stop etcd and ` +
-          "start Quorate on every member. If one is lost, start etcd again and remove it first",
-      );
-    }
-    await sleep(PAUSE_MS, undefined, { signal });
+/**
+ * The members that must take part: all voters, except a minority that has never started. etcd gives
+ * a member its name at the first start.
+ */
+export function participantsOf(members: readonly SwapMember[]): string[] {
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const started = voters.filter(({ name }) => name !== "");
+  return (started.length >= majority(voters.length) ? started : voters).map(({ id }) => id);
+}
+
+/** `peers`: the current statuses of other members of the same etcd cluster. */
+export function nextStep(own: SwapStatus, peers: readonly SwapStatus[]): Step {
+  const running = peers.filter(({ stage }) => stage === "running");
+  const established = running[0]?.plan ?? null;
+  if (established !== null) return stepInRunningCluster(own, established, running.map(idOf));
+
+  const all = [own, ...peers];
+  const candidates = all.map(({ report }) => report).filter(isCandidate);
+  const best = candidates.toSorted(byPreference)[0];
+  const required = participantsOf((best ?? own.report).members);
+  const involved = all.filter((each) => each === own || required.includes(idOf(each)));
+  const refusal = refusalIn(own, involved);
+  if (refusal !== null) return refusal;
+
+  if (best === undefined) return { type: "wait", why: "absent", members: absentOf(required, all) };
+  const plan = all
+    .flatMap((each) => (each.plan === null ? [] : [each.plan]))
+    .filter((each) => comparePositions(each.last, best.last) >= 0 && !isWithdrawn(each, all))
+    .toSorted((a, b) => comparePositions(b.last, a.last) || (a.cluster < b.cluster ? -1 : 1))[0];
+  if (plan !== undefined) return stepInPlan(own, plan, all);
+
+  const absent = absentOf(required, all);
+  if (absent.length > 0) return { type: "wait", why: "absent", members: absent };
+  if (!best.isComplete) return { type: "refuse", why: "incomplete", member: best.memberId };
+  if (best !== own.report) return { type: "wait", why: "busy", members: [best.memberId] };
+  return { type: "build", term: Math.max(...candidates.map(({ term }) => term)) };
+}
+
+function stepInRunningCluster(own: SwapStatus, plan: Plan, running: readonly string[]): Step {
+  const id = idOf(own);
+  if (hasPlan(own, plan)) return { type: own.stage === "prepared" ? "retire" : "start" };
+  if (participantsOf(plan.members).includes(id)) {
+    return { type: "wait", why: "otherData", members: running };
   }
-  await sleep(LINGER_MS, undefined, { signal });
-  throw new StorageError(
-    `the data from etcd differs between this member (revision ${store.revision}) and ` +
-      `${[...different].join(", ")}, as after a write or the expiry of a lease between their ` +
-      "stops. Start etcd again on all members, stop its clients, stop all members at the same " +
-      "time, and start Quorate. Or restore every member from one snapshot with quorate restore",
+  const isMember = plan.members.some((member) => member.id === id);
+  return isMember ? { type: "follow", plan } : { type: "refuse", why: "removed", member: id };
+}
+
+function stepInPlan(own: SwapStatus, plan: Plan, all: readonly SwapStatus[]): Step {
+  const participants = participantsOf(plan.members);
+  const absent = absentOf(participants, all);
+  const waitFor = (busy: readonly string[]): Step =>
+    absent.length > 0
+      ? { type: "wait", why: "absent", members: absent }
+      : { type: "wait", why: "busy", members: busy };
+  if (!participants.includes(idOf(own))) return waitFor(participants);
+  if (!hasPlan(own, plan)) {
+    const canReceive = comparePositions(own.report.last, plan.last) <= 0;
+    return canReceive && !absent.includes(plan.source) ? { type: "receive", plan } : waitFor([]);
+  }
+  const holders = all.filter((each) => hasPlan(each, plan));
+  const retired = holders.filter(({ stage }) => stage === "retired");
+  const unprepared = absentOf(participants, holders);
+  if (own.stage === "retired") {
+    const voters = plan.members.filter(({ isLearner }) => !isLearner);
+    if (retired.length >= majority(voters.length)) return { type: "start" };
+  } else if (unprepared.length === 0 || retired.length > 0) return { type: "retire" };
+  const to = unprepared.filter((id) => !absent.includes(id));
+  if (idOf(own) === plan.source && to.length > 0) return { type: "send", plan, members: to };
+  return waitFor(to.length > 0 ? to : absentOf(participants, retired));
+}
+
+function refusalIn(own: SwapStatus, involved: readonly SwapStatus[]): Step | null {
+  for (const each of involved) {
+    const member = idOf(each);
+    if (contradicts(own.report, each.report) || contradicts(each.report, own.report)) {
+      return { type: "refuse", why: "differs", member };
+    }
+  }
+  const failed = involved.find(({ stage }) => stage === "failed");
+  // A retired member cannot return to etcd, so it keeps waiting.
+  if (failed === undefined || own.stage === "retired") return null;
+  return { type: "refuse", why: "failed", member: idOf(failed) };
+}
+
+/** Whether the two databases cannot result from the same log. */
+function contradicts(a: Report, b: Report): boolean {
+  if (a.revision === b.revision) return a.keysHash !== b.keysHash;
+  return a.revision > b.revision && a.applied <= b.applied;
+}
+
+/** Its source has given it up, so nobody would send it. */
+function isWithdrawn(plan: Plan, all: readonly SwapStatus[]): boolean {
+  return all.some((each) => idOf(each) === plan.source && !hasPlan(each, plan));
+}
+
+function isCandidate({ members, memberId }: Report): boolean {
+  return participantsOf(members).includes(memberId);
+}
+
+/** Among equal logs, the database that leaves the least to replay comes first. */
+function byPreference(a: Report, b: Report): number {
+  return (
+    comparePositions(b.last, a.last) ||
+    Number(b.isComplete) - Number(a.isComplete) ||
+    b.applied - a.applied ||
+    (a.memberId < b.memberId ? -1 : 1)
   );
+}
+
+function hasPlan(status: SwapStatus, { cluster }: Plan): boolean {
+  return status.plan?.cluster === cluster;
+}
+
+function absentOf(ids: readonly string[], present: readonly SwapStatus[]): string[] {
+  return ids.filter((id) => !present.some((each) => idOf(each) === id));
+}
+
+function idOf({ report }: SwapStatus): string {
+  return report.memberId;
 }

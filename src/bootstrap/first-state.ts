@@ -3,7 +3,7 @@ import { type NodeIdentity, writeIdentity } from "../node/identity.ts";
 import type { Write } from "../raft/message.ts";
 import type { SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
-import { openStorage } from "../storage/open.ts";
+import { type OpenStorage, openStorage } from "../storage/open.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { durable } from "./offline-disk.ts";
@@ -27,9 +27,21 @@ export async function writeFirstState(
   dataDir: string,
   state: FirstState,
 ): Promise<void> {
-  const { identity, position, log, onProgress } = state;
+  const { identity, position, log } = state;
   const meta = { ...position, configuration: identity.bootstrap };
   const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
+  await saveFirstSnapshot(storage, dataDir, { ...state, meta });
+  await durable((done) => storage.wal.write({ number: 0, reset: meta, ...log }, done));
+  await durable((done) => writeIdentity(disk, identity, done));
+}
+
+/** Rejects as `writeFirstState` does. */
+export async function saveFirstSnapshot(
+  storage: OpenStorage,
+  dataDir: string,
+  state: Pick<FirstState, "chunks" | "onProgress"> & { readonly meta: SnapshotMeta },
+): Promise<void> {
+  const { meta, onProgress } = state;
   const snapshot = await new Promise((resolve, reject) => {
     // The writer takes chunks in callbacks of the disk, where an exception would end the process.
     const chunks = function* () {
@@ -52,6 +64,4 @@ export async function writeFirstState(
       `the disk of ${dataDir} has no space for the backup: make room, and begin again`,
     );
   }
-  await durable((done) => storage.wal.write({ number: 0, reset: meta, ...log }, done));
-  await durable((done) => writeIdentity(disk, identity, done));
 }

@@ -84,7 +84,7 @@ function* compare(paths: EtcdPaths, file: OpenFile, origin: Origin | null): Step
 }
 
 /** The digest as version 0.2.0 computed it. It is a stored format, and must not change. */
-function* oldDigest({ keys, auth, leases, bolt }: EtcdDatabase): Steps<string> {
+export function* oldDigest({ keys, auth, leases, bolt }: EtcdDatabase): Steps<string> {
   const hash = createHash("sha256");
   const [member] = bolt.records("members");
   const isFromQuorate = readExtras(bolt).revision > 0 && member === undefined;

@@ -5,14 +5,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { asCallError } from "../cluster/leader-calls.ts";
 import { must } from "../lib/assert.ts";
-import { Prng } from "../lib/random.ts";
 import { printable } from "../lib/text.ts";
 import type { NodeIdentity } from "../node/identity.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { RequestLayer } from "../request/scope.ts";
 import type { JoinReply } from "../transport/call-schemas.ts";
-import { HttpTransport, transportLimits } from "../transport/http-transport.ts";
+import type { HttpTransport } from "../transport/http-transport.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { createJoiningServer } from "../transport/peer-server.ts";
 import type { Config } from "../config/config.ts";
@@ -20,6 +19,7 @@ import { StartError } from "../process/lifetime.ts";
 import { listen, withTls } from "./listen.ts";
 import type { Log } from "../process/log.ts";
 import type { Security } from "../tls/security.ts";
+import { earlyTransport } from "./early-transport.ts";
 import { JoinTroubles } from "./join-errors.ts";
 import { profileOf } from "./local-identity.ts";
 
@@ -56,7 +56,7 @@ export async function joinByPeers(
         "the members of the cluster, or use the state new to create one",
     );
   }
-  const transport = transportOf(incarnation, options);
+  const transport = earlyTransport({ cluster: "unknown", id: config.name, incarnation }, options);
   const server = createJoiningServer(incarnation, options.requests);
   const troubles = new JoinTroubles(log);
   const stop = () => void transport.close();
@@ -80,22 +80,6 @@ export async function joinByPeers(
     signal.removeEventListener("abort", stop);
     await Promise.all([server.app.close(), transport.close()]);
   }
-}
-
-/** A transport for a node that does not know its cluster yet. */
-function transportOf(incarnation: string, { config, security }: PeerJoinOptions): HttpTransport {
-  const { name: id, peerUrl } = config;
-  const nothing = () => {};
-  return new HttpTransport({
-    self: { cluster: "unknown", id, incarnation, since: null, start: 0, epoch: 0, peerUrl },
-    limits: transportLimits(config.heartbeatMs),
-    random: new Prng(incarnation),
-    ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
-    epochOf: () => null,
-    readAt: nothing,
-    onUnreachable: nothing,
-    onRefused: nothing,
-  });
 }
 
 async function ask(transport: HttpTransport, id: NodeId, config: Config): Promise<JoinReply> {

@@ -30,6 +30,8 @@ export interface DirectoryContents {
     | "retiring"
     /** Its guard is in place. */
     | "retired";
+  /** `member/quorate` has the record of a swap from etcd that has not finished. */
+  readonly isSwapping: boolean;
   /** How etcd's data relates to a conversion by version 0.2.0. Null: there was none. */
   readonly oldConversion: OldConversion | null;
   /** A file of another program, as a path in the data directory. */
@@ -136,7 +138,9 @@ function decideInMember(contents: DirectoryContents, settings: StartupSettings):
   const files = contents.member ?? "none";
   if (etcd === "data")
     return layout === null ? { action: "convert" } : refuse("etcd-beside-member");
-  if (layout !== null && etcd === "retired") return decideStart(files, "member", settings);
+  if (layout !== null && etcd === "retired") {
+    return contents.isSwapping ? { action: "convert" } : decideStart(files, "member", settings);
+  }
   if (layout === null && etcd === "log-only") return refuse("etcd-log-only");
   // Without the agreement of the other members, a conversion may lack acknowledged writes.
   if (layout === null && etcd === "none" && files !== "none") return refuse("etcd-data-gone");

@@ -4,7 +4,7 @@
  * ```
  * member/snap/db               the database
  * member/snap/TERM-INDEX.snap  the members at that entry, and the keys of the v2 API
- * member/wal/*.wal             the log; while etcd runs there is a *.tmp too, which a crash leaves
+ * member/wal/*.wal             the log
  * ```
  */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
@@ -13,7 +13,7 @@ import { BoltReader, type ByteSource } from "./bolt-reader.ts";
 import type { EtcdDatabase } from "./database.ts";
 import { openFile } from "./files.ts";
 import type { Steps } from "./key-scan.ts";
-import { summarize } from "./log-summary.ts";
+import { type LogSummary, summarize } from "./log-summary.ts";
 import { decodeRaftSnapshot, type EtcdMember, type RaftSnapshot } from "./member-records.ts";
 import { MembershipLog } from "./membership.ts";
 import { UnsupportedError } from "./obstacles.ts";
@@ -29,9 +29,10 @@ export interface EtcdCluster {
   readonly clusterId: bigint;
   /** The member that the directory belongs to. */
   readonly memberId: bigint;
-  /** By id. */
+  /** After the last entry of the log, sorted by id. */
   readonly members: readonly EtcdMember[];
-  readonly term: number;
+  readonly removed: readonly bigint[];
+  readonly log: LogSummary;
   readonly hasV2Keys: boolean;
 }
 
@@ -50,10 +51,7 @@ export function stampOf({ database }: EtcdPaths): string {
   }
 }
 
-/**
- * Reads the log, and checks that the database has every change that etcd may have acknowledged.
- * Throws MalformedError if a file is damaged, and UnsupportedError if the database is incomplete.
- */
+/** Reads the log. Throws MalformedError if a file is damaged, and UnsupportedError without one. */
 export function* readCluster(paths: EtcdPaths, database: EtcdDatabase): Steps<EtcdCluster> {
   const names = existsSync(paths.wal) ? readdirSync(paths.wal).toSorted() : [];
   const files = names.filter((name) => name.endsWith(".wal"));
@@ -68,21 +66,11 @@ export function* readCluster(paths: EtcdPaths, database: EtcdDatabase): Steps<Et
     readSnapshot: ({ term, index }) => readSnapFile(paths, term, index),
   });
   const records = membership.collect(walRecords(opened(paths.wal, files)));
-  const log = yield* summarize(records, database);
-  // After a crash the commit index on disk is out of date, and later entries may be acknowledged.
-  const hasCrashed = names.some((name) => name.endsWith(".tmp"));
-  const needed = hasCrashed ? Math.max(log.commit, log.lastIndex) : log.commit;
-  if (log.completeTo < needed) {
-    throw new UnsupportedError(
-      `etcd's database is incomplete: it has the log up to entry ${log.completeTo} of ${needed}. ` +
-        "Start etcd again on all members, stop its clients, write one key, and stop etcd " +
-        "with SIGTERM",
-    );
-  }
+  const log = yield* summarize(records, database.bolt);
   const [clusterId, memberId] = [BigInt(log.clusterId), BigInt(log.memberId)];
-  const { members } = membership.at(log.committed);
-  const hasV2Keys = log.hasV2Writes || membership.snapshotAt(log.committed)?.hasV2Keys === true;
-  return { clusterId, memberId, members, term: log.term, hasV2Keys };
+  const end = Math.max(log.last.index, log.applied);
+  const hasV2Keys = log.hasV2Writes || membership.snapshotAt(end)?.hasV2Keys === true;
+  return { clusterId, memberId, ...membership.at(end), log, hasV2Keys };
 }
 
 function* opened(folder: string, names: readonly string[]): Generator<ByteSource, void> {

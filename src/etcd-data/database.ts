@@ -81,8 +81,8 @@ export class EtcdDatabase {
   }
 
   /**
-   * A SHA-256 of everything that `chunks` depends on. It is equal on the members of a cluster that
-   * have the same data, whatever the layout of their files and the length of their logs.
+   * A SHA-256 of everything that `chunks` depends on. It does not depend on the layout of the
+   * file.
    */
   *digest(): Steps<Buffer> {
     const { keys, auth, bolt } = this;
@@ -100,6 +100,17 @@ export class EtcdDatabase {
       yield value.length;
     }
     return hash.digest();
+  }
+
+  /** A hash of the keys at the last revision. Compaction and password salts do not affect it. */
+  *keysHash(): Steps<string> {
+    const hash = createHash("sha256");
+    for (const { key, value, stored } of this.keys.records()) {
+      const isCurrent = value !== null && this.keys.lastOf(key)?.offset === stored.offset;
+      if (isCurrent) hash.update(stored.value);
+      yield stored.value.length;
+    }
+    return hash.digest("hex");
   }
 
   /** The chunks of Quorate's snapshot of this data. `digest` becomes the hash of the state. */

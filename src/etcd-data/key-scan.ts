@@ -117,12 +117,6 @@ export class KeyScan {
     slot.lease = isPut ? lease : null;
   }
 
-  /** The first key from `start` on that exists at the last revision; null: there is none. */
-  firstLiveFrom(start: Key): Key | null {
-    for (const [key, { lease }] of this.#slots.entries(start)) if (lease !== null) return key;
-    return null;
-  }
-
   /** The last record of the key; null: etcd has none, not even of a deletion. */
   lastOf(key: Key): { revision: number; offset: number; isLive: boolean } | null {
     const slot = this.#slots.get(key);

@@ -1,103 +1,130 @@
 /**
- * What etcd's log says about its database: whose it is, and whether it lacks a change.
+ * What etcd's log says about its database: whose it is, and which requests it has yet to apply.
  *
  * The database has all entries up to its consistent index. etcd 3.4 saves that index only together
- * with a change, so even after a clean stop the log may go on with entries that changed nothing.
+ * with a change of keys or users, so it applies some entries again after a restart.
  */
-import type { Key } from "../kv/mvcc/key.ts";
 import { ByteReader, MalformedError } from "../lib/bytes.ts";
-import type { EtcdDatabase } from "./database.ts";
+import type { BoltReader } from "./bolt-reader.ts";
 import type { Steps } from "./key-scan.ts";
 import { Fields } from "./protobuf.ts";
 import { Entry, type WalRecord } from "./wal.ts";
 
-export interface LogSummary extends Omit<Extract<WalRecord, { type: "ids" }>, "type"> {
+interface Position {
   readonly term: number;
-  readonly commit: number;
-  readonly lastIndex: number;
-  /** The database is complete up to this entry. */
-  readonly completeTo: number;
-  /** The last entry that is known to be committed. */
-  readonly committed: number;
+  readonly index: number;
+}
+
+export interface PendingRequest {
+  readonly index: number;
+  /** An etcdserverpb.InternalRaftRequest. */
+  readonly data: Uint8Array;
+}
+
+export interface LogSummary extends Omit<Extract<WalRecord, { type: "ids" }>, "type"> {
+  /** Raft's current term. */
+  readonly term: number;
+  /** The last entry, whether or not it is committed. */
+  readonly last: Position;
+  /** The last entry that is in the database. */
+  readonly applied: number;
+  /** The requests after `applied` that can change data. */
+  readonly pending: readonly PendingRequest[];
+  /** False: entries after `applied` are missing, as etcd crashed while installing a snapshot. */
+  readonly isComplete: boolean;
   readonly hasV2Writes: boolean;
 }
 
-/** Fields of etcdserverpb.InternalRaftRequest. */
-const Request = {
-  v2: 2,
-  deleteRange: 5,
-  compaction: 7,
-  grant: 8,
-  revoke: 9,
-  enableAuth: 1000,
-  disableAuth: 1011,
-} as const;
-/** The id, the header, reads, sign-ins, alarms, checkpoints, and versions and URLs of members. */
+/** The field of etcdserverpb.InternalRaftRequest with a request of the v2 API. */
+const V2 = 2;
+/** The id, the header, reads, sign-ins, and versions and URLs of members. */
 const WITHOUT_DATA = new Set([
-  1, 3, 10, 11, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302,
+  1, 3, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900,
 ]);
 
 /** Throws MalformedError. */
 export function* summarize(
   records: Iterable<WalRecord>,
-  database: EtcdDatabase,
+  bolt: Pick<BoltReader, "get">,
 ): Steps<LogSummary> {
-  const stored = database.bolt.get("meta", "consistent_index");
-  const applied = stored === null ? 0 : new ByteReader(stored).u64();
+  const stored = bolt.get("meta", "consistent_index");
+  const log = new Log(stored === null ? 0 : new ByteReader(stored).u64());
   let ids = null;
-  let state = { term: 0, commit: 0 };
-  let [lastIndex, completeTo, hasV2Writes] = [0, applied, false];
+  let [term, hasV2Writes] = [0, false];
   for (const record of records) {
     if (record.type === "ids") ids = record;
-    if (record.type === "state") state = record;
+    if (record.type === "state") term = record.term;
+    if (record.type === "snapshot") log.addSnapshot(record);
     if (record.type !== "entry") continue;
-    const { index, kind, data } = record;
-    lastIndex = index;
-    const fields = new Fields(data);
-    hasV2Writes ||= kind === Entry.request && isV2Write(fields);
-    completeTo = Math.max(applied, Math.min(completeTo, index - 1));
-    // An unapplied change of members shows when the members compare their data.
-    const isNext = index === completeTo + 1;
-    if (isNext && (kind !== Entry.request || changesNothing(fields, database))) completeTo = index;
-    yield data.length;
+    const request = record.kind === Entry.request ? new Fields(record.data) : null;
+    hasV2Writes ||= request !== null && isV2Write(request);
+    log.append(record, request !== null && changesData(request) ? record.data : null);
+    yield record.data.length;
   }
   if (ids === null) throw new MalformedError("it names no member");
-  const { term, commit } = state;
+  const { last, applied, pending, isComplete } = log;
   return {
     memberId: ids.memberId,
     clusterId: ids.clusterId,
-    term,
-    commit,
-    lastIndex,
-    completeTo,
-    committed: Math.max(commit, applied),
+    term: Math.max(term, last.term),
+    last,
+    applied,
+    pending,
+    isComplete,
     hasV2Writes,
   };
 }
 
-/** Whether applying the request would certainly leave the database as it is. */
-function changesNothing(request: Fields, { keys, leases, auth }: EtcdDatabase): boolean {
-  if (request.present.includes(Request.v2)) return true;
-  return request.present.every((field) => {
-    if (WITHOUT_DATA.has(field)) return true;
-    if (field === Request.enableAuth) return auth.isEnabled;
-    if (field === Request.disableAuth) return !auth.isEnabled;
-    const body = request.message(field);
-    if (field === Request.grant) return leases.has(body.uint64(2));
-    if (field === Request.revoke) return !leases.has(body.uint64(1));
-    if (field === Request.compaction) {
-      return body.uint64(1) <= keys.compactRevision || body.uint64(1) > keys.revision;
+/** Raft's log, as the records of the files build it. */
+class Log {
+  readonly applied: number;
+  readonly pending: PendingRequest[] = [];
+  last: Position = { term: 0, index: 0 };
+  /** All entries after this index are in the files. */
+  #base = 0;
+  /** The first known entry of each term. */
+  #termStarts: Position[] = [];
+
+  constructor(applied: number) {
+    this.applied = applied;
+  }
+
+  get isComplete(): boolean {
+    return this.#base <= this.applied;
+  }
+
+  /** The entry replaces all from its index on. `request`: null if it changes no data. */
+  append({ term, index }: Position, request: Uint8Array | null): void {
+    if (index > this.last.index + 1) this.#termStarts = [];
+    if (index > this.last.index + 1 || index <= this.#base) this.#base = index - 1;
+    for (const list of [this.pending, this.#termStarts]) {
+      while ((list.at(-1)?.index ?? -1) >= index) list.pop();
     }
-    if (field !== Request.deleteRange) return false;
-    const [key, end] = [body.string(1) as Key, body.string(2)];
-    const first = keys.firstLiveFrom(key);
-    return first === null || (end === "" ? first !== key : end !== "\0" && first >= end);
-  });
+    if (this.#termStarts.at(-1)?.term !== term) this.#termStarts.push({ term, index });
+    if (request !== null && index > this.applied) {
+      this.pending.push({ index, data: new Uint8Array(request) });
+    }
+    this.last = { term, index };
+  }
+
+  /** A member's own snapshot matches its log. One from the leader replaces the log. */
+  addSnapshot({ term, index }: Position): void {
+    const known = this.#termStarts.findLast((start) => start.index <= index)?.term ?? term;
+    if (index <= this.last.index && known === term) return;
+    this.pending.length = 0;
+    this.last = { term, index };
+    this.#termStarts = [this.last];
+    this.#base = index;
+  }
+}
+
+function changesData({ present }: Fields): boolean {
+  return !present.includes(V2) && present.some((field) => !WITHOUT_DATA.has(field));
 }
 
 /** A request of the v2 API is an entry by itself, or a field of one. Clients' keys are below /1. */
 function isV2Write(request: Fields): boolean {
-  if (!request.present.includes(Request.v2)) return false;
-  const v2 = /^[A-Z]*$/.test(request.string(2)) ? request : request.message(2);
+  if (!request.present.includes(V2)) return false;
+  const v2 = /^[A-Z]*$/.test(request.string(V2)) ? request : request.message(V2);
   return ["PUT", "POST"].includes(v2.string(2)) && v2.string(3).startsWith("/1/");
 }

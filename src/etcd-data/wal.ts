@@ -21,6 +21,7 @@ export type WalRecord =
   | {
       readonly type: "entry";
       readonly index: number;
+      readonly term: number;
       readonly kind: number;
       readonly data: Uint8Array;
     }
@@ -83,6 +84,7 @@ function decodeRecord(type: number, fields: Fields): WalRecord {
       return {
         type: "entry",
         kind: fields.number(1),
+        term: fields.number(2),
         index: fields.number(3),
         data: fields.bytes(4),
       };

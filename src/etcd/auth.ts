@@ -148,7 +148,8 @@ function noPassword(): RpcError {
   return new RpcError(Code.unknown, text);
 }
 
-function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Permission {
+/** Throws RpcError. */
+export function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Permission {
   const range = keyRangeOf(key, rangeEnd);
   const isEmpty = typeof range.end === "string" && range.end <= range.key;
   const right = RIGHTS[permType];

@@ -17,8 +17,8 @@ import { listBytes } from "../request/limits.ts";
 import { type Encoding, type FieldWriter, listResponse, withHeader } from "./encoding.ts";
 
 /** etcd has the same bounds, with its default settings. */
-const TTL_MIN = 2;
-const TTL_MAX = 9_000_000_000;
+export const TTL_MIN = 2;
+export const TTL_MAX = 9_000_000_000;
 /** Those that the server chooses have 48 bits. Quorate's own API counts from 1 on. */
 const ID_MIN = 2 ** 47;
 /** The keys of a lease in one slice. The first page is small enough to need no reservation. */

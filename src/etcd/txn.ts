@@ -42,7 +42,7 @@ const TARGETS: Readonly<Record<number, CompareTarget>> = {
  */
 export function txnOf(request: TxnRequest, lengthMax: number): Txn {
   checkLength(request, lengthMax);
-  const txn = convert(request);
+  const txn = uncheckedTxnOf(request);
   const problem = validateTxn(txn);
   if (problem === null) return txn;
   throw failure(problem === WRITTEN_TWICE ? "duplicateKey" : "tooManyOps");
@@ -56,7 +56,8 @@ function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: 
   }
 }
 
-function convert({ compare, success, failure: otherwise }: TxnRequest): Txn {
+/** Without the checks of size and of keys that are written twice. Throws RpcError. */
+export function uncheckedTxnOf({ compare, success, failure: otherwise }: TxnRequest): Txn {
   return {
     compares: compare.map(compareOf),
     success: success.map(operationOf),
@@ -99,7 +100,7 @@ function operationOf({ request }: RequestOp): Operation {
     case "requestDeleteRange":
       return deleteOf(request.value);
     case "requestTxn":
-      return { type: "txn", ...convert(request.value) };
+      return { type: "txn", ...uncheckedTxnOf(request.value) };
     case undefined:
       throw failure("keyNotFound");
   }

@@ -1,5 +1,6 @@
 /** Announces that the node serves clients: in the log, and to systemd. */
 import { execFile } from "node:child_process";
+import { promisify } from "node:util";
 import { nodeClock } from "../lib/node-clock.ts";
 import type { Log } from "./log.ts";
 
@@ -13,23 +14,39 @@ export function announceReady(isReady: () => boolean, log: Pick<Log, "info" | "w
     stop();
     // Installers and test harnesses wait for this line of etcd.
     log.info("ready to serve client requests");
-    if (process.env["NOTIFY_SOCKET"]) notifySystemd(log);
+    notifySystemd("serving", log);
   });
   return stop;
 }
 
 /**
+ * Tells systemd that startup is complete although the node still waits for other members. Otherwise
+ * `systemctl restart` would block an operator who restarts the members one by one.
+ */
+export function announceWaiting(what: string, log: Pick<Log, "info" | "warn">): void {
+  notifySystemd(`waiting for ${what}`, log);
+}
+
+/** Each notification follows the previous one, so that the last status stays. */
+let notified = Promise.resolve();
+
+/**
  * Node.js cannot write to a Unix datagram socket, so `systemd-notify` does. Only as root can it
  * send in the name of this process, which is all that systemd accepts by default.
  */
-function notifySystemd(log: Pick<Log, "info" | "warn">): void {
-  execFile("systemd-notify", ["--ready"], { timeout: NOTIFY_MS }, (error) => {
-    if (error !== null) {
-      const why =
-        error.code === "ENOENT" ? "systemd-notify is not installed" : error.message.trim();
-      log.warn(`cannot notify systemd (${why}): set Type=exec in the unit`);
-    } else if (process.getuid?.() !== 0) {
+function notifySystemd(status: string, log: Pick<Log, "info" | "warn">): void {
+  if (!process.env["NOTIFY_SOCKET"]) return;
+  const notify = async (): Promise<void> => {
+    const args = ["--ready", `--status=${status}`];
+    try {
+      await promisify(execFile)("systemd-notify", args, { timeout: NOTIFY_MS });
+      if (process.getuid?.() === 0) return;
       log.info("notified systemd, which needs NotifyAccess=all in the unit to accept that");
+    } catch (error) {
+      const { code, message } = error as NodeJS.ErrnoException;
+      const why = code === "ENOENT" ? "systemd-notify is not installed" : message.trim();
+      log.warn(`cannot notify systemd (${why}): set Type=exec in the unit`);
     }
-  });
+  };
+  notified = notified.then(notify);
 }

@@ -1,16 +1,15 @@
 /** The startup stages that lock the data directory and establish the identity of the node. */
-import { type DataDirectory, prepareDataDirectory } from "../bootstrap/data-directory.ts";
-import { awaitEqualData } from "../bootstrap/etcd-agreement.ts";
+import type { DataDirectory } from "../bootstrap/data-directory.ts";
 import { convertEtcdData } from "../bootstrap/etcd-conversion.ts";
 import { identityFor, permissionToStart } from "../bootstrap/first-start.ts";
 import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
 import { LocalIdentity } from "../bootstrap/local-identity.ts";
-import { isDirectory, memberPathsOf, retireEtcdData } from "../bootstrap/member-directory.ts";
 import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
 import { keepsEtcdId } from "../cluster/node-member-ids.ts";
 import { join } from "../node/identity.ts";
 import { recoveringIdentity } from "../node/repair.ts";
 import { failStop } from "../process/lifetime.ts";
+import { announceWaiting } from "../process/ready.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Gate } from "../service/gate.ts";
 import { type NodeDisk, openNodeDisk } from "../storage/node-disk.ts";
@@ -23,12 +22,26 @@ import { hello } from "./peer-transport.ts";
 import { SlowDisk } from "./report.ts";
 import { warnOfFullDisk } from "./space-watch.ts";
 
-/** Decides how the node starts, converts etcd's data, and applies `--force-new-cluster`. */
-export async function prepareData(context: Context): Promise<DataDirectory> {
-  const directory = await prepareDataDirectory(context);
-  if (directory.action === "convert") await convertEtcdData(context);
-  if (context.config.forcesNewCluster) await forceNewCluster(context.config, context.log);
-  return directory;
+interface StageInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
+  readonly directory: DataDirectory;
+  readonly gate: Gate;
+}
+
+/** Converts etcd's data, which waits for the other members, and applies `--force-new-cluster`. */
+export async function prepareData(
+  { directory, gate, releasePeerPort }: StageInput,
+  context: Context,
+): Promise<void> {
+  const { config, log } = context;
+  const onWaiting = (what: string): void => {
+    gate.waitsFor = "the other members, to replace etcd";
+    announceWaiting(what, log);
+  };
+  if (directory.action === "convert") {
+    await convertEtcdData({ ...context, releasePeerPort, onWaiting });
+    gate.waitsFor = null;
+  }
+  if (config.forcesNewCluster) await forceNewCluster(config, log);
 }
 
 /** Locks the data directory. Rejects with StorageError if another process has it. */
@@ -50,10 +63,8 @@ export function openDisk(
   });
 }
 
-interface IdentityInput extends Pick<PeerJoinOptions, "releasePeerPort"> {
-  readonly directory: DataDirectory;
+interface IdentityInput extends StageInput {
   readonly disk: NodeDisk;
-  readonly gate: Gate;
 }
 
 /** Reads the identity, creates one, or joins a cluster to get one. Joining has no time limit. */
@@ -81,9 +92,8 @@ export async function resolveIdentity(
  */
 export async function confirmFirstStart(parts: Parts, context: Context): Promise<void> {
   const { disk, self, opened } = parts;
-  const { config, log, signal } = context;
+  const { log } = context;
   const hasJoined = self.since !== null && self.since > 0;
-  if (!hasJoined && keepsEtcdId(self.cluster)) await awaitEqualData(parts, { log, signal });
   const verdict = hasJoined ? "new" : await askFounders(parts, context);
   let { identity } = self;
   if (verdict === "lost" && self.since !== null) {
@@ -92,8 +102,6 @@ export async function confirmFirstStart(parts: Parts, context: Context): Promise
     identity = recoveringIdentity(identity, self.incarnation);
     opened.raft.startRecovering(self.incarnation);
   }
-  const paths = memberPathsOf(config.dataDir, config.walDir);
-  if (keepsEtcdId(self.cluster) && isDirectory(paths.quorate)) retireEtcdData(paths);
   await new Promise<void>((resolve) => join(disk, identity, resolve));
   self.become({ ...identity, joined: true });
 }
@@ -105,10 +113,12 @@ function askFounders(
   const onWaiting = (): void => {
     const others = self.bootstrap.members.filter(({ id }) => id !== self.id);
     const list = others.map(({ id, peerUrl }) => `${id} (${peerUrl})`).join(", ");
-    log.info(
-      `waiting for the other members before the first start: ${list}. If the membership has ` +
-        "changed since the cluster was created, start this node with --join",
-    );
+    // A cluster that came from etcd has no --join.
+    const advice = keepsEtcdId(self.cluster)
+      ? ""
+      : ". If the membership has changed since the cluster was created, start this node " +
+        "with --join";
+    log.info(`waiting for the other members before the first start: ${list}${advice}`);
   };
   const questions = {
     identity: self.identity,

@@ -1,4 +1,5 @@
 /** Handles the requests of other nodes, also before this node takes part in the cluster. */
+import { finalStatusHandler } from "../bootstrap/swap-status.ts";
 import { Joins } from "../cluster/joins.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
 import type { Proofs } from "../cluster/proofs.ts";
@@ -70,6 +71,8 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
       if (target.isRunning()) return joins.admit(sender, profile);
       return { type: "later", why: "it is starting" };
     },
+
+    swap: finalStatusHandler(parts.disk, parts.self.cluster),
 
     report: () => target.report.make(),
 

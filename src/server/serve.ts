@@ -1,4 +1,5 @@
 /** Starts a node in named stages, and stops it. */
+import { prepareDataDirectory } from "../bootstrap/data-directory.ts";
 import { listen, reserveAll, withTls } from "../bootstrap/listen.ts";
 import { PUT_BACK } from "../cluster/put-back.ts";
 import { DRAIN_MS } from "../config/sizing.ts";
@@ -41,9 +42,10 @@ interface Ports extends ClientPort {
 export async function serve(options: ServeOptions): Promise<Running> {
   const context = await createContext(options);
   const { config, log } = context;
-  const directory = await prepareData(context);
+  const directory = await prepareDataDirectory(context);
   const { gate, clients } = await openClientPort(context);
   const releasePeerPort = await reserveAll(config.peerListen, "--peer-listen");
+  await prepareData({ directory, gate, releasePeerPort }, context);
 
   const disk = await openDisk(directory, context);
   const self = await resolveIdentity({ directory, disk, gate, releasePeerPort }, context);

@@ -11,7 +11,7 @@ import {
   SNAPSHOT_CHUNK_BYTES_MAX,
 } from "./protocol.ts";
 import { reportReply } from "./report-codec.ts";
-import { type Sealed, sealed } from "./wire.ts";
+import { copiedBytes, type Sealed, sealed, text, tuple } from "./wire.ts";
 
 export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly path: string;
@@ -128,6 +128,17 @@ export const PEER_CALLS = {
     openTo: "anybody",
     request: sealed(schemas.profile),
     reply: sealed(schemas.joinReply),
+  }),
+  /**
+   * Asks how far a member is in the swap from the etcd cluster with this id. The reply is opaque
+   * here: see bootstrap/swap-status.ts. Empty: it takes no part. Older versions lack this call.
+   */
+  swap: call({
+    path: "/raft/v1/swap",
+    bytesMax: KIB,
+    openTo: "anybody",
+    request: sealed(tuple(text)),
+    reply: sealed(tuple(copiedBytes)),
   }),
 } as const;
 

@@ -27,7 +27,7 @@ import {
   REFUSALS,
   type Sender,
 } from "./identity.ts";
-import { ALL_CALLS, PEER_CALLS } from "./peer-calls.ts";
+import { ALL_CALLS, PEER_CALLS, type PeerHandlers } from "./peer-calls.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
 import { FORMAT_HEADER, KIB, MEDIA_TYPE } from "./protocol.ts";
 import { addStreams } from "./stream-server.ts";
@@ -106,14 +106,37 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
   return { app, listener };
 }
 
-/** The server of a node that is joining a cluster. It only confirms the node's incarnation. */
-export function createJoiningServer(incarnation: string, requests: RequestLayer): PeerServer {
+/**
+ * The server of a node that has no cluster yet. It confirms the node's incarnation, and serves the
+ * calls in `handlers` to any node whose certificate is accepted.
+ */
+export function createJoiningServer(
+  incarnation: string,
+  requests: RequestLayer,
+  handlers: Partial<Pick<PeerHandlers, "swap" | "snapshot">> = {},
+): PeerServer {
   const { app, listener } = createServer(peerServerLimits, requests);
   const { vouch } = PEER_CALLS;
   app.post(vouch.path, (request, reply) => {
     const asked = sealed(claim).decode(bytesOf(request));
     return reply.type(MEDIA_TYPE).send(vouch.reply.encode(asked.incarnation === incarnation));
   });
+  const onRequest = (request: FastifyRequest, reply: FastifyReply, done: () => void) => {
+    const sender = admitAnybody(request);
+    if ("code" in sender) return void refuse(reply, sender);
+    request.setDecorator(SENDER, sender);
+    done();
+  };
+  app.decorateRequest(SENDER, null);
+  for (const { name, path, bytesMax, ...codecs } of SERVED_CALLS) {
+    const handler = (handlers as Partial<PeerHandlers>)[name];
+    if (handler === undefined) continue;
+    app.post(path, { bodyLimit: bytesMax, onRequest }, async (request, reply) => {
+      const sender = senderOf(request);
+      const body = codecs.request.decode(bytesOf(request), { from: sender.from, to: sender.from });
+      return reply.type(MEDIA_TYPE).send(codecs.reply.encode(await handler(sender, body as never)));
+    });
+  }
   app.setNotFoundHandler((_request, reply) => {
     return reply.code(503).send({ code: "NOT_READY", error: "this node is joining a cluster" });
   });
@@ -179,15 +202,10 @@ function admit(
   request: FastifyRequest,
   trust: (socket: Socket) => void,
 ): Sender | Refusal {
+  const openTo = OPEN_TO.get(request.routeOptions.url ?? "");
+  if (openTo === "anybody") return admitAnybody(request);
   const closed = checkConnection(request.raw.socket);
   if (closed !== null) return closed;
-  const openTo = OPEN_TO.get(request.routeOptions.url ?? "");
-  if (openTo === "anybody") {
-    const sender = checkSender(request.headers);
-    if ("code" in sender) return sender;
-    // A member with the same name is another node.
-    return checkCertificate(request.raw.socket, sender, { urlsOf: () => [] }) ?? sender;
-  }
   const sender = checkAddress(options.self, request.headers);
   if ("code" in sender) {
     const cluster = clusterOfMistaken(options.self, request.headers);
@@ -203,6 +221,14 @@ function admit(
     return sender;
   }
   return openTo === "newcomers" && !isFinal(refusal, sender) ? sender : refusal;
+}
+
+/** For senders that know neither the cluster nor the receiver. */
+function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Refusal {
+  const sender = checkConnection(socket) ?? checkSender(headers);
+  if ("code" in sender) return sender;
+  // A member with the same name is another node.
+  return checkCertificate(socket, sender, { urlsOf: () => [] }) ?? sender;
 }
 
 /**

@@ -1,16 +1,27 @@
 /** Data directories that real etcd has left become those of Quorate, or are refused. */
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
-import { closeSync, globSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, globSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { etcdClusterId, memberIdOf } from "../../src/cluster/node-member-ids.ts";
+import { UNGUARDED } from "../../src/lib/guard.ts";
 import { readIdentity } from "../../src/node/identity.ts";
+import { prepareDataDirectory } from "../../src/bootstrap/data-directory.ts";
 import { convertEtcdData } from "../../src/bootstrap/etcd-conversion.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
+import { readStatus } from "../../src/bootstrap/swap-status.ts";
 import { NodeFolder } from "../../src/storage/node-disk.ts";
-import { fixtureOf, historyIn, VERSIONS } from "../etcd-data/fixtures.ts";
+import { fixtureOf, historyIn, storeFrom, VERSIONS } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";
+
+/** A single member opens no port. */
+const withoutPeers = {
+  config: { name: "m0", peerUrl: "http://127.0.0.1:1", initialCluster: null, heartbeatMs: 100 },
+  log: { info() {}, warn() {} },
+  security: { connectorTo: null, peerPort: null },
+  requests: { scheduler: { guard: UNGUARDED } },
+};
 
 function directoryOf(
   version: string,
@@ -27,12 +38,12 @@ function directoryOf(
     disk,
     database: join(dataDir, "member/snap/db"),
     convert: (signal = new AbortController().signal) =>
-      convertEtcdData({ config, log: { info() {}, warn() {} }, signal }),
+      convertEtcdData({ ...withoutPeers, config: { ...withoutPeers.config, ...config }, signal }),
     async converted() {
       const [file = ""] = globSync(join(dataDir, "member/quorate/snapshot-*.snap"));
       return historyIn((await readBackup(file)).store);
     },
-    etcdFiles(folder: string) {
+    etcdFiles(folder = "member") {
       const paths = globSync("{snap,wal}/*", { cwd: join(dataDir, folder) }).toSorted();
       return paths.map((path) => [path, hash("sha1", readFileSync(join(dataDir, folder, path)))]);
     },
@@ -40,9 +51,9 @@ function directoryOf(
 }
 
 describe.for(VERSIONS)("the directory of etcd %s", (version) => {
-  test("is converted with its ids, and is moved aside unchanged", async () => {
+  test("is converted with its ids, and set aside unchanged", async () => {
     const it = directoryOf(version, "stopped");
-    const before = it.etcdFiles("member");
+    const before = it.etcdFiles();
     await it.convert();
     expect(await it.converted()).toEqual(it.history);
     expect(it.etcdFiles("member/etcd")).toEqual(before);
@@ -67,27 +78,55 @@ describe.for(VERSIONS)("the directory of etcd %s", (version) => {
     expect(String(memberIdOf(cluster, bootstrap.members[0]))).not.toBe(it.memberId);
   });
 
-  test("is refused if an acknowledged write is only in the log", async () => {
+  test("is converted with an acknowledged write that is only in the log", async () => {
     const it = directoryOf(version, "crashed");
-    await expect(it.convert()).rejects.toThrow("database is incomplete");
-    expect(it.disk.list()).toEqual([]);
+    const inDatabase = storeFrom(readFileSync(it.database)).revision;
+    await it.convert();
+    expect((await it.converted()).revision).toBeGreaterThan(inDatabase);
   });
 });
 
-test("an interrupted conversion begins again, and removes no other file", async () => {
+test("a second start converts nothing", async () => {
   const it = directoryOf("3.7", "stopped");
-  writeFileSync(join(it.dataDir, "member_id"), "of an installer");
-  const stopsWhileWriting = {
+  await it.convert();
+  const identity = readIdentity(it.disk);
+  await it.convert();
+  expect(readIdentity(it.disk)).toEqual(identity);
+});
+
+/** A signal that fires once the saved status has reached this stage. */
+function abortsAt(it: ReturnType<typeof directoryOf>, stage: string) {
+  return {
     throwIfAborted() {
-      if (globSync(join(it.dataDir, "member/quorate/snapshot-*")).length > 0)
-        throw new Error("stopped");
+      if (readStatus(it.disk)?.stage === stage) throw new Error("stopped");
     },
   };
-  await expect(it.convert(stopsWhileWriting)).rejects.toThrow("stopped");
+}
+
+test.for(["prepared", "retired"])("a conversion resumes from the stage %s", async (stage) => {
+  const it = directoryOf("3.7", "stopped");
+  writeFileSync(join(it.dataDir, "member_id"), "of an installer");
+  await expect(it.convert(abortsAt(it, stage))).rejects.toThrow("stopped");
   expect(readIdentity(it.disk)).toBeNull();
+  expect(existsSync(it.database)).toBe(stage === "prepared");
+  const { plan } = readStatus(it.disk);
+  const config = { dataDir: it.dataDir, walDir: null, convertsEtcdData: true, join: [] };
+  const prepare = () =>
+    prepareDataDirectory({ ...withoutPeers, config, signal: AbortSignal.any([]) });
+  expect((await prepare()).action).toBe("convert");
   await it.convert();
   expect(await it.converted()).toEqual(it.history);
-  expect(globSync("*", { cwd: it.dataDir })).toContain("member_id");
+  expect(readIdentity(it.disk).cluster).toBe(plan.cluster);
+  expect((await prepare()).action).toBe("open");
+  expect(existsSync(join(it.dataDir, "member_id"))).toBe(true);
+});
+
+test("a prepared member is converted again after etcd has written", async () => {
+  const it = directoryOf("3.7", "stopped");
+  await expect(it.convert(abortsAt(it, "prepared"))).rejects.toThrow("stopped");
+  it.unpack("ranAgain", it.dataDir);
+  await it.convert();
+  expect((await it.converted()).revision).toBe(it.history.revision + 1);
 });
 
 test("a damaged log is refused", async () => {

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
 import { Joins } from "../../src/cluster/joins.ts";
-import { etcdClusterId, memberIdOf } from "../../src/cluster/node-member-ids.ts";
+import { clusterKeeping, etcdClusterId, memberIdOf } from "../../src/cluster/node-member-ids.ts";
 import { Backend } from "../../src/etcd/backend.ts";
 import { clusterHandlers } from "../../src/etcd/cluster.ts";
 import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
@@ -139,8 +139,8 @@ test("a cluster that is converted from etcd keeps all ids, names and URLs", () =
     clientUrls: name === "" ? [] : [`http://m${at}.test:2379`],
     isLearner: name === "",
   }));
-  const found = (memberId: bigint, beginning = "data") =>
-    etcdFounder({ clusterId: 5n, memberId, members, beginning });
+  const found = (memberId: bigint) =>
+    etcdFounder({ cluster: clusterKeeping(5n, "data"), memberId, members });
   const { cluster, bootstrap } = found(members[0].id);
   const stored = decodeConfiguration(encodeConfiguration(bootstrap));
   expect(etcdClusterId(cluster)).toBe(5n);
@@ -152,6 +152,5 @@ test("a cluster that is converted from etcd keeps all ids, names and URLs", () =
     expect(member.profile).toMatchObject({ name, clientUrls });
     expect(stored.learners.includes(member.id)).toBe(isLearner);
   }
-  expect(found(members[0].id, "other data").cluster).not.toBe(cluster);
   expect(() => found(1n)).toThrow("is not a member");
 });

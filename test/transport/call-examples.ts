@@ -107,5 +107,6 @@ export const CALL_EXAMPLES = {
       { type: "refused", why: "no member has the peer URL" },
     ],
   },
+  swap: { request: ["0123456789abcdef"], reply: [new Uint8Array(), Uint8Array.of(123, 125)] },
   catchUp: { request: [null], reply: [true, false] },
 };

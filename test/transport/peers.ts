@@ -211,6 +211,7 @@ function politeHandlers(received: Message[]): PeerHandlers {
     digest: () => Promise.resolve({ chain: "00000000000000ff", page: null, capacity: null }),
     join: () => ({ type: "later", why: "it is a test" }),
     report: () => REPORT,
+    swap: () => new Uint8Array(),
     catchUp: () => Promise.resolve(true),
   };
 }

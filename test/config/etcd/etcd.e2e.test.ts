@@ -69,7 +69,7 @@ test("a node serves all its addresses, and a survivor can force a new cluster", 
   writeFileSync(join(folder, "systemd-notify"), script, { mode: 0o755 });
   const stop = await start(folder, args, { NOTIFY_SOCKET: "@test", PATH: folder });
   await until("systemd is notified", () => existsSync(join(folder, "notified")));
-  expect(readFileSync(join(folder, "notified"), "utf8")).toBe("--ready\n");
+  expect(readFileSync(join(folder, "notified"), "utf8")).toBe("--ready --status=serving\n");
 
   const pair = { key: "YQ==", value: "Yg==" };
   const foreign = { host: "etcd.example.com", origin: "https://app.example.com" };

@@ -1,0 +1,43 @@
+/**
+ * A conversion by version 0.2.0 whose node never served. Its files were set aside, and the swap
+ * normally begins again. But other members may have agreed on that conversion and be running.
+ */
+import { join } from "node:path";
+import { clusterKeeping } from "../cluster/node-member-ids.ts";
+import { inSlices } from "../etcd-data/files.ts";
+import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../node/identity.ts";
+import { NodeFolder } from "../storage/node-disk.ts";
+import { durableFiles } from "./durable-files.ts";
+import type { EtcdSource } from "./etcd-source.ts";
+import { isDirectory, type MemberPaths } from "./member-directory.ts";
+import { SUPERSEDED } from "./migration.ts";
+import { oldDigest } from "./old-conversion.ts";
+
+export interface EarlierConversion {
+  readonly identity: NodeIdentity;
+  /** Makes its files those of the node. They count once etcd's data is retired. */
+  reinstate(): void;
+}
+
+/** Null: there is none, or etcd's data has changed since. */
+export async function earlierConversionIn(
+  paths: MemberPaths,
+  source: EtcdSource,
+): Promise<EarlierConversion | null> {
+  const path = join(paths.member, SUPERSEDED);
+  const folder = new NodeFolder(path);
+  const identity = isDirectory(path) ? readIdentity(folder) : null;
+  if (identity === null || identity.joined) return null;
+  // That version derived the id of the cluster from the data and the members.
+  const digest = await inSlices(oldDigest(source.database), source.progressOf("hashing the data"));
+  const { members, voters } = identity.bootstrap;
+  const list = members.map(({ id, peerUrl }) => `${id}=${peerUrl}=${voters.includes(id)}`);
+  const cluster = clusterKeeping(source.cluster.clusterId, `${digest} ${list.join()}`);
+  if (identity.cluster !== cluster) return null;
+  const reinstate = () => {
+    for (const name of [...folder.list().filter((each) => each !== IDENTITY_FILE), IDENTITY_FILE]) {
+      durableFiles.copy(join(path, name), join(paths.quorate, name));
+    }
+  };
+  return { identity, reinstate };
+}

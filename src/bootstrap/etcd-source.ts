@@ -1,0 +1,106 @@
+/** The files of a stopped etcd member, as the input of the swap. They are only read. */
+import { hexId } from "../cluster/node-member-ids.ts";
+import { type EtcdCluster, type EtcdPaths, readCluster, stampOf } from "../etcd-data/data-dir.ts";
+import { EtcdDatabase } from "../etcd-data/database.ts";
+import { inSlices, type OpenFile, openFile } from "../etcd-data/files.ts";
+import type { Steps } from "../etcd-data/key-scan.ts";
+import { UnsupportedError } from "../etcd-data/obstacles.ts";
+import { MalformedError } from "../lib/bytes.ts";
+import type { Log } from "../process/log.ts";
+import { reason } from "../storage/node-files.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import { checkMemory } from "./etcd-check.ts";
+import { foundingConfiguration } from "./etcd-founder.ts";
+import { type Report, swapMembersOf } from "./swap-status.ts";
+
+export interface SourceOptions {
+  readonly config: { readonly forcesNewCluster: boolean };
+  readonly log: Pick<Log, "info" | "warn">;
+  readonly signal: AbortSignal;
+}
+
+export interface EtcdSource {
+  readonly database: EtcdDatabase;
+  readonly cluster: EtcdCluster;
+  readonly report: Report;
+  /** Returns a function that logs the progress of long work, and throws once the signal fires. */
+  progressOf(what: string): (bytes: number) => void;
+  /** Throws StorageError if etcd has run on the files since they were read. */
+  checkUnchanged(): void;
+  close(): void;
+}
+
+const PROGRESS_MS = 2_000;
+
+/** Checks all data. Rejects with the errors that `explainEtcdError` takes, and with StartError. */
+export async function openEtcdSource(
+  paths: EtcdPaths,
+  options: SourceOptions,
+): Promise<EtcdSource> {
+  const stamp = stampOf(paths);
+  const file = openFile(paths.database);
+  const progressOf = (what: string) => progressLogger(what, file, options);
+  const run = <Result>(what: string, steps: Steps<Result>) => inSlices(steps, progressOf(what));
+  try {
+    await run("measuring the data", checkMemory(file));
+    const database = await run("checking the database", EtcdDatabase.read(file));
+    const cluster = await run("checking the log", readCluster(paths, database));
+    const keysHash = await run("hashing the keys", database.keysHash());
+    for (const warning of database.warnings) options.log.warn(warning);
+    if (cluster.hasV2Keys) {
+      options.log.warn("keys of etcd's v2 API are left out: Quorate has no such API");
+    }
+    const { term, last, applied, isComplete } = cluster.log;
+    const report = {
+      clusterId: hexId(cluster.clusterId),
+      memberId: hexId(cluster.memberId),
+      members: swapMembersOf(membersOf(cluster, options.config.forcesNewCluster)),
+      revision: database.keys.revision,
+      ...{ term, last, applied, isComplete, keysHash },
+    };
+    const checkUnchanged = () => {
+      if (stampOf(paths) === stamp) return;
+      throw new StorageError(`etcd was started on ${paths.member} during the conversion: stop it`);
+    };
+    return { database, cluster, report, progressOf, checkUnchanged, close: () => file.close() };
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+}
+
+function membersOf({ memberId, members, removed }: EtcdCluster, isAlone: boolean) {
+  const own = members.filter(({ id }) => id === memberId);
+  if (removed.includes(memberId) || (isAlone && own.length === 0)) {
+    throw new UnsupportedError(`${hexId(memberId)} is not a member of its cluster`);
+  }
+  const wanted = isAlone ? own.map((member) => ({ ...member, isLearner: false })) : members;
+  // Members that Quorate cannot have are reported now, before the others are stopped.
+  foundingConfiguration(wanted);
+  return wanted;
+}
+
+function progressLogger(what: string, { size }: OpenFile, { log, signal }: SourceOptions) {
+  let loggedAt = performance.now();
+  return (bytes: number): void => {
+    signal.throwIfAborted();
+    if (performance.now() - loggedAt < PROGRESS_MS) return;
+    loggedAt = performance.now();
+    const [done, total] = [Math.floor(bytes / 1e6), Math.ceil(size / 1e6)];
+    log.info(`etcd's data: ${what}, ${done} MB (the database has ${total} MB)`);
+  };
+}
+
+/** Turns a problem with etcd's files into a StorageError for the operator. */
+export function explainEtcdError(error: unknown, { member }: Pick<EtcdPaths, "member">): unknown {
+  const failed = (why: string) =>
+    new StorageError(`cannot convert ${member}: ${why}`, { cause: error });
+  if (error instanceof UnsupportedError) return failed(error.message);
+  if (error instanceof MalformedError) {
+    return failed(
+      `it is damaged (${error.message}). If etcd has crashed, start it and stop it with SIGTERM; ` +
+        "otherwise restore every member from a snapshot",
+    );
+  }
+  return error instanceof Error && "syscall" in error ? failed(reason(error)) : error;
+}

@@ -1,0 +1,243 @@
+/** Carries out the steps of etcd-agreement.ts on one member, until its node may start. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { printable } from "../lib/text.ts";
+import { writeIdentity } from "../node/identity.ts";
+import { replaceFile } from "../storage/disk.ts";
+import { StorageError } from "../storage/storage-error.ts";
+import type { PeerHandlers } from "../transport/peer-calls.ts";
+import type { EarlierConversion } from "./earlier-conversion.ts";
+import { nextStep, type RefusalReason, type Step, type WaitReason } from "./etcd-agreement.ts";
+import { etcdFounder } from "./etcd-founder.ts";
+import { type EtcdSource, explainEtcdError } from "./etcd-source.ts";
+import { durable } from "./offline-disk.ts";
+import { type SwapNetwork, SwapPeers } from "./swap-peers.ts";
+import { buildState, clearState, type StateDirectory, StateReceiver } from "./swap-state.ts";
+import {
+  encodeStatus,
+  etcdMembersOf,
+  type Plan,
+  statusHandler,
+  SWAP_FILE,
+  type SwapStatus,
+} from "./swap-status.ts";
+
+export interface SwapOptions extends SwapNetwork {
+  readonly signal: AbortSignal;
+  /** Gets what the member waits for, as a noun, whenever that changes. */
+  readonly onWaiting: (what: string) => void;
+}
+
+export interface SwapMemberData extends StateDirectory {
+  readonly status: SwapStatus;
+  readonly earlier: EarlierConversion | null;
+  /** etcd's directory `member`, for messages. */
+  readonly member: string;
+  readonly source: EtcdSource;
+  /** The point of no return. Throws StorageError if etcd has run since the report was made. */
+  retire(): void;
+}
+
+const POLL_INTERVAL_MS = 100;
+const LOG_INTERVAL_MS = 10_000;
+const REASON_CHARS_MAX = 1_000;
+/** A member that gives up responds for this long, so that the others learn why. */
+const LINGER_MS = 3_000;
+
+const WAIT_TEXTS: Readonly<Record<WaitReason, readonly [what: string, advice: string]>> = {
+  absent: [
+    "to start Quorate on etcd's data",
+    ". No member serves until then. If one is lost, start etcd again and remove that member first",
+  ],
+  busy: ["to prepare the data from etcd", ""],
+  otherData: [
+    "to stop serving other data than this member has",
+    ". If you are restoring a snapshot, restore it there too. Otherwise delete this member's " +
+      "directory, and add the member again",
+  ],
+};
+
+const REFUSAL_TEXTS: Readonly<Record<Exclude<RefusalReason, "failed">, string>> = {
+  differs:
+    "has data from etcd that contradicts this member's, as after a corruption or a restore of " +
+    "different snapshots. Restore every member from one snapshot",
+  incomplete:
+    "has etcd's newest log, but not the database that belongs to it. Start etcd again on all " +
+    "members, write one key, and try again",
+  removed: "is no longer a member of the cluster",
+};
+
+export class Swap {
+  readonly #data: SwapMemberData;
+  readonly #options: SwapOptions;
+  readonly #peers: SwapPeers;
+  #status: SwapStatus;
+  #receiver: StateReceiver | null = null;
+  /** Null once this member takes part in a plan. */
+  #earlier: EarlierConversion | null;
+  #waiting = { what: "", loggedAt: 0 };
+
+  constructor(data: SwapMemberData, options: SwapOptions) {
+    this.#data = data;
+    this.#options = options;
+    this.#status = data.status;
+    this.#earlier = data.earlier;
+    const handlers = { swap: statusHandler(() => this.#status), snapshot: this.#onChunk };
+    const [{ report }, earlier] = [data.status, data.earlier?.identity ?? null];
+    this.#peers = new SwapPeers({ disk: data.disk, report, earlier, handlers }, options);
+  }
+
+  /** Rejects with StorageError or StartError, and with the reason of the signal. */
+  async run(): Promise<void> {
+    const { members, memberId } = this.#status.report;
+    const isAlone = members.length === 1 && members[0]?.id === memberId;
+    const { signal } = this.#options;
+    try {
+      if (!isAlone) await this.#peers.listen();
+      for (;;) {
+        signal.throwIfAborted();
+        if (this.#earlier !== null && (await this.#peers.isEarlierClusterRunning())) {
+          this.#earlier.reinstate();
+          return this.#data.retire();
+        }
+        const peers = isAlone ? [] : await this.#peers.poll();
+        const before = this.#status;
+        if (await this.#take(nextStep(before, peers), peers)) return;
+        if (this.#status === before) await sleep(POLL_INTERVAL_MS, undefined, { signal });
+      }
+    } catch (cause) {
+      const error = explainEtcdError(cause, this.#data);
+      if (error instanceof StorageError && !isAlone) await this.#linger(error);
+      throw error;
+    } finally {
+      await this.#peers.close();
+      await this.#receiver?.idle();
+    }
+  }
+
+  /** Resolves to whether the swap is complete. */
+  async #take(step: Step, peers: readonly SwapStatus[]): Promise<boolean> {
+    const own = this.#status;
+    switch (step.type) {
+      case "build":
+        if (peers.length > 0) this.#announce("the conversion of etcd's data on this member");
+        await this.#build(step.term);
+        return false;
+      case "send":
+        this.#announce(`${this.#list(step.members)} to receive the data from this member`);
+        for (const id of step.members) this.#peers.send(id, step.plan);
+        return false;
+      case "receive":
+        this.#announce(`the data from ${this.#list([step.plan.source])}`);
+        await this.#receive(step.plan);
+        return false;
+      case "retire":
+        this.#data.retire();
+        if (own.plan !== null) await this.#save({ ...own, stage: "retired" });
+        return false;
+      case "start":
+        if (own.plan !== null) await this.#finish(own.plan, { hasState: true });
+        return true;
+      case "follow":
+        await this.#reset();
+        this.#data.retire();
+        await this.#finish(step.plan, { hasState: false });
+        return true;
+      case "wait": {
+        const [what, advice] = WAIT_TEXTS[step.why];
+        this.#announce(`${this.#list(step.members) || "the other members"} ${what}`, advice);
+        return false;
+      }
+      case "refuse":
+        throw new Refusal(this.#refusalText(step, peers));
+    }
+  }
+
+  async #build(term: number): Promise<void> {
+    await this.#reset();
+    const plan = await buildState(this.#data, this.#data.source, term);
+    await this.#save({ report: this.#status.report, stage: "prepared", plan });
+  }
+
+  async #receive(plan: Plan): Promise<void> {
+    if (this.#receiver?.plan.cluster !== plan.cluster) {
+      await this.#reset();
+      this.#receiver = new StateReceiver(this.#data, plan);
+    }
+    const result = await this.#receiver.finish();
+    if (result === "incomplete") return;
+    this.#receiver = null;
+    if (result === "damaged")
+      return this.#options.log.warn("the received data is damaged: retrying");
+    await this.#save({ report: this.#status.report, stage: "prepared", plan });
+  }
+
+  readonly #onChunk: PeerHandlers["snapshot"] = (_sender, { name, offset, data }) => {
+    const receiver = this.#receiver;
+    if (receiver?.plan.cluster === name) return receiver.accept(offset, data);
+    return { type: "refused", reason: "not_wanted" };
+  };
+
+  /** Gives up the current plan before its files are removed. */
+  async #reset(): Promise<void> {
+    const receiver = this.#receiver;
+    this.#receiver = null;
+    this.#earlier = null;
+    this.#peers.cancelTransfers();
+    await receiver?.idle();
+    await this.#save({ report: this.#status.report, stage: "waiting", plan: null });
+    await clearState(this.#data.disk);
+  }
+
+  /** A member without the state is treated like one with a new data directory. */
+  async #finish(plan: Plan, { hasState }: { readonly hasState: boolean }): Promise<void> {
+    const { disk } = this.#data;
+    const { report } = this.#status;
+    const [memberId, members] = [BigInt(`0x${report.memberId}`), etcdMembersOf(plan.members)];
+    const identity = { ...etcdFounder({ ...plan, memberId, members }), joined: hasState };
+    await durable((done) => writeIdentity(disk, identity, done));
+    await this.#save({ report, stage: "running", plan });
+    const source = plan.source === report.memberId ? "this member" : this.#list([plan.source]);
+    this.#options.log.info(
+      `converted etcd's data, with the log of ${source} up to entry ${plan.last.index}`,
+    );
+  }
+
+  /** Other members see a status only once it is durable. */
+  async #save(status: SwapStatus): Promise<void> {
+    const file = { name: SWAP_FILE, bytes: encodeStatus(status) };
+    await durable((done) => replaceFile(this.#data.disk, file, done));
+    this.#status = status;
+  }
+
+  async #linger(error: StorageError): Promise<void> {
+    const { report } = this.#status;
+    // The others find the cause of a refusal themselves.
+    if (!(error instanceof Refusal)) {
+      this.#status = { report, stage: "failed", plan: null, reason: error.message };
+    }
+    await sleep(LINGER_MS, undefined, { signal: this.#options.signal });
+  }
+
+  #refusalText({ why, member }: Step & { type: "refuse" }, peers: readonly SwapStatus[]): string {
+    const who = this.#list([member]);
+    if (why !== "failed") return `cannot replace etcd: ${who} ${REFUSAL_TEXTS[why]}`;
+    const failed = peers.find(({ report }) => report.memberId === member);
+    const reason = failed?.stage === "failed" ? printable(failed.reason, REASON_CHARS_MAX) : "";
+    return `cannot replace etcd, as ${who} has failed: ${reason}`;
+  }
+
+  #announce(what: string, advice = ""): void {
+    const isNew = what !== this.#waiting.what;
+    if (!isNew && performance.now() - this.#waiting.loggedAt < LOG_INTERVAL_MS) return;
+    this.#waiting = { what, loggedAt: performance.now() };
+    this.#options.log.info(`waiting for ${what}${advice}`);
+    if (isNew) this.#options.onWaiting(what);
+  }
+
+  #list(ids: readonly string[]): string {
+    return ids.map((id) => this.#peers.describe(id)).join(", ");
+  }
+}
+
+/** The statuses of the members rule the swap out. */
+class Refusal extends StorageError {}

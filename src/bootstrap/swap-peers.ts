@@ -1,0 +1,159 @@
+/** The peer port and the calls to other members during the swap from etcd. */
+import type { Config } from "../config/config.ts";
+import { asCallError } from "../cluster/leader-calls.ts";
+import type { NodeIdentity } from "../node/identity.ts";
+import type { Log } from "../process/log.ts";
+import type { NodeId } from "../raft/types.ts";
+import type { RequestLayer } from "../request/scope.ts";
+import type { Disk } from "../storage/disk.ts";
+import type { Security } from "../tls/security.ts";
+import type { HttpTransport } from "../transport/http-transport.ts";
+import type { PeerHandlers } from "../transport/peer-calls.ts";
+import { PeerCallError } from "../transport/peer-link.ts";
+import { createJoiningServer, type PeerServer } from "../transport/peer-server.ts";
+import { earlyTransport } from "./early-transport.ts";
+import { comparePositions } from "./etcd-agreement.ts";
+import { foundingConfiguration } from "./etcd-founder.ts";
+import { listen, withTls } from "./listen.ts";
+import { newIncarnation } from "./local-identity.ts";
+import { STATE_FILE } from "./swap-state.ts";
+import {
+  decodeStatus,
+  etcdMembersOf,
+  type Plan,
+  type Report,
+  type SwapStatus,
+} from "./swap-status.ts";
+
+export interface SwapNetwork {
+  readonly config: Pick<
+    Config,
+    "name" | "peerUrl" | "peerListen" | "initialCluster" | "heartbeatMs"
+  >;
+  readonly log: Pick<Log, "info" | "warn">;
+  readonly security: Pick<Security, "connectorTo" | "peerPort">;
+  readonly requests: RequestLayer;
+  /** Frees the addresses of --peer-listen. */
+  readonly releasePeerPort: () => Promise<unknown>;
+}
+
+interface Local {
+  readonly disk: Disk;
+  readonly report: Report;
+  /** See earlier-conversion.ts. Null: there is none. */
+  readonly earlier: NodeIdentity | null;
+  readonly handlers: Pick<PeerHandlers, "swap" | "snapshot">;
+}
+
+const CALL_TIMEOUT_MS = 3_000;
+
+/**
+ * Every decision rests on the responses from the members' own peer URLs. A caller can only push a
+ * file, whose hash must match such a response.
+ */
+export class SwapPeers {
+  readonly #network: SwapNetwork;
+  readonly #local: Local;
+  readonly #server: PeerServer;
+  readonly #transport: HttpTransport;
+  /** The most recent membership that this member has seen. */
+  #view: Pick<Report, "last" | "members">;
+  /** By member id. */
+  #nodes = new Map<string, { readonly id: NodeId; readonly peerUrl: string }>();
+  #urls = new Map<NodeId, string>();
+  readonly #sending = new Set<string>();
+
+  constructor(local: Local, network: SwapNetwork) {
+    const { disk, report, earlier, handlers } = local;
+    this.#network = network;
+    this.#local = local;
+    this.#view = report;
+    this.#route();
+    const { id = network.config.name, peerUrl = network.config.peerUrl } =
+      this.#nodes.get(report.memberId) ?? {};
+    const self = { cluster: "unknown", id, incarnation: newIncarnation(), peerUrl, ...earlier };
+    this.#server = createJoiningServer(self.incarnation, network.requests, handlers);
+    this.#transport = earlyTransport(self, network, {
+      readAt: (_name, range, done) => disk.readAt(STATE_FILE, range, done),
+      onRefused: (_peer, code, text) => {
+        if (code === "CERTIFICATE_REFUSED" || code === "TLS_REQUIRED") network.log.warn(text);
+      },
+    });
+  }
+
+  async listen(): Promise<void> {
+    const { config, security, releasePeerPort } = this.#network;
+    await releasePeerPort();
+    const addresses = withTls(config.peerListen, security.peerPort);
+    await listen(this.#server.listener, addresses, "--peer-listen");
+  }
+
+  /** The statuses of the other members that respond now. */
+  async poll(): Promise<SwapStatus[]> {
+    const { clusterId, memberId } = this.#local.report;
+    this.#transport.setPeers(this.#urls);
+    const replies = await Promise.all(
+      [...this.#urls.keys()].map((peer) =>
+        this.#transport.calls.swap(peer, clusterId, CALL_TIMEOUT_MS).catch(asCallError),
+      ),
+    );
+    const statuses = new Map<string, SwapStatus>();
+    for (const reply of replies) {
+      const status = reply instanceof PeerCallError ? null : decodeStatus(reply);
+      if (status?.report.clusterId !== clusterId || status.report.memberId === memberId) continue;
+      statuses.set(status.report.memberId, status);
+      for (const view of [status.report, status.plan ?? status.report]) {
+        if (comparePositions(view.last, this.#view.last) > 0) this.#view = view;
+      }
+    }
+    this.#route();
+    return [...statuses.values()];
+  }
+
+  /** Whether a member runs the cluster of the earlier conversion. Version 0.2 has no `swap`. */
+  async isEarlierClusterRunning(): Promise<boolean> {
+    const replies = await Promise.all(
+      [...this.#urls.keys()].map((peer) =>
+        this.#transport.calls.hello(peer, null, CALL_TIMEOUT_MS).catch(asCallError),
+      ),
+    );
+    return replies.some((reply) => !(reply instanceof PeerCallError) && !reply.fresh);
+  }
+
+  /** Starts to send the state, unless that is in progress. A failed transfer resumes. */
+  send(memberId: string, { cluster, file }: Plan): void {
+    const peer = this.#nodes.get(memberId)?.id;
+    if (peer === undefined || this.#sending.has(memberId)) return;
+    this.#sending.add(memberId);
+    const snapshot = { name: cluster, bytes: file.bytes, term: 0 };
+    this.#transport.sendSnapshot(peer, snapshot, () => this.#sending.delete(memberId));
+  }
+
+  /** Must precede the removal of the file. */
+  cancelTransfers(): void {
+    this.#transport.setPeers(new Map());
+  }
+
+  /** The name and the URL of a member, for messages. */
+  describe(memberId: string): string {
+    const node = this.#nodes.get(memberId);
+    return node === undefined ? memberId : `${node.id} (${node.peerUrl})`;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#server.app.close(), this.#transport.close()]);
+  }
+
+  /** A member that was added recently may know the others only from --initial-cluster. */
+  #route(): void {
+    const { name, initialCluster } = this.#network.config;
+    const { memberId } = this.#local.report;
+    const { members } = foundingConfiguration(etcdMembersOf(this.#view.members));
+    this.#nodes = new Map(members.map((member) => [member.profile?.memberId ?? "", member]));
+    const listed = [...(initialCluster ?? [])].filter(
+      ([id, url]) => id !== name && members.every(({ peerUrl }) => peerUrl !== url),
+    );
+    const others = members.filter(({ profile }) => profile?.memberId !== memberId);
+    this.#urls = new Map([...listed, ...others.map(({ id, peerUrl }) => [id, peerUrl] as const)]);
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * Decides whether etcd applies a logged request, given the permissions and the NOSPACE alarm.
+ *
+ * Patch releases of etcd have added checks, and its files do not name the release. So each request
+ * is judged by the most and by the least strict release, and these must agree.
+ */
+import { UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { refusalOfCommand } from "../../kv/auth/needs.ts";
+import type { Author } from "../../kv/auth/users.ts";
+import { NO_LEASE, type Operation, type Txn, txnsIn } from "../../kv/commands/operation.ts";
+import type { State } from "../../kv/quota.ts";
+import type { LoggedRequest } from "./requests.ts";
+
+export interface Circumstances {
+  readonly state: State;
+  readonly author: Author | null;
+  readonly hasNoSpace: boolean;
+}
+
+/** Throws UnsupportedError if the outcome depends on etcd's release. */
+export function isAdmitted(request: LoggedRequest, circumstances: Circumstances): boolean {
+  const [strict, lenient] = verdictsOf(request, circumstances);
+  if (strict === lenient) return strict;
+  throw new UnsupportedError("only some versions of etcd permit it");
+}
+
+function verdictsOf(request: LoggedRequest, given: Circumstances): readonly [boolean, boolean] {
+  const { state, author, hasNoSpace } = given;
+  const { users, leases } = state;
+  // Any change of users or roles invalidates all requests for keys that were proposed before it.
+  const isCurrent = !users.isEnabled || (author?.authRevision ?? 0) >= users.revision;
+  const user = author && { ...author, authRevision: users.revision };
+  const isRoot = users.refusalOf(user, "root") === null;
+  switch (request.type) {
+    case "txn": {
+      const admits = (txn: Txn) =>
+        !(hasNoSpace && hasPut(txn)) &&
+        (isEmpty(txn) ||
+          (isCurrent && refusalOfCommand(state, { ...txn, type: "txn" }, user) === null));
+      return [admits(request), admits(request.isSingle ? request : alwaysChecked(request))];
+    }
+    case "revoke": {
+      if (leases.spanOf(request.id) === null) return [true, true];
+      const strict = isCurrent && refusalOfCommand(state, request, user) === null;
+      return [strict, strict || isRoot];
+    }
+    case "auth":
+      return [isRoot, isRoot];
+    case "grant":
+      return [!hasNoSpace, !hasNoSpace];
+    case "compact":
+    case "checkpoint":
+    case "alarm":
+      return [true, true];
+  }
+}
+
+function isEmpty({ compares, success, failure }: Txn): boolean {
+  return compares.length + success.length + failure.length === 0;
+}
+
+function hasPut(txn: Txn): boolean {
+  const operations = txnsIn(txn).flatMap(({ success, failure }) => [...success, ...failure]);
+  return operations.some(({ type }) => type === "put");
+}
+
+/** Older releases ignore nested transactions, and the lease and `prev_kv` of a put. */
+function alwaysChecked({ compares, success, failure }: Txn): Txn {
+  const reduce = (operation: Operation): Operation[] => {
+    if (operation.type === "txn") return [];
+    if (operation.type !== "put") return [operation];
+    return [{ ...operation, lease: NO_LEASE, returnPrevious: false }];
+  };
+  return { compares, success: success.flatMap(reduce), failure: failure.flatMap(reduce) };
+}

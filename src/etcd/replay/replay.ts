@@ -1,0 +1,212 @@
+/**
+ * Applies the end of etcd's log to its database, as etcd does at its next start. The requests run
+ * on Quorate's store, but with etcd's permission checks and without Quorate's limits on reads.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import type { EtcdDatabase } from "../../etcd-data/database.ts";
+import { inSlices } from "../../etcd-data/files.ts";
+import type { Steps } from "../../etcd-data/key-scan.ts";
+import type { PendingRequest } from "../../etcd-data/log-summary.ts";
+import { quoted, UnsupportedError } from "../../etcd-data/obstacles.ts";
+import { Fields } from "../../etcd-data/protobuf.ts";
+import { type AuthChange, changeUsers } from "../../kv/auth/change.ts";
+import { recordsOf } from "../../kv/auth/codec.ts";
+import { endLease } from "../../kv/commands/changes.ts";
+import type { Operation, Txn } from "../../kv/commands/operation.ts";
+import { validateTxn, WRITTEN_TWICE } from "../../kv/commands/txn-shape.ts";
+import { runTxn } from "../../kv/commands/txn.ts";
+import { IdempotencyTable } from "../../kv/idempotency.ts";
+import { type Query, queryOver } from "../../kv/mvcc/query.ts";
+import { rulesOf, type State } from "../../kv/quota.ts";
+import { FIXED } from "../../kv/rules.ts";
+import { SnapshotReader } from "../../kv/snapshot/reader.ts";
+import { encodeSnapshot, type StateFields } from "../../kv/snapshot/writer.ts";
+import { must } from "../../lib/assert.ts";
+import { TTL_MAX, TTL_MIN } from "../lease.ts";
+import { AlarmType } from "../proto/etcd_pb.ts";
+import { isAdmitted } from "./admission.ts";
+import { authorOf, decodeRequest, type LoggedRequest } from "./requests.ts";
+
+export interface ReplayedState {
+  readonly revision: number;
+  /** Of Quorate's snapshot. */
+  readonly chunks: Generator<Uint8Array>;
+}
+
+export interface ReplayOptions {
+  /** Becomes the hash of the state. */
+  readonly digest: Buffer;
+  /** Gets the bytes that are loaded so far, and may throw. */
+  readonly onProgress?: (bytes: number) => void;
+}
+
+const REQUESTS_PER_TURN = 100;
+
+/** Rejects with UnsupportedError or MalformedError. */
+export async function replay(
+  database: EtcdDatabase,
+  requests: readonly PendingRequest[],
+  { digest, onProgress }: ReplayOptions,
+): Promise<ReplayedState> {
+  const chunks = database.chunks(digest);
+  // Without a replay, the data goes from file to file.
+  if (requests.length === 0) return { revision: database.keys.revision, chunks };
+  const machine = new Machine(database, await inSlices(load(chunks), onProgress));
+  for (const [at, { index, data }] of requests.entries()) {
+    if (at % REQUESTS_PER_TURN === 0) await nextTurn();
+    await machine.apply(data).catch((error: unknown) => {
+      if (!(error instanceof UnsupportedError)) throw error;
+      throw new UnsupportedError(
+        `entry ${index} of its log is not in its database, and cannot be applied: ` +
+          `${error.message}. Start etcd again on all members, write one key, and try again`,
+      );
+    });
+  }
+  return machine.finish();
+}
+
+interface Loaded {
+  readonly state: State;
+  readonly fields: StateFields;
+}
+
+function* load(chunks: Iterable<Uint8Array>): Steps<Loaded> {
+  let loaded: Loaded | undefined;
+  const reader = new SnapshotReader((state, fields) => void (loaded = { state, fields }));
+  for (const chunk of chunks) {
+    if (chunk.length > 0) reader.feed(chunk);
+    yield chunk.length;
+  }
+  reader.commit();
+  return must(loaded, "the reader has delivered the state");
+}
+
+class Machine {
+  readonly #state: State;
+  readonly #fields: StateFields;
+  /** The members that have raised NOSPACE. */
+  readonly #withoutSpace = new Set<string>();
+
+  constructor({ bolt }: EtcdDatabase, { state, fields }: Loaded) {
+    this.#state = state;
+    this.#fields = fields;
+    for (const { key } of bolt.records("alarm")) {
+      const alarm = new Fields(key);
+      if (alarm.number(2) === +AlarmType.NOSPACE) this.#withoutSpace.add(`${alarm.uint64(1)}`);
+    }
+  }
+
+  async apply(entry: Uint8Array): Promise<void> {
+    const request = await decodeRequest(entry);
+    const [state, hasNoSpace] = [this.#state, this.#withoutSpace.size > 0];
+    if (request === null || !isAdmitted(request, { state, author: authorOf(entry), hasNoSpace })) {
+      return;
+    }
+    this.#run(request);
+    state.leases.settle();
+  }
+
+  finish(): ReplayedState {
+    const { keyspace, leases, users, quota, format, clusterIds, alarms } = this.#state;
+    const chunks = encodeSnapshot(keyspace.freeze(), {
+      ...this.#fields,
+      nextLease: leases.nextId,
+      leases: leases.freeze(),
+      responses: new IdempotencyTable().freeze(),
+      users: recordsOf(users),
+      quota,
+      format,
+      clusterIds,
+      alarms,
+    });
+    return { revision: keyspace.revision, chunks };
+  }
+
+  /** A request that fails in etcd changes nothing. */
+  #run(request: LoggedRequest): void {
+    const { keyspace, leases } = this.#state;
+    const { time } = this.#fields;
+    const revision = keyspace.revision + 1;
+    switch (request.type) {
+      case "txn":
+        return this.#runTxn(request);
+      case "compact":
+        if (request.revision > keyspace.compactRevision && request.revision < revision) {
+          keyspace.compact(request.revision);
+        }
+        return;
+      case "grant": {
+        const { id, ttlSeconds } = request;
+        if (id === 0 || leases.has(id) || ttlSeconds > TTL_MAX) return;
+        leases.grant({ id, ttlMs: 1_000 * Math.max(TTL_MIN, ttlSeconds), isTtlLease: false }, time);
+        return;
+      }
+      case "revoke":
+        if (leases.has(request.id)) endLease(this.#state, request.id, { revision, expired: false });
+        return;
+      case "checkpoint":
+        // It may record a renewal, and a lease must never end early.
+        for (const id of request.ids) if (leases.has(id)) leases.renew(leases.of(id), time);
+        return;
+      case "alarm":
+        return this.#changeAlarm(request);
+      case "auth":
+        return this.#changeUsers(request.change);
+    }
+  }
+
+  #runTxn(logged: Txn): void {
+    const state = this.#state;
+    const txn = withoutResults(logged);
+    if (validateTxn(txn) === WRITTEN_TWICE) throw new UnsupportedError("it writes a key twice");
+    const rules = { ...rulesOf(state), txnReadBytesMax: Infinity, txnKeysMax: Infinity };
+    runTxn(state, txn, { rules, revision: state.keyspace.revision + 1, time: this.#fields.time });
+  }
+
+  #changeAlarm({ alarm, isOn, member }: Extract<LoggedRequest, { type: "alarm" }>): void {
+    if (alarm === +AlarmType.CORRUPT && isOn) throw new UnsupportedError("it raises CORRUPT");
+    if (alarm === +AlarmType.NOSPACE) this.#withoutSpace[isOn ? "add" : "delete"](member);
+  }
+
+  #changeUsers(change: AuthChange): void {
+    const { users } = this.#state;
+    const name = "user" in change ? change.user : "role" in change ? change.role : null;
+    if (name === "") return;
+    const { revision } = users;
+    const refusal =
+      (name?.length ?? 0) > FIXED.userBytesMax
+        ? "TOO_MANY_USERS"
+        : changeUsers(users, change, { time: this.#fields.time, sessionsMax: null });
+    if (refusal === "TOO_MANY_USERS") throw new UnsupportedError("it exceeds a limit on users");
+    // In etcd, this change alone keeps the revision.
+    if (change.type === "enable") users.revision = revision;
+  }
+}
+
+/** Nobody receives the results. A read can still fail the transaction, by its revision. */
+function withoutResults({ compares, success, failure }: Txn): Txn {
+  return { compares, success: success.map(withoutResult), failure: failure.map(withoutResult) };
+}
+
+function withoutResult(operation: Operation): Operation {
+  switch (operation.type) {
+    case "txn":
+      return { type: "txn", ...withoutResults(operation) };
+    case "get": {
+      const { key, revision } = operation;
+      const query: Query = { ...queryOver({ key }), ...(revision !== undefined && { revision }) };
+      return { type: "get", ...query };
+    }
+    case "put": {
+      const { key, value } = operation;
+      if (key.length > FIXED.keyBytesMax || value.length > FIXED.valueBytesMax) {
+        throw new UnsupportedError(`the key ${quoted(key)} or its value is too large`);
+      }
+      return { ...operation, returnPrevious: false };
+    }
+    case "delete":
+      return { ...operation, returnPrevious: false };
+    case "increment":
+      return operation;
+  }
+}
