@@ -20,7 +20,7 @@ import { type BackupTarget, backupName, type StoredBackup } from "./target.ts";
 const LOOK_MS = 60_000;
 /** The time from a failure to the next try. */
 const RETRY_MS = 5 * 60_000;
-/** The time for this node to get everything that was acknowledged. */
+/** The time for this node to catch up. It need not outlast an election, as a failure is retried. */
 const BEGIN_MS = 30_000;
 /** How often a backup in progress is checked. */
 const CHECK_MS = 1_000;

@@ -10,7 +10,7 @@ import {
 import type { Identity } from "../transport/identity.ts";
 
 export interface EarlyTransportOptions {
-  readonly config: Pick<Config, "peerUrl" | "heartbeatMs">;
+  readonly config: Pick<Config, "peerUrl" | "heartbeatMs" | "electionMs">;
   readonly security: Pick<Security, "connectorTo">;
 }
 
@@ -22,7 +22,7 @@ export function earlyTransport(
   const nothing = () => {};
   return new HttpTransport({
     self: { since: null, start: 0, epoch: 0, peerUrl: config.peerUrl, ...self },
-    limits: transportLimits(config.heartbeatMs),
+    limits: transportLimits(config),
     random: new Prng(self.incarnation),
     ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),
     epochOf: () => null,

@@ -57,7 +57,10 @@ export async function joinByPeers(
     );
   }
   const transport = earlyTransport({ cluster: "unknown", id: config.name, incarnation }, options);
-  const server = createJoiningServer(incarnation, options.requests);
+  const server = createJoiningServer(incarnation, {
+    electionMs: config.electionMs,
+    requests: options.requests,
+  });
   const troubles = new JoinTroubles(log);
   const stop = () => void transport.close();
   signal.addEventListener("abort", stop);

@@ -28,7 +28,7 @@ import {
 export interface SwapNetwork {
   readonly config: Pick<
     Config,
-    "name" | "peerUrl" | "peerListen" | "initialCluster" | "heartbeatMs"
+    "name" | "peerUrl" | "peerListen" | "initialCluster" | "heartbeatMs" | "electionMs"
   >;
   readonly log: Pick<Log, "info" | "warn">;
   readonly security: Pick<Security, "connectorTo" | "peerPort">;
@@ -72,7 +72,11 @@ export class SwapPeers {
     const { id = network.config.name, peerUrl = network.config.peerUrl } =
       this.#nodes.get(report.memberId) ?? {};
     const self = { cluster: "unknown", id, incarnation: newIncarnation(), peerUrl, ...earlier };
-    this.#server = createJoiningServer(self.incarnation, network.requests, handlers);
+    this.#server = createJoiningServer(
+      self.incarnation,
+      { electionMs: network.config.electionMs, requests: network.requests },
+      handlers,
+    );
     this.#transport = earlyTransport(self, network, {
       readAt: (_name, range, done) => disk.readAt(STATE_FILE, range, done),
       onRefused: (_peer, code, text) => {

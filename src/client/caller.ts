@@ -87,7 +87,7 @@ export class Caller {
     });
     if (endpoints.length === 0) throw new TypeError("at least one endpoint is required");
     this.#timeoutMs = checkedTimeout(timeoutMs);
-    this.#http = new HttpClient(tls);
+    this.#http = new HttpClient(tls, this.#timeoutMs);
   }
 
   /** Their URLs, without passwords. */

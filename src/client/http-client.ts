@@ -35,8 +35,12 @@ export interface HttpStream {
   readonly chunks: AsyncGenerator<Uint8Array, void, void>;
 }
 
-/** Less than the shortest attempt, so that there is time to ask another node. */
-const CONNECT_MS = 900;
+/** A connection may take this share of the timeout, so that there is time to ask other nodes. */
+const CONNECT_SHARE = 0.18;
+/** Less than the shortest attempt. */
+const CONNECT_MIN_MS = 900;
+/** No working link is slower, however long the timeout is. */
+const CONNECT_MAX_MS = 5_000;
 /** A watch sends something every 15 seconds at least, and a backup all the time. */
 const SILENCE_MAX_MS = 45_000;
 /** Every response of a node has this header. */
@@ -46,9 +50,10 @@ export class HttpClient {
   readonly #agent: Agent;
 
   /** Throws TypeError if the certificates are of no use. */
-  constructor(tls: TlsOptions = {}) {
+  constructor(tls: TlsOptions = {}, timeoutMs = 0) {
     const secureContext = secureContextOf(tls);
-    const connect = { timeout: CONNECT_MS, ...(secureContext !== null && { secureContext }) };
+    const timeout = connectTimeoutMs(timeoutMs);
+    const connect = { timeout, ...(secureContext !== null && { secureContext }) };
     // A node serves its HTTP API with less work by HTTP/1.1.
     this.#agent = new Agent({ connect, headersTimeout: 0, allowH2: false });
   }
@@ -121,6 +126,11 @@ function checkedStatus({ statusCode, headers }: Dispatcher.ResponseData, body: s
   if (statusCode >= 400) throw errorIn(statusCode, body);
   if (statusCode >= 300 || headers[NODE_HEADER] === undefined) throw badAnswer(statusCode);
   return statusCode;
+}
+
+/** The time for a TCP and TLS handshake, given the timeout of a whole request. */
+export function connectTimeoutMs(timeoutMs: number): number {
+  return Math.min(Math.max(Math.round(timeoutMs * CONNECT_SHARE), CONNECT_MIN_MS), CONNECT_MAX_MS);
 }
 
 function asQuorateError({ url }: Endpoint, error: unknown, signal: AbortSignal): unknown {

@@ -8,6 +8,7 @@ import type { Key } from "../kv/mvcc/key.ts";
 import type { Page, IncrementalRead } from "../kv/mvcc/range.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { Term } from "../raft/types.ts";
 import type {
   DigestQuestion,
@@ -24,6 +25,7 @@ export interface ConsistencyCheckDeps {
   readonly scheduler: Scheduler;
   term(): Term;
   capacity(): Capacity;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 export interface Answer extends DigestReply {
@@ -39,8 +41,6 @@ interface Answered {
 /** A page takes a few milliseconds of the event loop, and one is read in a second. */
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES_MAX = 256 * 1024;
-/** The leader does not wait longer for an answer. */
-const PAGE_TIMEOUT_MS = 1_000;
 
 const NOTHING: Answer = { chain: null, page: null, next: null, capacity: null };
 
@@ -120,7 +120,7 @@ export class ConsistencyCheck {
   /** Null: this node does not have the revision yet, has compacted it, or is too busy. */
   async #page({ start, revision }: DigestQuestion): Promise<Page | null> {
     const { store, scheduler } = this.#deps;
-    const call = callWithin(PAGE_TIMEOUT_MS, scheduler.clock);
+    const call = callWithin(this.#deps.timeouts.peerMs, scheduler.clock);
     try {
       await takeTurn(scheduler, call);
       return await inSlices(scheduler, call, slicesOf(store, byteString(start) as Key, revision));

@@ -20,6 +20,7 @@ import type {
 } from "../transport/call-schemas.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import type { Clock } from "../lib/clock.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
@@ -36,6 +37,7 @@ export interface DivergenceDeps {
   readonly quota: Pick<QuotaKeeper, "update">;
   /** Called in each round in which the digests differ and none has a majority. */
   onStalemate(answers: readonly Answered[]): void;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 /** The answer of a member. */
@@ -51,8 +53,6 @@ const IDLE_ROUND_MS = 1_000;
 const ROUNDS_PER_PAGE = 4;
 /** No node has this revision, so a question for it gets no page. */
 const NO_REVISION = Number.MAX_SAFE_INTEGER;
-/** A member may have to read a page of large values for its answer. */
-const ANSWER_TIMEOUT_MS = 1_000;
 
 /** The state of the comparison in one term of this leader. */
 interface Comparison {
@@ -118,7 +118,7 @@ export class DivergenceCheck {
   }
 
   async #compare(comparison: Comparison): Promise<void> {
-    const { consistencyCheck, node, store, calls, quota } = this.#deps;
+    const { consistencyCheck, node, store, quota } = this.#deps;
     const { configuration } = node.status();
     // Learners have no vote on what is right, but their state may be corrupt too.
     const others = membersOf(configuration).filter((id) => id !== this.#deps.leaders.self);
@@ -142,7 +142,7 @@ export class DivergenceCheck {
     comparison.revision = store.revision;
     const [own, ...theirs] = await Promise.all([
       consistencyCheck.answer(question),
-      ...others.map((id) => ask(calls, id, question)),
+      ...others.map((id) => ask(this.#deps, id, question)),
     ]);
     const answers = [{ ...own, id: self }, ...theirs];
     quota.update(term, answers);
@@ -170,11 +170,11 @@ function isIdle(comparison: Comparison | null, { commands }: Pick<KvStore, "comm
 
 /** If the member does not answer, its digests are null. */
 async function ask(
-  calls: Pick<PeerCalls, "digest">,
+  { calls, timeouts }: Pick<DivergenceDeps, "calls" | "timeouts">,
   id: NodeId,
   question: DigestQuestion,
 ): Promise<Answered> {
-  const reply = await calls.digest(id, question, ANSWER_TIMEOUT_MS).catch(asCallError);
+  const reply = await calls.digest(id, question, timeouts.peerMs).catch(asCallError);
   return reply instanceof PeerCallError
     ? { id, chain: null, page: null, capacity: null }
     : { id, ...reply };

@@ -14,6 +14,7 @@ import type { Claim, JoinReply } from "../transport/call-schemas.ts";
 import type { Identity, Sender } from "../transport/identity.ts";
 import { distinctNodeId } from "./member-names.ts";
 import type { Members } from "./members.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 
 export interface JoinsDeps {
   readonly self: Pick<Identity, "id" | "cluster">;
@@ -23,9 +24,8 @@ export interface JoinsDeps {
   catchUp(): Promise<boolean>;
   /** Asks a peer whether the claim is true. False: it is not, or there is no reply. */
   vouch(peer: NodeId, claim: Claim): Promise<boolean>;
+  readonly timeouts: Pick<Timeouts, "requestMs">;
 }
-
-const CHANGE_MS = 5_000;
 
 export class Joins {
   readonly #deps: JoinsDeps;
@@ -70,7 +70,7 @@ export class Joins {
       const isTaken = from !== member.id && memberOf(before, from) !== undefined;
       const id = isTaken ? distinctNodeId(from, member.profile?.memberId ?? "") : from;
       const claim = { type: "claim", id, peerUrl: member.peerUrl, incarnation, profile } as const;
-      await members.change([claim], ownCall(CHANGE_MS));
+      await members.change([claim], ownCall(this.#deps.timeouts.requestMs));
     }
     const { configuration, isCommitted } = members.current();
     const joined = this.#memberAt(peerUrl);

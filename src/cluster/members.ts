@@ -7,6 +7,7 @@ import { isJoint, memberOf } from "../raft/membership.ts";
 import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId, Position } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
 import type { MemberQuestion, MemberReply } from "../transport/call-schemas.ts";
@@ -43,12 +44,11 @@ export interface MembersDeps extends Addresses {
   readonly clock: Clock;
   /** The timeout of calls to the leader, which begins or refuses a change at once. */
   readonly callTimeoutMs: number;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 /** The timeout of a call is so many election timeouts. A new leader hears every member in one. */
 const NEW_LEADER_PARTS = 4;
-/** A member that takes longer to confirm a read counts as unreachable. */
-const REACH_MS = 1_000;
 
 /** All of these are made, or none. */
 export type MemberChanges = readonly MemberChange[];
@@ -117,7 +117,9 @@ export class Members {
   /** Whether the member responds now, and is in contact with the leader. */
   async isReachable(id: NodeId): Promise<boolean> {
     if (id === this.self) return true;
-    const reply = await this.#deps.calls.catchUp(id, null, REACH_MS).catch(asCallError);
+    const reply = await this.#deps.calls
+      .catchUp(id, null, this.#deps.timeouts.peerMs)
+      .catch(asCallError);
     return reply instanceof PeerCallError ? reply.isUnknownPath : reply;
   }
 

@@ -4,6 +4,7 @@
  */
 import type { Clock, Millis } from "../lib/clock.ts";
 import { sharedFor } from "../lib/shared.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import { majority } from "../raft/quorum.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
@@ -53,6 +54,7 @@ export interface OverviewDeps {
   readonly self: SelfReport;
   readonly calls: Pick<PeerCalls, "report">;
   readonly clock: Clock;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 /**
@@ -60,8 +62,6 @@ export interface OverviewDeps {
  * asks each second gets new ones.
  */
 const ROUND_MS = 900;
-/** A member that takes longer to answer is not reachable. */
-const PATIENCE_MS = 500;
 const EVENTS_MAX = 50;
 
 type Answer = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" | "report">;
@@ -120,7 +120,9 @@ export class Overviews {
       return { name, isReachable: true, roundTripMs: null, report: self.make() };
     }
     const askedAt = clock.now();
-    const reply = await calls.report(name, null, PATIENCE_MS).catch(asCallError);
+    // Half, so that an unreachable member does not slow down a display that refreshes each second.
+    const timeoutMs = Math.ceil(this.#deps.timeouts.peerMs / 2);
+    const reply = await calls.report(name, null, timeoutMs).catch(asCallError);
     const hasFailed = reply instanceof PeerCallError;
     // An older version does not know the call.
     if (hasFailed && !reply.isUnknownPath) {

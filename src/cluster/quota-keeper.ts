@@ -10,6 +10,7 @@ import type { KvStore } from "../kv/store.ts";
 import type { RaftNode } from "../node/node.ts";
 import { membersOf } from "../raft/membership.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId, Term } from "../raft/types.ts";
 
 export interface QuotaKeeperDeps {
@@ -26,6 +27,7 @@ export interface QuotaKeeperDeps {
   readonly formatOf: (id: NodeId) => number | null;
   /** What the first command sets if this node leads a new cluster. Left out: nothing. */
   readonly clusterIds?: ClusterIds;
+  readonly timeouts: Pick<Timeouts, "absenceMs">;
 }
 
 export interface MemberCapacity {
@@ -34,8 +36,6 @@ export interface MemberCapacity {
   readonly capacity: Quota | null;
 }
 
-/** After this time without an answer, the capacity of a member no longer limits the quota. */
-export const SILENCE_MS = 60_000;
 /** The first quota is at least this multiple of the data: room to grow, and below the warning. */
 const FIRST_QUOTA_FACTOR = 1.5;
 
@@ -80,11 +80,13 @@ export class QuotaKeeper {
     for (const { id, capacity } of answers) {
       if (capacity !== null) this.#capacities.set(id, { capacity, at: now });
       const known = this.#capacities.get(id);
-      if (known !== undefined && now - known.at < SILENCE_MS) capacities.push(known.capacity);
+      if (known !== undefined && now - known.at < this.#deps.timeouts.absenceMs)
+        capacities.push(known.capacity);
     }
     // A new leader raises the quota only when it knows the capacity of every member.
     const isComplete =
-      capacities.length === answers.length || now - this.#termStartedAt >= SILENCE_MS;
+      capacities.length === answers.length ||
+      now - this.#termStartedAt >= this.#deps.timeouts.absenceMs;
     // A node with a corrupt state does not answer even itself.
     if (capacities.length === 0) return;
     // The first release exits on a quota command.

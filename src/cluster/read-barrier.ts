@@ -1,5 +1,6 @@
 /** Waits until this node's state is new enough to answer a read. */
 import type { Clock, Millis } from "../lib/clock.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import type { Index, NodeId } from "../raft/types.ts";
@@ -19,6 +20,7 @@ export interface FreshnessDeps {
   readonly clock: Clock;
   readonly clientUrlOf: (id: NodeId) => string | null;
   readonly load: Load;
+  readonly timeouts: Pick<Timeouts, "catchUpMs">;
 }
 
 /** The guarantee with which a read was answered. */
@@ -27,9 +29,6 @@ export interface HowRead {
   /** For a stale read, the time since the last contact with the leader; null: there was none. */
   readonly lastContactMs: number | null;
 }
-
-/** How long `refreshRights` waits for a leader that may be gone. */
-const REFRESH_MS = 2_000;
 
 /** All promises reject with a ServiceError, at the deadline at the latest. */
 export class Freshness {
@@ -139,7 +138,7 @@ export class Freshness {
   async refreshRights({ deadline }: Call): Promise<boolean> {
     const { leaders, clock } = this.#deps;
     if (leaders.leader === null) return false;
-    return this.tryCatchUp(Math.min(REFRESH_MS, (deadline - clock.now()) / 2));
+    return this.tryCatchUp(Math.min(this.#deps.timeouts.catchUpMs, (deadline - clock.now()) / 2));
   }
 
   #count(begunAt: Millis): void {

@@ -20,7 +20,7 @@ const DISK_SHARE = 1 / 32;
 const SCARCE_HISTORY_BYTES_MAX = 64 * MIB;
 /** The share of the disk for history. The default quota leaves no more room for it. */
 const HISTORY_DISK_SHARE = 1 / 8;
-/** How long a stopping node waits for running requests. */
+/** How long a stopping node waits for running requests. Fixed, as Docker kills it after 10 s. */
 export const DRAIN_MS = 5_000;
 
 /** The memory of a node without data. */

@@ -13,7 +13,6 @@ import type { Selection } from "../watch/selection.ts";
 import type { WatchFailure } from "../watch/watcher.ts";
 import { must } from "../lib/assert.ts";
 import { type Call, callWithin } from "../request/call.ts";
-import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
 import { removalOf } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";
 import type { CallContext } from "./exchange.ts";
@@ -24,7 +23,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { failure } from "./errors.ts";
 import { takeTurn } from "../request/slices.ts";
 
-/** The life of a lease that the server grants, as the client has brought none. */
+/** The life of a lease that the server grants, as the client has brought none. As in etcd. */
 const TTL_MS = 60_000;
 const ANY_END = new Set(["delete", "expire"] as const);
 
@@ -70,7 +69,7 @@ export async function enter(
     const leave = () =>
       service.write(
         { ...removalOf(key), conditions: [] },
-        { ...callWithin(TIMEOUT_DEFAULT_MS), author, client },
+        { ...callWithin(service.timeouts.requestMs), author, client },
       );
     return { ...place, createRevision: done.revision, value, leave };
   }

@@ -2,12 +2,12 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import type { Author } from "../kv/auth/users.ts";
 import { must } from "../lib/assert.ts";
+import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 import { abortResponse, Client } from "../net/client.ts";
 import type { RequestHandler, RequestScope } from "../request/scope.ts";
 import type { Gate } from "../service/gate.ts";
 import type { ReceiveBody } from "./body-receiver.ts";
 import { type Failure, HttpError } from "./errors.ts";
-import { TIMEOUT_MAX_MS } from "./limits.ts";
 import { authorOf } from "./request.ts";
 import type { Responder } from "./responses.ts";
 

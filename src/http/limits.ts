@@ -35,8 +35,6 @@ export const clientServerLimits: ClientServerLimits = {
   patienceMs: 5_000,
 };
 
-/** The longest time that a request may take. */
-export const TIMEOUT_MAX_MS = 60_000;
 /** How long a read may wait for a change. This is shorter than `socketTimeoutMs`. */
 export const WAIT_MAX_MS = 60_000;
 

@@ -3,7 +3,8 @@ import { z } from "zod";
 import { keyOf } from "../kv/mvcc/key.ts";
 import { uint64Of } from "../lib/bytes.ts";
 import { parseBoolean, parseDuration } from "../lib/parse.ts";
-import { LIST_ENTRIES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
+import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
+import { LIST_ENTRIES_MAX, WAIT_MAX_MS } from "./limits.ts";
 
 /** `name`, `name=true` or `name=false`. */
 export function flag() {

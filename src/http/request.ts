@@ -16,9 +16,9 @@ import { ServiceError } from "../request/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { Client } from "../net/client.ts";
 import { noRoute } from "./errors.ts";
-import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, TIMEOUT_MAX_MS, WAIT_MAX_MS } from "./limits.ts";
+import { ERROR_CHARS_MAX, PATH_KEY_BYTES_MAX, WAIT_MAX_MS } from "./limits.ts";
 import type { Millis } from "../lib/clock.ts";
-import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
+import { TIMEOUT_MAX_MS } from "../lib/timeouts.ts";
 
 /** The URL as it was sent: nothing is decoded, and no path is resolved. */
 export function urlOf({ raw }: FastifyRequest): string {
@@ -131,20 +131,26 @@ export async function authorOf(
   return author;
 }
 
-/**
- * Makes the context for the service. `timeout` is the query parameter, in milliseconds. Without
- * `checksKey`, a malformed `Idempotency-Key` is ignored.
- */
+interface CallSettings {
+  /** The query parameter, in milliseconds. */
+  readonly timeout: number | undefined;
+  /** The timeout if the request sets none. */
+  readonly defaultMs: number;
+  /** False: a malformed `Idempotency-Key` is ignored. */
+  readonly checksKey: boolean;
+}
+
+/** Makes the context for the service. */
 export function callOf(
   { method, headers }: FastifyRequest,
   { author, client, scope }: Pick<Call, "author" | "client"> & { readonly scope: RequestScope },
-  { timeout, checksKey }: { readonly timeout: number | undefined; readonly checksKey: boolean },
+  { timeout, defaultMs, checksKey }: CallSettings,
 ): Call {
   const forward = headers["quorate-forward"];
   if (forward !== undefined && forward !== "never") {
     throw invalid('Quorate-Forward can only be "never"');
   }
-  const deadline = (performance.now() + timeoutOf(headers, timeout)) as Millis;
+  const deadline = (performance.now() + (timeoutOf(headers, timeout) ?? defaultMs)) as Millis;
   scope.deadline = deadline;
   return {
     deadline,
@@ -158,10 +164,10 @@ export function callOf(
   };
 }
 
-/** How long the request may take. */
-function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): number {
+/** The timeout that the request sets, if any. */
+function timeoutOf(headers: IncomingHttpHeaders, inQuery: number | undefined): number | undefined {
   const inHeader = headers["quorate-timeout-ms"];
-  if (inHeader === undefined) return inQuery ?? TIMEOUT_DEFAULT_MS;
+  if (inHeader === undefined) return inQuery;
   if (inQuery !== undefined) throw invalid("the timeout is given twice, as parameter and header");
   const ms = typeof inHeader === "string" && /^\d{1,5}$/.test(inHeader) ? Number(inHeader) : 0;
   if (ms >= 1 && ms <= TIMEOUT_MAX_MS) return ms;

@@ -210,9 +210,9 @@ function serverOf({ gate, responder, clusterId }: ServiceDeps, declared: Route):
     if (wanted === undefined || (wantsEvents && request.method !== "GET")) throw noEvents();
     const query = queryOf(url, wanted.query);
     if (isTimed && !isAboutKey) refuseConditions(request);
-    const usual = "quorate-timeout-ms" in request.headers ? undefined : declared.timeoutMs;
-    const timeout = (query["timeout"] as number | undefined) ?? usual;
-    const call = callOf(request, exchange, { timeout, checksKey });
+    const timeout = query["timeout"] as number | undefined;
+    const defaultMs = declared.timeoutMs ?? service.timeouts.requestMs;
+    const call = callOf(request, exchange, { timeout, defaultMs, checksKey });
     service.requestLimit?.take(call, bytesOf(request.body));
     const { body, raw } = bodyOf(request, declared);
     const context = {

@@ -32,6 +32,7 @@ export type Binding = { readonly host: string; readonly port: number } | { reado
  * and keep the connection in the tables of NATs, some of which drop it after two minutes.
  */
 const PROBE_MS = 60_000;
+/** Fixed, as it limits unauthenticated connections. A handshake takes two round trips at most. */
 const HANDSHAKE_MS = 10_000;
 /** The first byte of a handshake. No request in plain text begins with it. */
 const HANDSHAKE_BYTE = 0x16;

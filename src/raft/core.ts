@@ -39,6 +39,7 @@ interface PendingWrite {
 /** After a gap of more than this many tick intervals the process was paused. */
 const STALL_TICKS = 5;
 const ROUND_BOUND = 2 ** 31;
+/** How often `past` is sampled. */
 const PAST_MS = 60_000;
 
 /** The position of a node at some time. */

@@ -1,6 +1,6 @@
 /** The limits that decide how a request is counted and scheduled. */
 
-/** How long a request may take, unless it says otherwise. */
+/** The default timeout of work that needs no other member. Otherwise see lib/timeouts.ts. */
 export const TIMEOUT_DEFAULT_MS = 5_000;
 
 /** Data up to this size is covered by the limit on the number of requests. */

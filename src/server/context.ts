@@ -12,7 +12,7 @@ import type { Log } from "../process/log.ts";
 import type { RequestLayer } from "../request/scope.ts";
 import type { SignedTokens } from "../service/auth/credentials.ts";
 import { openSecurity, type Security } from "../tls/security.ts";
-import { peerServerLimits } from "../transport/peer-server.ts";
+import { PEER_CONNECTIONS_MAX } from "../transport/peer-server.ts";
 import { unreachableLine } from "./members/reachability.ts";
 import { Monitoring } from "./monitoring/monitoring.ts";
 import { createRequestLayer } from "./requests.ts";
@@ -48,7 +48,7 @@ export async function createContext(options: StartOptions): Promise<Context> {
   const files = filesMax();
   const wanted = {
     clients: Math.min(clientServerLimits.connectionsMax, connectionsFor()),
-    peers: peerServerLimits.connectionsMax,
+    peers: PEER_CONNECTIONS_MAX,
   };
   const warnings = [unreachableLine(config), fewFilesLine(wanted, files), largeQuotaLine(config)];
   for (const warning of warnings) if (warning !== null) log.warn(warning);

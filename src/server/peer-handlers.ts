@@ -109,6 +109,7 @@ function joinsOf({ self, service, store, transport }: Parts): Joins {
     self,
     members: service.members,
     store,
+    timeouts: service.timeouts,
     catchUp: () => service.catchUpForPeer(),
     vouch: (peer, claim) => vouch(transport, peer, claim),
   });

@@ -85,7 +85,7 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
         log.info({ peer: from }, "established TCP streaming connection with remote peer");
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
-    limits: { ...peerServerLimits, connectionsMax: connections.peers },
+    limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
     onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
   });
 }

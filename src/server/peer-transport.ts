@@ -49,7 +49,7 @@ export function createPeerTransport(
   );
   const transport: HttpTransport = new HttpTransport({
     self,
-    limits: transportLimits(config.heartbeatMs),
+    limits: transportLimits(config),
     random,
     readAt: (name, range, done) => disk.readAt(name, range, done),
     ...(security.connectorTo !== null && { connectorTo: security.connectorTo }),

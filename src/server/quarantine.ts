@@ -62,6 +62,7 @@ export function startDivergenceCheck(parts: Parts, log: Log): () => void {
     clock: nodeClock,
     consistencyCheck: service.consistencyCheck,
     quota: service.quota,
+    timeouts: service.timeouts,
     onStalemate: throttled((answers: readonly Answered[]) => {
       log.error(stalemateLine(answers));
     }),

@@ -7,6 +7,7 @@ import { FORMAT_3 } from "../kv/format.ts";
 import { FIXED } from "../kv/rules.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Call } from "../request/call.ts";
@@ -24,10 +25,8 @@ export interface AlarmsDeps {
   readonly propagation: Pick<Propagation, "complete">;
   /** As `Writer.write`. */
   readonly write: (command: Uint8Array, deadline: Millis) => Promise<unknown>;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
-
-/** How long a refused write waits for its alarm. */
-const RAISE_MS = 1_000;
 
 export class Alarms {
   readonly #deps: AlarmsDeps;
@@ -74,7 +73,7 @@ export class Alarms {
     const neededBytes = quota.isDiskLow ? 0 : Math.max(wanted, quota.bytes - usedBytes + 1);
     const alarm = { kind: "refused", member: leaders.self, neededBytes } as const;
     const command = encodeCommand({ type: "alarm", isOn: true, ...alarm });
-    const until = Math.min(deadline, clock.now() + RAISE_MS) as Millis;
+    const until = Math.min(deadline, clock.now() + this.#deps.timeouts.peerMs) as Millis;
     // If it fails, the next refused write tries again.
     this.#raising ??= write(command, until)
       .catch(asServiceError)

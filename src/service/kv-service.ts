@@ -15,7 +15,7 @@ import type { PeerCalls } from "../transport/peer-calls.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../watch/hub.ts";
 import { Authenticator, type SignedTokens } from "./auth/credentials.ts";
 import { Permissions } from "./auth/permissions.ts";
-import { Propagation, PROPAGATION_MS } from "./auth/propagation.ts";
+import { Propagation } from "./auth/propagation.ts";
 import { UserAdmin } from "./auth/users.ts";
 import type { AuditLog } from "./audit.ts";
 import { Alarms } from "./alarms.ts";
@@ -43,6 +43,7 @@ import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../kv/commands/operation.ts";
 import { isReadOnly } from "../kv/commands/txn.ts";
 import { Scheduler } from "../lib/scheduler.ts";
+import { type Timeouts, timeoutsFor } from "../lib/timeouts.ts";
 import { workBytes } from "../request/limits.ts";
 import { checkEstimate } from "../request/slices.ts";
 import { returnedBytes } from "./estimates.ts";
@@ -118,6 +119,7 @@ const ALARMED = "an operator has raised the NOSPACE alarm: etcdctl alarm disarm 
  */
 export class KvService {
   readonly scheduler: Scheduler;
+  readonly timeouts: Timeouts;
   readonly reads: Reads;
   readonly locks: Locks;
   readonly members: Members;
@@ -143,7 +145,10 @@ export class KvService {
   readonly #untilCaughtUp: (() => void)[] = [];
   #isStopped = false;
 
-  constructor(deps: KvServiceDeps) {
+  constructor(given: KvServiceDeps) {
+    const timeouts = timeoutsFor(given.limits.electionMs);
+    this.timeouts = timeouts;
+    const deps = { ...given, timeouts };
     const { node, store, leaders, clock, limits, capacity, audit } = deps;
     const { callTimeoutMs, requestsPerSecond } = limits;
     const { guard } = store;
@@ -153,7 +158,8 @@ export class KvService {
     const { scheduler = new Scheduler(clock) } = deps;
     this.scheduler = scheduler;
     const sliced = scheduler.clockFor("watches");
-    this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: limits.watches });
+    const watchLimits = { leaderlessMs: timeouts.silenceMs, ...limits.watches };
+    this.watches = new WatchHub({ store, clock: sliced, hasLeader, limits: watchLimits });
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });
@@ -189,6 +195,7 @@ export class KvService {
       scheduler,
       term: () => node.status().term,
       capacity,
+      timeouts,
     });
     this.quota = new QuotaKeeper({
       ...deps,
@@ -261,7 +268,7 @@ export class KvService {
 
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
   catchUpForPeer(): Promise<boolean> {
-    return this.#freshness.tryCatchUp(PROPAGATION_MS);
+    return this.#freshness.tryCatchUp(this.timeouts.catchUpMs);
   }
 
   /** Resolves to whether a linearizable read would succeed within this time. */

@@ -1,6 +1,5 @@
 /** The checks behind `/health`, `/livez` and `/readyz`, with etcd's names and texts. */
 import { hasAlarm } from "../kv/alarms.ts";
-import { TIMEOUT_DEFAULT_MS } from "../request/limits.ts";
 import type { Gate } from "./gate.ts";
 import type { Check, KvService } from "./kv-service.ts";
 
@@ -113,13 +112,13 @@ async function problemOfRead(service: KvService): Promise<string | null> {
   const { clock } = service.scheduler;
   const startedAt = clock.now();
   const { leader } = service.leadership;
-  if (!(await service.tryCatchUp(TIMEOUT_DEFAULT_MS))) return TIMED_OUT;
+  if (!(await service.tryCatchUp(service.timeouts.requestMs))) return TIMED_OUT;
   for (;;) {
     const waitedMs = clock.now() - startedAt;
     const { lastContactMs } = service.raftStatus();
     if (service.leadership.leader !== leader) return "etcdserver: leader changed";
     if (lastContactMs !== null && lastContactMs <= waitedMs) return null;
-    if (waitedMs > TIMEOUT_DEFAULT_MS) return TIMED_OUT;
+    if (waitedMs > service.timeouts.requestMs) return TIMED_OUT;
     await new Promise<void>((resolve) => clock.after(CONTACT_CHECK_MS, resolve));
   }
 }

@@ -19,6 +19,7 @@ import type { RaftNode } from "../node/node.ts";
 import type { Outcome } from "../node/waiters.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
+import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId } from "../raft/types.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -52,6 +53,7 @@ export interface WriterDeps {
   readonly onNoSpace: (bytes: number, deadline: Millis) => Promise<void>;
   readonly load: Load;
   readonly permissions: Permissions;
+  readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 /**
@@ -62,8 +64,6 @@ const BUSY_MS = 100;
 const BUSY_MS_MAX = 800;
 /** A command has to fit into one request to another node, together with smaller ones. */
 const COMMAND_BYTES_MAX = 12 * 1024 * 1024;
-/** A cluster that has applied no command after this time is not new, but empty and older. */
-const FIRST_COMMAND_MS = 1_000;
 
 interface Pending {
   readonly command: Uint8Array;
@@ -201,10 +201,12 @@ class PendingWrite implements LeaderRequestSteps {
     this.#withdraw = () => true;
     const decide = () => {
       if (this.#request.isEnded) return;
-      // The first command of a new cluster raises its format, and is on its way.
+      // The first command of a new cluster raises its format, and is on its way. If none
+      // arrives, the cluster is not new, but empty and older.
       if (store.commands === 0) {
         this.#foundEmptyAt ??= clock.now();
-        if (clock.now() - this.#foundEmptyAt < FIRST_COMMAND_MS) return this.#request.retry();
+        if (clock.now() - this.#foundEmptyAt < this.#deps.timeouts.peerMs)
+          return this.#request.retry();
       }
       this.#isChecked = true;
       this.#command = forOlder(this.#command, store) ?? this.#command;

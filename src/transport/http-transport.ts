@@ -5,7 +5,9 @@ import type { Histogram } from "../lib/histogram.ts";
 import { isPeerUrl } from "../lib/node-url.ts";
 import type { Random } from "../lib/random.ts";
 import { isPlainName } from "../lib/text.ts";
+import { timeoutsFor } from "../lib/timeouts.ts";
 import type { Message } from "../raft/message.ts";
+import type { RaftOptions } from "../raft/options.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Identity, KnownPeer, RefusalCode } from "./identity.ts";
 import { MessageSender, type MessageStats } from "./message-sender.ts";
@@ -47,18 +49,23 @@ export interface TransportLimits {
   readonly snapshotProgressTimeoutMs: number;
 }
 
-/** A peer that is lost, or back, is noticed within a few heartbeats. */
-export function transportLimits(heartbeatMs: number): TransportLimits {
+/** A peer that is back is noticed within a few heartbeats. */
+export function transportLimits({
+  heartbeatMs,
+  electionMs,
+}: Pick<RaftOptions, "heartbeatMs" | "electionMs">): TransportLimits {
+  // The transport must not give up on a link that is still fast enough for Raft.
+  const timeoutMs = Math.max(10 * heartbeatMs, electionMs);
   return {
-    connectTimeoutMs: 10 * heartbeatMs,
-    messageTimeoutMs: 10 * heartbeatMs,
+    connectTimeoutMs: timeoutMs,
+    messageTimeoutMs: timeoutMs,
     outbox: { messages: 1024, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
     batchBytesMax: 1024 * 1024, // A heartbeat waits for one batch at most.
     backoffMinMs: heartbeatMs / 2,
     backoffMaxMs: 2 * heartbeatMs,
     callConnectionsMax: 16,
     snapshotChunkBytesMax: SNAPSHOT_CHUNK_BYTES_MAX,
-    snapshotProgressTimeoutMs: 30_000,
+    snapshotProgressTimeoutMs: timeoutsFor(electionMs).transferMs,
   };
 }
 

@@ -10,6 +10,7 @@ import { nodeClock } from "../lib/node-clock.ts";
 import { hostIn, isFor, tlsConnectionOf } from "../lib/node-tls.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import { isPlainName } from "../lib/text.ts";
+import { timeoutsFor } from "../lib/timeouts.ts";
 import { peerLimit } from "../net/connection-limits.ts";
 import { Listener } from "../net/listener.ts";
 import type { NodeId } from "../raft/types.ts";
@@ -59,14 +60,18 @@ export interface PeerServerLimits {
   readonly connectionsMax: number;
 }
 
-export const peerServerLimits: PeerServerLimits = {
-  headersTimeoutMs: 5_000,
-  // The largest body takes less over the slowest link that a peer allows.
-  requestTimeoutMs: 30_000,
-  keepAliveTimeoutMs: 30_000,
-  // Ten peers have half of this. The other half is for old connections that are still open.
-  connectionsMax: 512,
-};
+/** Ten peers have half of this. The other half is for old connections that are still open. */
+export const PEER_CONNECTIONS_MAX = 512;
+
+export function peerServerLimits(electionMs: number): PeerServerLimits {
+  const { requestMs, transferMs } = timeoutsFor(electionMs);
+  return {
+    headersTimeoutMs: requestMs,
+    requestTimeoutMs: transferMs,
+    keepAliveTimeoutMs: transferMs,
+    connectionsMax: PEER_CONNECTIONS_MAX,
+  };
+}
 
 /** The property of a request that has its Sender. */
 const SENDER = "sender";
@@ -112,10 +117,10 @@ export function createPeerServer(options: PeerServerOptions): PeerServer {
  */
 export function createJoiningServer(
   incarnation: string,
-  requests: RequestLayer,
+  { electionMs, requests }: { readonly electionMs: number; readonly requests: RequestLayer },
   handlers: Partial<Pick<PeerHandlers, "swap" | "snapshot">> = {},
 ): PeerServer {
-  const { app, listener } = createServer(peerServerLimits, requests);
+  const { app, listener } = createServer(peerServerLimits(electionMs), requests);
   const { vouch } = PEER_CALLS;
   app.post(vouch.path, (request, reply) => {
     const asked = sealed(claim).decode(bytesOf(request));

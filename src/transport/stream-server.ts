@@ -31,7 +31,10 @@ export interface StreamServerOptions extends PeerRequestDeps {
 const CALLS = new Map(SERVED_CALLS.map((call) => [call.frame, call]));
 const WHAT = "another node's stream";
 const NOTHING = new Uint8Array(0);
-/** When the server closes, peers have this long to get their responses and close their streams. */
+/**
+ * When the server closes, peers have this long to get their responses and close their streams. It
+ * is fixed, because a service manager does not wait longer for a slow cluster.
+ */
 const DRAIN_MS = 1_000;
 
 /** Adds the route. A request is admitted like any other, and then its connection is upgraded. */

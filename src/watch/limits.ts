@@ -53,7 +53,7 @@ export const watchLimits: WatchLimits = {
   progressMs: 10_000,
   keepAliveMs: 15_000,
   stallMs: 30_000,
-  // An election takes much less.
+  // An election takes much less. The service raises this with the election timeout.
   leaderlessMs: 10_000,
   tickMs: 250,
 };

@@ -2,6 +2,7 @@
 import { Readable } from "node:stream";
 import { setTimeout } from "node:timers/promises";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { connectTimeoutMs } from "../../src/client/http-client.ts";
 import type { Caller } from "../../src/client/caller.ts";
 import { errorIn, isTransient, QuorateError } from "../../src/client/error.ts";
 import { Lease } from "../../src/client/leases.ts";
@@ -234,4 +235,8 @@ describe("renewal", () => {
     await keeping;
     expect(calls).toBe(1);
   });
+});
+
+test("the connect timeout grows with the request timeout, within bounds", () => {
+  expect([300, 5_000, 20_000, 300_000].map(connectTimeoutMs)).toEqual([900, 900, 3_600, 5_000]);
 });

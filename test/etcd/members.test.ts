@@ -34,6 +34,7 @@ async function start(names: readonly string[], options: LabOptions = {}, healthy
       self: { id: leader.id, cluster: "c1" },
       members: leader.service.members,
       store: leader.store,
+      timeouts: leader.service.timeouts,
       catchUp: async () => true,
       vouch: async (_peer, claim) => claim.incarnation === listening,
     });

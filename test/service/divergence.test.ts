@@ -14,6 +14,7 @@ import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
 import { patch } from "../kv/patch.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
+import { timeoutsFor } from "../../src/lib/timeouts.ts";
 import type { DigestQuestion } from "../../src/transport/call-schemas.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 
@@ -92,6 +93,7 @@ class Members {
         scheduler: new Scheduler(clock),
         term: () => term,
         capacity: () => NO_QUOTA,
+        timeouts: timeoutsFor(500),
       });
       consistencyCheck.whenWrong(() => this.wrong.push(id));
       return { id, store, consistencyCheck };
@@ -108,6 +110,7 @@ class Members {
       clock,
       consistencyCheck: leader.consistencyCheck,
       quota: { update: () => {} },
+      timeouts: timeoutsFor(500),
       onStalemate: (answers) => this.stalemates.push(answers),
     }).start();
   }

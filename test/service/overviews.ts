@@ -40,7 +40,7 @@ export function overviewsOf(
   return new Map(
     nodes.map(({ id, service }) => {
       const self = selves.get(id) as SelfReport;
-      return [id, new Overviews({ ...deps, service, self })];
+      return [id, new Overviews({ ...deps, service, self, timeouts: service.timeouts })];
     }),
   );
 }

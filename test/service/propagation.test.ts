@@ -6,13 +6,10 @@ import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { asIndex, type NodeId } from "../../src/raft/types.ts";
-import {
-  Propagation,
-  PROPAGATION_MS,
-  SHORT_PROPAGATION_MS,
-} from "../../src/service/auth/propagation.ts";
+import { Propagation, SHORT_PROPAGATION_MS } from "../../src/service/auth/propagation.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 
+const CATCH_UP_MS = 7_000;
 const [n1, n2] = ["n1", "n2"] as [NodeId, NodeId];
 
 /** `change` resolves to the simulated time that a change waits if n2 responds like this. */
@@ -22,6 +19,7 @@ function twoMembers() {
   const configuration = configurationOf({ voters: [n1], learners: [n2] });
   const propagation = new Propagation({
     guard: UNGUARDED,
+    timeouts: { catchUpMs: CATCH_UP_MS },
     node: { currentMembers: () => ({ configuration, index: asIndex(0), isCommitted: true }) },
     leaders: { self: n1 },
     calls: { catchUp: () => reply.promise },
@@ -54,10 +52,10 @@ function twoMembers() {
 
 test("a silent member delays one change fully, and the next ones briefly", async () => {
   const { change } = twoMembers();
-  expect(await change("silent")).toBe(PROPAGATION_MS);
+  expect(await change("silent")).toBe(CATCH_UP_MS);
   expect(await change("silent")).toBe(SHORT_PROPAGATION_MS);
   expect(await change(true)).toBe(0);
-  expect(await change("silent")).toBe(PROPAGATION_MS);
+  expect(await change("silent")).toBe(CATCH_UP_MS);
 });
 
 test("a member of an older version gets the time that a commit index takes", async () => {

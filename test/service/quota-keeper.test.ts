@@ -7,9 +7,10 @@ import { KvStore } from "../../src/kv/store.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, type NodeId, type Term } from "../../src/raft/types.ts";
-import { QuotaKeeper, type QuotaKeeperDeps, SILENCE_MS } from "../../src/cluster/quota-keeper.ts";
+import { QuotaKeeper, type QuotaKeeperDeps } from "../../src/cluster/quota-keeper.ts";
 import { chunksOf, del, put, restore } from "../kv/fixtures.ts";
 
+const SILENCE_MS = 60_000;
 const term = 3 as Term;
 const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLow });
 
@@ -35,6 +36,7 @@ class World {
       },
     },
     store: this.store,
+    timeouts: { absenceMs: SILENCE_MS },
     clock: { now: () => this.now as Millis, after: () => () => {}, defer: () => {} },
   };
   keeper = new QuotaKeeper(this.deps);

@@ -100,6 +100,7 @@ export class SimServices {
       clock,
       consistencyCheck,
       quota: service.quota,
+      timeouts: service.timeouts,
       onStalemate: (answers) => this.accusations.push(JSON.stringify(answers)),
     }).start();
   }

@@ -359,6 +359,15 @@ test("close cuts all, at once and for good", async () => {
   expect(onUnreachable).not.toHaveBeenCalled();
 });
 
-test("the limits follow the heartbeat", () => {
-  expect(transportLimits(50)).toMatchObject({ messageTimeoutMs: 500, backoffMaxMs: 100 });
+test.each([
+  { heartbeatMs: 50, electionMs: 250, timeoutMs: 500 },
+  { heartbeatMs: 100, electionMs: 500, timeoutMs: 1_000 },
+  { heartbeatMs: 100, electionMs: 1_000, timeoutMs: 1_000 },
+  { heartbeatMs: 100, electionMs: 10_000, timeoutMs: 10_000 },
+])("the timeouts follow the heartbeat and the election timeout: %o", (settings) => {
+  expect(transportLimits(settings)).toMatchObject({
+    connectTimeoutMs: settings.timeoutMs,
+    messageTimeoutMs: settings.timeoutMs,
+    backoffMaxMs: 2 * settings.heartbeatMs,
+  });
 });

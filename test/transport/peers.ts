@@ -100,7 +100,7 @@ export class Lab {
       requests: plan.requests ?? testLayer(),
       onReceived: () => {},
       urlsOf: () => [],
-      limits: { ...peerServerLimits, ...plan.limits },
+      limits: { ...peerServerLimits(500), ...plan.limits },
     });
     this.#closers.push(() => app.close());
     const port = await listener.listen({ host: "127.0.0.1", port: plan.port ?? 0 });
@@ -169,7 +169,7 @@ export class Lab {
     const transport = new HttpTransport({
       self: plan.self ?? identityOf(n1),
       limits: {
-        ...transportLimits(PATIENT_MS / 10),
+        ...transportLimits({ heartbeatMs: PATIENT_MS / 10, electionMs: 500 }),
         backoffMinMs: 2,
         backoffMaxMs: 20,
         ...plan.limits,

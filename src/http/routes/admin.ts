@@ -1,6 +1,5 @@
 /** Routes for operators: backups, snapshots, compaction and hashes. */
 import { z } from "zod";
-import { TIMEOUT_MAX_MS } from "../limits.ts";
 import { readParams, wholeNumber } from "../params.ts";
 import {
   ANY_ERRORS,
@@ -15,6 +14,7 @@ import { jsonAnswer, readHeaders, replayHeaders } from "../responses.ts";
 import { route, SENT } from "../route.ts";
 import { compacted, contentHash, savedSnapshot } from "../openapi/responses.ts";
 import { readCall } from "./long-poll.ts";
+import { TIMEOUT_MAX_MS } from "../../lib/timeouts.ts";
 
 export const adminRoutes = [
   route({

@@ -103,7 +103,13 @@ export class Monitoring {
     const processStatus = () => this.#processStatus(opened);
     const self = new SelfReport({ service, leaders, clock: nodeClock, processStatus });
     const { calls } = transport;
-    this.#overviews = new Overviews({ service, self, calls, clock: nodeClock });
+    this.#overviews = new Overviews({
+      service,
+      self,
+      calls,
+      clock: nodeClock,
+      timeouts: service.timeouts,
+    });
     return self;
   }
 

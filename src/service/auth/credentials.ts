@@ -5,9 +5,9 @@ import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
 import { FORMAT_3 } from "../../kv/format.ts";
 import type { KvStore } from "../../kv/store.ts";
 import type { Clock } from "../../lib/clock.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { callWithin } from "../../request/call.ts";
-import { TIMEOUT_DEFAULT_MS } from "../../request/limits.ts";
 import { asServiceError, ServiceError } from "../../request/errors.ts";
 import type { Freshness } from "../../cluster/read-barrier.ts";
 import { byteName } from "./names.ts";
@@ -47,10 +47,8 @@ export interface AuthenticatorDeps {
   readonly clock: Clock;
   readonly permissions: Permissions;
   readonly writer: Pick<Writer, "propose">;
+  readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
 }
-
-/** The sign-in waits for this write, and must not time out because of it. */
-const REHASH_TIMEOUT_MS = 1_000;
 
 /** Using a session renews it when less than this share of its TTL is left, as that is a write. */
 const RENEWAL_SHARE = 0.9;
@@ -94,7 +92,7 @@ export class Authenticator {
     if (isPassword) this.mustNotWait(password, client);
     // This node may not have heard yet of the user, the password or the token.
     const { freshness, clock } = this.#deps;
-    await freshness.caughtUp(callWithin(TIMEOUT_DEFAULT_MS, clock).deadline);
+    await freshness.caughtUp(callWithin(this.#deps.timeouts.requestMs, clock).deadline);
     if (isPassword) return this.verify(password, client);
     const author = this.known(request);
     if (author !== undefined) return author;
@@ -134,7 +132,8 @@ export class Authenticator {
     try {
       const bcrypt = await hashForEtcd(password);
       const change = { type: "addBcrypt", user, passwordHash, bcrypt } as const;
-      await this.#tryChange(change, author, REHASH_TIMEOUT_MS);
+      // The sign-in waits for this write, and must not time out because of it.
+      await this.#tryChange(change, author, this.#deps.timeouts.peerMs);
     } finally {
       this.#rehashing.delete(user);
     }
@@ -168,7 +167,7 @@ export class Authenticator {
     if (this.#renewing.has(hash)) return;
     this.#renewing.add(hash);
     try {
-      await this.#tryChange({ type: "renewToken", hash }, author, TIMEOUT_DEFAULT_MS);
+      await this.#tryChange({ type: "renewToken", hash }, author, this.#deps.timeouts.requestMs);
     } finally {
       this.#renewing.delete(hash);
     }

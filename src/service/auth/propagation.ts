@@ -4,6 +4,7 @@
  */
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
+import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { membersOf } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
@@ -18,10 +19,9 @@ export interface PropagationDeps {
   readonly calls: Pick<PeerCalls, "catchUp">;
   readonly clock: Clock;
   readonly guard: Guard;
+  readonly timeouts: Pick<Timeouts, "catchUpMs">;
 }
 
-/** A member that has not caught up after this time counts as unreachable. */
-export const PROPAGATION_MS = 2_000;
 /**
  * The wait for a member that was unreachable last time, or that fails the call, as older versions
  * do. It is longer than the leader delays a commit index.
@@ -47,7 +47,7 @@ export class Propagation {
       (id) => id !== leaders.self,
     );
     for (const id of this.#lagging) if (!others.includes(id)) this.#lagging.delete(id);
-    const waitMs = Math.min(PROPAGATION_MS, (deadline - clock.now()) / 2);
+    const waitMs = Math.min(this.#deps.timeouts.catchUpMs, (deadline - clock.now()) / 2);
     await Promise.all(others.map((id) => this.#waitFor(id, waitMs)));
   }
 
@@ -59,7 +59,7 @@ export class Propagation {
     endAfter(this.#lagging.has(id) ? Math.min(waitMs, SHORT_PROPAGATION_MS) : waitMs);
     // The call outlasts a short wait, so that a member that is back gets the full time again.
     const confirm = async () => {
-      const reply = await calls.catchUp(id, null, PROPAGATION_MS).catch(asCallError);
+      const reply = await calls.catchUp(id, null, this.#deps.timeouts.catchUpMs).catch(asCallError);
       if (reply === true) this.#lagging.delete(id);
       else if (!(reply instanceof PeerCallError) || reply.sent) this.#lagging.add(id);
       if (reply === true) ended.resolve();

@@ -1,0 +1,27 @@
+/** On slow links, raising the election timeout is all that an operator has to do. */
+import { expect, test } from "vitest";
+import { QuorateClient } from "../../src/client/index.ts";
+import { Cluster } from "../support/cluster.ts";
+import { eventually } from "../support/eventually.ts";
+
+const ONE_WAY_MS = 600;
+
+test("with a round trip of 1.2 s, every node takes writes and reaches the others", async () => {
+  const settings = { "election-ms": 8_000 };
+  await using cluster = await Cluster.start({ partitionable: true, settings });
+  for (const { proxy } of cluster.members) {
+    proxy?.slowDown({ minMs: ONE_WAY_MS, maxMs: ONE_WAY_MS });
+    // New connections must succeed too.
+    proxy?.reset();
+  }
+  const checks = cluster.members.map(async ({ name, url }) => {
+    await using client = new QuorateClient({ endpoints: [url], timeoutMs: 60_000 });
+    for (const value of ["1", "2", "3"]) await client.put(name, value);
+    expect(await client.get(name)).toMatchObject({ value: "3", version: 3 });
+    await eventually(async () => {
+      const overview: unknown = await (await fetch(`${url}/v1/overview`)).json();
+      expect(overview).toMatchObject({ members: cluster.members.map(() => ({ reachable: true })) });
+    });
+  });
+  await Promise.all(checks);
+});
