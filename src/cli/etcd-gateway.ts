@@ -6,6 +6,7 @@ import type { CallerOptions } from "../client/caller.ts";
 import { type Endpoint, endpointOf } from "../client/endpoint.ts";
 import type { TlsOptions } from "../client/index.ts";
 import { byteString, endOfPrefix } from "../lib/bytes.ts";
+import { printable } from "../lib/text.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 /** A key as the gateway shows it. Numbers are texts, and what is zero is left out. */
@@ -49,6 +50,7 @@ export interface GatewayEvent {
 export interface WatchMessage {
   readonly header?: { readonly revision?: string };
   readonly canceled?: boolean;
+  readonly cancel_reason?: string;
   readonly compact_revision?: string;
   readonly events?: readonly GatewayEvent[];
 }
@@ -58,6 +60,8 @@ type Body = Readonly<Record<string, unknown>>;
 /** How often a request is sent, to one endpoint after the other. */
 const ATTEMPTS = 20;
 const PAUSE_MS = 250;
+/** A proxy's error can be a whole page. */
+const EXCERPT_CHARS_MAX = 300;
 
 /** The gateway of the cluster that a command is connected to. */
 export function gatewayOf(access: CallerOptions): EtcdGateway {
@@ -82,10 +86,9 @@ export class EtcdGateway {
       if (attempt >= this.#endpoints.length) await sleep(PAUSE_MS);
       try {
         const response = await this.#send(path, { body, attempt });
-        const text = await response.text();
-        if (response.ok) return JSON.parse(text) as Answer;
-        problem = `returned ${response.status}: ${text}`;
-        if (response.status < 500) break;
+        if (response.ok) return (await response.json()) as Answer;
+        problem = await problemOf(response);
+        if (!mayPass(response)) break;
       } catch (error) {
         problem = error instanceof Error ? error.message : String(error);
       }
@@ -105,17 +108,26 @@ export class EtcdGateway {
     return (await Promise.allSettled(attempts)).some((one) => "value" in one && one.value);
   }
 
-  /** The messages of one watch, until its connection closes or the signal fires. */
+  /**
+   * The messages of one watch, until its connection closes or the signal fires. Throws CommandError
+   * if the server refuses the watch, and other errors if another attempt may succeed.
+   */
   async *watch(create: Body, signal: AbortSignal): AsyncGenerator<WatchMessage, void> {
     const body = { create_request: create };
     const response = await this.#send("watch", { body, attempt: this.#watches++, signal });
+    if (!response.ok) {
+      const text = `${response.url} ${await problemOf(response)}`;
+      throw mayPass(response) ? new Error(text) : new CommandError(text, EXIT.failed);
+    }
     if (response.body === null) return;
     let text = "";
     for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) {
       const lines = (text + chunk).split("\n");
       text = lines.pop() ?? "";
-      for (const line of lines) {
-        if (line !== "") yield (JSON.parse(line) as { readonly result: WatchMessage }).result;
+      for (const line of lines.filter((each) => each !== "")) {
+        const { result } = JSON.parse(line) as { readonly result?: WatchMessage };
+        if (result === undefined) throw new Error(`${response.url} returned ${excerpt(line)}`);
+        yield result;
       }
     }
   }
@@ -128,4 +140,16 @@ export class EtcdGateway {
     const options = { method: "POST", headers, signal, dispatcher: this.#dispatcher };
     return fetch(`${url}/v3/${path}`, { ...options, body: JSON.stringify(body) });
   }
+}
+
+function mayPass({ status }: Response): boolean {
+  return status >= 500 || status === 408 || status === 429;
+}
+
+async function problemOf(response: Response): Promise<string> {
+  return `returned ${response.status}: ${excerpt(await response.text())}`;
+}
+
+function excerpt(text: string): string {
+  return printable(text.trim(), EXCERPT_CHARS_MAX);
 }

@@ -25,38 +25,60 @@ const PAGE_KEYS = { first: 16, max: 10_000, growth: 4 } as const;
 const PAGE_TIMEOUT_MS = 60_000;
 
 /** Rejects with CompactedError if etcd compacts the revision meanwhile. */
-export async function compare(
+export function compare(
   { source, target }: { readonly source: Source; readonly target: Target },
   prefix: string,
   revision: number,
+): Promise<Comparison> {
+  const sides = { theirs: keysOf(source, prefix, revision), own: target.keys(prefix) };
+  return compareKeys(sides, ({ kv: theirs }, own) => {
+    const isSame =
+      own.version === Number(theirs.version) &&
+      own.createRevision === Number(theirs.createRevision) &&
+      Buffer.compare(own.value, theirs.value) === 0;
+    if (!isSame) return "different";
+    return own.modRevision === Number(theirs.modRevision) ? "same" : "raised";
+  });
+}
+
+interface Keyed {
+  /** A byte string. */
+  readonly key: string;
+}
+
+/** Both sides must be sorted by key. `judge` compares a key that both have. */
+export async function compareKeys<Theirs extends Keyed, Own extends Keyed>(
+  sides: { readonly theirs: AsyncIterable<Theirs>; readonly own: AsyncGenerator<Own, void> },
+  judge: (theirs: Theirs, own: Own) => "same" | "raised" | "different",
 ): Promise<Comparison> {
   const result: Comparison = { compared: 0, differing: 0, examples: [], raised: 0 };
   const differs = (key: string) => {
     if (result.differing++ < EXAMPLES_MAX) result.examples.push(key);
   };
-  const own = target.keys(prefix);
+  const { own } = sides;
   let next = (await own.next()).value;
-  for await (const theirs of keysOf(source, prefix, revision)) {
-    const key = byteString(theirs.key);
+  for await (const theirs of sides.theirs) {
+    const { key } = theirs;
     result.compared++;
     for (; next !== undefined && next.key < key; next = (await own.next()).value) differs(next.key);
     if (next?.key !== key) {
       differs(key);
       continue;
     }
-    const isSame =
-      next.version === Number(theirs.version) &&
-      next.createRevision === Number(theirs.createRevision) &&
-      Buffer.compare(next.value, theirs.value) === 0;
-    if (!isSame) differs(key);
-    else if (next.modRevision !== Number(theirs.modRevision)) result.raised++;
+    const verdict = judge(theirs, next);
+    if (verdict === "different") differs(key);
+    if (verdict === "raised") result.raised++;
     next = (await own.next()).value;
   }
   for (; next !== undefined; next = (await own.next()).value) differs(next.key);
   return result;
 }
 
-async function* keysOf(source: Source, prefix: string, revision: number): AsyncGenerator<KeyValue> {
+async function* keysOf(
+  source: Source,
+  prefix: string,
+  revision: number,
+): AsyncGenerator<Keyed & { readonly kv: KeyValue }> {
   const range = rangeOf(prefix);
   const rangeEnd = Buffer.from(range.range_end, "base64");
   let key = Buffer.from(range.key, "base64");
@@ -65,7 +87,7 @@ async function* keysOf(source: Source, prefix: string, revision: number): AsyncG
     const { kvs, more } = await source.call((transport, options) => {
       return createClient(KV, transport).range(request, { ...options, timeoutMs: PAGE_TIMEOUT_MS });
     });
-    yield* kvs;
+    for (const kv of kvs) yield { key: byteString(kv.key), kv };
     const last = kvs.at(-1);
     if (!more || last === undefined) return;
     key = Buffer.concat([last.key, Buffer.of(0)]);

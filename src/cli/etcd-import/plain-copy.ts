@@ -3,9 +3,9 @@
  * for imports that cannot take a snapshot: by a user without the role root, through a proxy without
  * HTTP/2, or from Quorate 0.1. Revisions, versions and users are not copied.
  */
-import { Buffer } from "node:buffer";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Endpoint } from "../../client/endpoint.ts";
+import { quoted } from "../../etcd-data/obstacles.ts";
 import {
   EtcdGateway,
   type GatewayKey,
@@ -18,6 +18,7 @@ import {
 } from "../etcd-gateway.ts";
 import { CommandError, EXIT } from "../exit.ts";
 import type { Session } from "../session.ts";
+import { compareKeys } from "./compare.ts";
 
 /** Keys of one response, and of one transaction. */
 const PAGE = 10_000;
@@ -56,7 +57,7 @@ export async function copyPlainly(
   signal.throwIfAborted();
   if (options.follows) {
     session.warn(`following from revision ${revision}; Ctrl-C stops and compares both sides`);
-    await follow(sides, revision, signal);
+    await follow(sides, revision, { warn: session.warn, signal });
   }
   return compare(sides, session);
 }
@@ -124,19 +125,30 @@ async function grant(to: EtcdGateway, from: EtcdGateway, id: string): Promise<vo
   await to.call("lease/grant", { ID: id, TTL: old.grantedTTL ?? "60" });
 }
 
-/** Copies changes after this revision, until the signal is aborted. */
-async function follow(sides: Sides, revision: number, signal: AbortSignal): Promise<void> {
+/** Copies changes after this revision, until the signal is aborted. Reports each outage once. */
+async function follow(
+  sides: Sides,
+  revision: number,
+  { warn, signal }: Pick<Session, "warn"> & { readonly signal: AbortSignal },
+): Promise<void> {
   const { from, range } = sides;
+  let isDown = false;
   for (let next = revision + 1; !signal.aborted; ) {
+    let problem = "the connection was closed";
     try {
       for await (const message of from.watch({ ...range, start_revision: next }, signal)) {
         next = await copyEvents(sides, message, next);
+        if (isDown) warn("following etcd again");
+        isDown = false;
       }
     } catch (error) {
       if (error instanceof CommandError) throw error;
-      // The connection is lost, or the signal has closed it.
-      if (!signal.aborted) await sleep(RECONNECT_MS);
+      problem = error instanceof Error ? error.message : String(error);
     }
+    if (signal.aborted) return;
+    if (!isDown) warn(`cannot follow etcd, and will retry: ${problem}`);
+    isDown = true;
+    await sleep(RECONNECT_MS);
   }
 }
 
@@ -147,7 +159,11 @@ async function copyEvents(
   next: number,
 ): Promise<number> {
   if (message.canceled === true) {
-    const text = `etcd has compacted revision ${message.compact_revision}: start the import again`;
+    const { compact_revision: compacted, cancel_reason: reason = "" } = message;
+    const text =
+      compacted === undefined
+        ? `etcd has cancelled the watch: ${quoted(reason)}`
+        : `etcd has compacted revision ${compacted}: start the import again`;
     throw new CommandError(text, EXIT.failed);
   }
   const { events = [] } = message;
@@ -161,31 +177,29 @@ async function copyEvents(
 
 /** Compares keys and values, in the order of the keys. */
 async function compare({ from, to, range }: Sides, { output }: Session): Promise<void> {
-  let compared = 0;
-  const differing: string[] = [];
-  for (let { key } = range; ; ) {
-    const query = { key, range_end: range.range_end, limit: PAGE };
-    const [old, own] = await Promise.all([
-      from.call<KeysPage>("kv/range", query),
-      to.call<KeysPage>("kv/range", query),
-    ]);
-    const { kvs = [] } = old;
-    const values = new Map((own.kvs ?? []).map((kv) => [kv.key, kv.value]));
-    for (const kv of kvs) {
-      if (!values.has(kv.key) || values.get(kv.key) !== kv.value) differing.push(kv.key);
-      values.delete(kv.key);
-    }
-    const isLast = old.more !== true && own.more !== true;
-    if (isLast) differing.push(...values.keys());
-    compared += kvs.length;
-    const last = kvs.at(-1);
-    if (isLast || last === undefined) break;
-    key = keyAfter(last);
-  }
-  const names = differing.slice(0, 10).map((key) => Buffer.from(key, "base64").toString());
-  if (differing.length > 0) {
-    const text = `${differing.length} of ${compared} keys differ, such as ${names.join(", ")}`;
+  const sides = { theirs: keysOf(from, range), own: keysOf(to, range) };
+  const { compared, differing, examples } = await compareKeys(sides, (theirs, own) => {
+    return theirs.value === own.value ? "same" : "different";
+  });
+  if (differing > 0) {
+    const names = examples.map(quoted).join(", ");
+    const text = `${differing} of ${compared} keys differ, such as ${names}`;
     throw new CommandError(`${text}: start the import again`, EXIT.failed);
   }
-  output.say(`all ${compared} keys are the same on both sides`, { compared, differing: 0 });
+  output.say(`all ${compared} keys are the same on both sides`, { compared, differing });
+}
+
+/** The keys are byte strings, and the values base64. */
+async function* keysOf(
+  gateway: EtcdGateway,
+  range: KeyRange,
+): AsyncGenerator<{ readonly key: string; readonly value: string }, void> {
+  for (let { key } = range; ; ) {
+    const page = await gateway.call<KeysPage>("kv/range", { ...range, key, limit: PAGE });
+    const { kvs = [] } = page;
+    for (const each of kvs) yield { key: atob(each.key), value: each.value ?? "" };
+    const last = kvs.at(-1);
+    if (page.more !== true || last === undefined) return;
+    key = keyAfter(last);
+  }
 }
