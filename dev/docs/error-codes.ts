@@ -66,6 +66,7 @@ const MEANINGS: Readonly<Record<Code, string>> = {
   OVERLOADED: "A queue or memory limit was reached.",
   TOO_STALE: "The node's last contact with a leader is too old.",
   SHUTTING_DOWN: "The node is shutting down.",
+  IMPORT_IN_PROGRESS: "`quorate import etcd` is running.",
   CORRUPT: "The node is quarantined, or a CORRUPT alarm is active.",
   READ_TIMEOUT: "The read did not finish in time.",
   REVISION_NOT_REACHED: "The node did not reach `min_revision` in time.",

@@ -134,6 +134,7 @@ export function asRpcError(error: unknown): RpcError | null {
   if (!(error instanceof ServiceError)) return null;
   const known = OF_SERVICE[error.code];
   if (known !== undefined) return failure(known);
+  if (error.code === "IMPORT_IN_PROGRESS") return new RpcError(Code.unavailable, error.message);
   if (error.code === "INTERNAL") return new RpcError(Code.internal, error.message);
   const code = error.code === "INVALID_PARAM" ? Code.invalidArgument : Code.unknown;
   return new RpcError(code, error.message);

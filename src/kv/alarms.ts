@@ -14,8 +14,10 @@ import { FIXED } from "./rules.ts";
 /**
  * Operators raise the first two: `noSpace` refuses writes that add data, and `corrupt` all writes.
  * `refused` only reports that a write was refused for lack of space, and ends by itself.
+ * `import` is the lock of a running import, from format 4 on. It refuses other changes of keys,
+ * ends unless it is renewed, and is not shown as an alarm of etcd.
  */
-const KINDS = ["noSpace", "corrupt", "refused"] as const;
+const KINDS = ["noSpace", "corrupt", "refused", "import"] as const;
 
 export type { Alarm, AlarmChange };
 
@@ -28,14 +30,19 @@ export function hasAlarm(alarms: readonly Alarm[], kind: Alarm["kind"]): boolean
   return alarms.some((each) => each.kind === kind);
 }
 
-/** There is at most one `refused`. An alarm beyond the limit is not raised. */
+/** Nodes raise these, and there is at most one of each. */
+export function isRaisedByNode(kind: Alarm["kind"]): boolean {
+  return kind === "refused" || kind === "import";
+}
+
+/** An alarm beyond the limit is not raised. */
 export function changedAlarms(
   alarms: readonly RaisedAlarm[],
   { isOn, kind, member, neededBytes }: AlarmChange,
   time: number,
 ): readonly RaisedAlarm[] {
   const others = alarms.filter(
-    (each) => each.kind !== kind || (kind !== "refused" && each.member !== member),
+    (each) => each.kind !== kind || (!isRaisedByNode(kind) && each.member !== member),
   );
   if (!isOn || others.length >= FIXED.alarmsMax) return others;
   return [...others, { kind, member, neededBytes, raisedAt: time }];
@@ -49,13 +56,14 @@ export function lingersUntil({ raisedAt }: RaisedAlarm, quota: Quota): number {
   return raisedAt + (quota.keepsHistory ? FIXED.alarmLingerMs : 0);
 }
 
-/** Without a `refused` that has ended by this cluster time. */
+/** Without those that have ended by this cluster time. */
 export function activeAlarms(
   alarms: readonly RaisedAlarm[],
   { quota, usedBytes }: { readonly quota: Quota; readonly usedBytes: number },
   time: number,
 ): readonly RaisedAlarm[] {
   return alarms.filter((each) => {
+    if (each.kind === "import") return time < each.raisedAt + FIXED.importLockMs;
     const isShort = quota.isDiskLow || usedBytes + each.neededBytes > quota.bytes;
     const lingers = quota.keepsHistory === true && time < lingersUntil(each, quota);
     return each.kind !== "refused" || isShort || lingers;
@@ -66,7 +74,7 @@ const INVALID_MEMBER = "an alarm has an invalid member";
 
 /** Null: the member of the alarm is valid. */
 export function problemOfAlarm({ kind, member }: Alarm): string | null {
-  const isValid = (kind === "refused" ? /^[!-~]{1,256}$/ : /^\d{1,20}$/).test(member);
+  const isValid = (isRaisedByNode(kind) ? /^[!-~]{1,256}$/ : /^\d{1,20}$/).test(member);
   return isValid ? null : INVALID_MEMBER;
 }
 

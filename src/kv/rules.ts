@@ -73,6 +73,8 @@ export const FIXED = {
   alarmsMax: 64,
   /** See `lingersUntil` in alarms.ts. */
   alarmLingerMs: 60_000,
+  /** The lock of an import ends this long after its last renewal. */
+  importLockMs: 20_000,
   // A command beyond these limits is malformed.
   keyBytesMax: 4 * KIB,
   valueBytesMax: 8 * MIB,

@@ -76,6 +76,7 @@ export const MEANINGS = {
   TOO_STALE: later(503),
   SHUTTING_DOWN: later(503),
   CORRUPT: later(503),
+  IMPORT_IN_PROGRESS: later(503),
   READ_TIMEOUT: later(504),
   REVISION_NOT_REACHED: later(504),
   // The write may have been applied.

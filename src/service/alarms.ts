@@ -3,7 +3,7 @@ import type { Freshness } from "../cluster/read-barrier.ts";
 import { WARNING_SHARE } from "../cluster/space.ts";
 import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../kv/alarms.ts";
 import { encodeCommand } from "../kv/commands/command.ts";
-import { FORMAT_3 } from "../kv/format.ts";
+import { FORMAT_3, FORMAT_4 } from "../kv/format.ts";
 import { FIXED } from "../kv/rules.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
@@ -37,10 +37,11 @@ export class Alarms {
     this.#deps = deps;
   }
 
-  /** By this node's own state. */
+  /** By this node's own state. The lock of an import is no fault, and is left out. */
   get active(): readonly RaisedAlarm[] {
     const { store, node } = this.#deps;
-    return activeAlarms(store.alarms, store, node.clusterTime());
+    const all = activeAlarms(store.alarms, store, node.clusterTime());
+    return all.filter(({ kind }) => kind !== "import");
   }
 
   /** As `active`, after this node has caught up if it has a leader. */
@@ -57,6 +58,20 @@ export class Alarms {
     permissions.authorize(call, "operator");
     await write(encodeCommand({ type: "alarm", ...change }), call.deadline);
     await propagation.complete(call.deadline);
+  }
+
+  /**
+   * Takes, renews or releases the lock of an import. Resolves to whether it is held, which it
+   * cannot be while a member runs an earlier release.
+   */
+  async setImportLock(isOn: boolean, call: Call): Promise<boolean> {
+    const { freshness, permissions, store, leaders, write } = this.#deps;
+    await freshness.catchUp(call);
+    permissions.authorize(call, "root");
+    if (store.format < FORMAT_4) return false;
+    const lock = { kind: "import", member: leaders.self, neededBytes: 0, isOn } as const;
+    await write(encodeCommand({ type: "alarm", ...lock }), call.deadline);
+    return isOn;
   }
 
   /** Raises the alarm for a write of this size that found no space, if the cluster can. */

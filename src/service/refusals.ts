@@ -4,6 +4,7 @@ import type { KvStore } from "../kv/store.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
 import type { WatchRefusal } from "../watch/hub.ts";
 import { textOfName } from "./auth/names.ts";
+import { FIXED } from "../kv/rules.ts";
 import { ServiceError } from "../request/errors.ts";
 import { detailsOf } from "../request/revisions.ts";
 
@@ -72,6 +73,12 @@ export function refusalError(refused: Refused): ServiceError {
     }
     case "NO_SPACE":
       return noSpace();
+    case "IMPORT_IN_PROGRESS": {
+      const text =
+        "an import from etcd is running: writes are refused until it ends, or for " +
+        `${FIXED.importLockMs / 1_000} s after it is killed`;
+      return new ServiceError(code, text);
+    }
     case "IDEMPOTENCY_CONFLICT":
       return new ServiceError(code, "this Idempotency-Key was used for another request");
     case "REVISION_COMPACTED":

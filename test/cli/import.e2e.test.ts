@@ -59,6 +59,8 @@ test("deletes keys that are not from the source only if it is told to", async ()
   const refused = await quorate(importing());
   expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining('such as "own"') });
   expect(await keysAt(target)).toHaveLength(3);
+  // The failed import has released its lock.
+  await target.put("own", "2");
   const { code, stderr } = await quorate(importing("--delete-extra"));
   expect({ code, stderr }).toEqual({
     code: 0,
@@ -72,6 +74,12 @@ test("follows changes, past an endpoint that is down, and holds leases until it 
   for (let at = 0; at < 10; at++) await source.put("other", "ahead of the target");
   const running = start(importing("--follow", "--from", `${nobody},${from}`));
   await running.printed('"copied"');
+  await expect(target.put("intruder", "1")).rejects.toThrow("an import from etcd is running");
+  const refused = await call(`${to}/v1/kv/intruder`, { method: "PUT", body: { value: "1" } });
+  expect(refused.status).toBe(503);
+  expect((await call(`${to}/health`)).status).toBe(200);
+  const alarms = await call(`${to}/v3/maintenance/alarm`, { method: "POST", body: {} });
+  expect(Object.keys(alarms.body)).toEqual(["header"]);
   await source.lease.leaseGrant({ TTL: 30n, ID: 78n });
   await source.put("live/a", "1", 78n);
   await source.kv.deleteRange({ key: bytes("app/a") });
@@ -106,6 +114,15 @@ test("copies a new snapshot if the source compacts what it has not followed yet"
     stderr: expect.stringContaining("a new snapshot"),
   });
   expect(await keysAt(target)).toEqual(await keysAt(source));
+});
+
+test("does not lock a cluster that has keys outside the prefix", async () => {
+  const running = start(importing("--follow", "--prefix", "shared/"));
+  await running.printed('"copied"');
+  await target.put("later", "3");
+  running.signal("SIGINT");
+  const warning = expect.stringContaining("keys outside the prefix");
+  expect(await running.ended).toMatchObject({ code: 0, stderr: warning });
 });
 
 test("says in one line that nobody is there", async () => {

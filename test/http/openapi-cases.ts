@@ -194,6 +194,7 @@ export const successes: Readonly<Record<string, readonly Case[]>> = {
       body: { leases: [{ id: 4_242, ttl_ms: 60_000, left_ms: 60_000 }] },
     },
   ],
+  importLock: [{ url: "/v1/admin/import/lock", status: 200, body: { locked: false } }],
   importUsers: [
     { url: "/v1/admin/import/users", status: 200, body: { role: { name: "aW1wb3J0ZWQ=" } } },
   ],
@@ -355,6 +356,7 @@ export const errors: Readonly<Record<string, readonly Case[]>> = {
     { url: "/v1/admin/compact", status: 400, body: { revision: "2" } },
     { url: "/v1/admin/compact", status: 410, body: { revision: 1 } },
   ],
+  importLock: [{ url: "/v1/admin/import/lock", status: 400, body: {} }],
   importChanges: [{ url: "/v1/admin/import", status: 400, body: { revisions: [{ revision: 0 }] } }],
   importUsers: [
     {

@@ -110,6 +110,7 @@ export const httpRows: Readonly<Record<string, readonly HttpRow[]>> = {
   hash: [[OPERATORS, "/v1/admin/hash"]],
   snapshot: [[OPERATORS, "/v1/admin/snapshot"]],
   importChanges: [[ROOT, "/v1/admin/import", { revisions: [{ revision: 1 }] }]],
+  importLock: [[ROOT, "/v1/admin/import/lock", { locked: false }]],
   importUsers: [[ROOT, "/v1/admin/import/users", { role: { name: "cmVhZGluZw==" } }]],
   getAuth: [[ALL, "/v1/auth"]],
   setAuth: [[ROOT, "/v1/auth", { enabled: true }]],

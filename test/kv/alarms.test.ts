@@ -64,3 +64,42 @@ test("alarms are limited, need format 3, and do not outlast a restore", () => {
   apply(store, { type: "bump", revision: 5 });
   expect(store.alarms).toEqual([]);
 });
+
+const lock = { type: "alarm", isOn: true, kind: "import", member: "n1", neededBytes: 0 };
+const locked = () => storeWith({ type: "format", format: 4 }, put, lock);
+
+test("the lock of an import refuses what could take its revisions, also after a snapshot", () => {
+  const store = new KvStore();
+  const reader = store.restorer();
+  for (const chunk of locked().freeze().chunks()) if (chunk.length > 0) reader.feed(chunk);
+  reader.commit();
+  const txn = (...success) => ({ type: "txn", compares: [], success, failure: [] });
+  const writes = [
+    put,
+    { ...put, type: "delete" },
+    txn(txn({ ...put, lease: { kind: "none" } })),
+    { type: "grant", id: 7, ttlMs: 1_000 },
+    { type: "revoke", id: 7 },
+  ];
+  for (const each of writes) expect(apply(store, each).code).toBe("IMPORT_IN_PROGRESS");
+  expect(apply(store, txn()).ok).toBe(true);
+  const imported = { type: "import", leases: [], revisions: [{ revision: 9, changes: [] }] };
+  expect(apply(store, imported)).toMatchObject({ ok: true, revision: 9 });
+  expect(encodeCommand(lock)[0]).toBe(4);
+});
+
+test("any node can release the lock of an import, and a refused write can be retried", () => {
+  const store = locked();
+  const once = { type: "once", key: "attempt", command: put };
+  expect(apply(store, once).code).toBe("IMPORT_IN_PROGRESS");
+  apply(store, { ...lock, member: "n2", isOn: false });
+  expect(apply(store, once).ok).toBe(true);
+  apply(store, lock);
+  expect(apply(store, once)).toMatchObject({ ok: true, isReplay: true });
+});
+
+test("the lock of an import ends 20 seconds after its last renewal", () => {
+  const store = locked();
+  apply(store, lock, 15_000);
+  expect([apply(store, put, 34_999).ok, apply(store, put, 35_000).ok]).toEqual([false, true]);
+});

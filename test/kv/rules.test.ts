@@ -17,6 +17,7 @@ const MIB = 1024 * 1024;
 const FORMAT_1 = {
   alarmsMax: 64,
   alarmLingerMs: 60_000,
+  importLockMs: 20_000,
   keyBytesMax: 4_096,
   valueBytesMax: 8 * MIB,
   format1ValueBytesMax: MIB,

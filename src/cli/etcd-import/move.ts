@@ -30,6 +30,7 @@ import { planOf } from "./plan.ts";
 import { CompactedError, Source, type SourceOptions } from "./source.ts";
 import { Target } from "./target.ts";
 import { copyUsers } from "./users.ts";
+import { WriteLock } from "./write-lock.ts";
 
 export interface MoveOptions extends Omit<SourceOptions, "warn"> {
   readonly prefix: string;
@@ -72,6 +73,7 @@ class Move {
   readonly #source: Source;
   readonly #target: Target;
   readonly #leases: HeldLeases;
+  readonly #lock: WriteLock;
   readonly #batches: Batches;
   readonly #progress = new Progress(new Output(process.stderr));
   readonly #warn: (text: string) => void;
@@ -98,6 +100,7 @@ class Move {
     this.#source = new Source({ ...options, warn: this.#warn });
     this.#target = new Target(access);
     this.#leases = new HeldLeases(this.#source, this.#target);
+    this.#lock = new WriteLock(this.#target, this.#warn);
     this.#batches = new Batches(this.#target, this.#leases);
   }
 
@@ -138,6 +141,7 @@ class Move {
     await this.#leases.update({ imported: this.#revision, takesAll: isWhole });
     await this.#stopRenewing();
     await this.#leases.release();
+    await this.#lock.release();
     if (isWhole && this.#auth?.isEnabled) await this.#target.users.enable();
     if (differing > 0) {
       const names = examples.map(quoted).join(", ");
@@ -160,6 +164,7 @@ class Move {
     this.#progress.end();
     this.#setPatience(0);
     await this.#stopRenewing();
+    await this.#lock.release();
     this.#source.close();
     await this.#target.close();
   }
@@ -190,6 +195,7 @@ class Move {
       const { keys, leases } = database;
       await this.#batches.endRevision();
       await this.#batches.flush();
+      if (!this.hasWritten) await this.#lock.acquire(prefix);
       const plan = await planOf(database, this.#target, prefix);
       if (this.#auth === null && !deletesExtra) refuseForeign(plan.foreign);
       for (const warning of database.warnings) this.#warn(warning);

@@ -81,6 +81,16 @@ export class Target {
     await this.#write("/v1/admin/import", json);
   }
 
+  /** Resolves to whether other writes are refused now. Releases before 0.3.0 cannot do that. */
+  async setLock(locked: boolean): Promise<boolean> {
+    try {
+      return (await this.#write<{ locked: boolean }>("/v1/admin/import/lock", { locked })).locked;
+    } catch (error) {
+      if (error instanceof QuorateError && error.code === "ROUTE_NOT_FOUND") return false;
+      throw error;
+    }
+  }
+
   /** Resolves to whether anything has changed. */
   async importUsers(json: object): Promise<boolean> {
     return (await this.#write<{ changed: boolean }>("/v1/admin/import/users", json)).changed;

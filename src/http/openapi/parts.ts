@@ -62,7 +62,12 @@ export const READ_ERRORS: readonly Code[] = [
   "REVISION_COMPACTED",
 ];
 
-export const WRITE_ERRORS: readonly Code[] = [...DATA_ERRORS, "COMMIT_TIMEOUT", "FORWARD_FAILED"];
+export const WRITE_ERRORS: readonly Code[] = [
+  ...DATA_ERRORS,
+  "IMPORT_IN_PROGRESS",
+  "COMMIT_TIMEOUT",
+  "FORWARD_FAILED",
+];
 
 const ANY: readonly RequestHeader[] = ["Request-Id"];
 export const REQUEST: readonly RequestHeader[] = [...ANY, "Quorate-Forward", "Quorate-Timeout-Ms"];

@@ -5,6 +5,7 @@ import { RIGHTS } from "../../kv/auth/users.ts";
 import { IMPORT_PARTS_MAX, type ImportedChange } from "../../kv/commands/import.ts";
 import { type Key, keyOf } from "../../kv/mvcc/key.ts";
 import type { KeyRange } from "../../kv/mvcc/query.ts";
+import { FIXED } from "../../kv/rules.ts";
 import { importUsers } from "../../service/auth/import-users.ts";
 import { component, json, READ_ERRORS, REQUEST, WRITE_ERRORS } from "../openapi/parts.ts";
 import { leaseId } from "../params.ts";
@@ -88,6 +89,27 @@ export const importRoutes = [
       });
       const done = await service.write({ type: "import", leases, revisions }, call);
       return jsonAnswer({ revision: done.revision }, replayHeaders(done));
+    },
+  }),
+  route({
+    id: "importLock",
+    methods: ["post"],
+    path: "/v1/admin/import/lock",
+    summary: "Refuse other writes during an import",
+    description:
+      `The lock ends ${FIXED.importLockMs / 1_000} seconds after its last renewal. It cannot be ` +
+      "taken until all members run 0.3.0 or later. For root only.",
+    headers: REQUEST,
+    body: component("ImportLockRequest", "The wanted state of the lock.", {
+      locked: z.boolean().describe("true takes or renews the lock, and false releases it"),
+    }),
+    successes: {
+      200: json(component("ImportLock", "The state of the lock.", { locked: z.boolean() })),
+    },
+    errors: [...READ_ERRORS, ...WRITE_ERRORS, "INVALID_VALUE"],
+    example: { url: "/v1/admin/import/lock", body: { locked: false } },
+    async handle({ service, call, body }) {
+      return jsonAnswer({ locked: await service.alarms.setImportLock(body.locked, call) });
     },
   }),
   route({

@@ -1,7 +1,7 @@
 /** What each command does to the state. Deterministic, and complete: it never throws. */
 import { unreachable } from "../../lib/assert.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { changedAlarms } from "../alarms.ts";
+import { changedAlarms, hasAlarm } from "../alarms.ts";
 import { changeUsers } from "../auth/change.ts";
 import { refusalOfCommand } from "../auth/needs.ts";
 import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
@@ -14,7 +14,7 @@ import { NO_LEASE, type Txn } from "./operation.ts";
 import { hasRoom, responsesMax, rulesOf, sessionsMax, type State } from "../quota.ts";
 import type { Done, KvRefusal, KvResult } from "./result.ts";
 import { FIXED } from "../rules.ts";
-import { runTxn } from "./txn.ts";
+import { isReadOnly, runTxn } from "./txn.ts";
 import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "../mvcc/version.ts";
 
 /** The command of this type. */
@@ -31,12 +31,26 @@ export function applyCommand(state: State, command: Command, time: number): KvRe
     const label = labelOf(whole.key, author?.user ?? null);
     return once(state, whole.command, { label, time });
   }
-  return hasRoom(state, whole) ? plain(state, whole, time) : refusal(state, "NO_SPACE", null);
+  const obstacle = obstacleOf(state, whole);
+  return obstacle === null ? plain(state, whole, time) : refusal(state, obstacle, null);
+}
+
+/** A refusal that may pass. It is not cached, so that clients can retry. */
+function obstacleOf(state: State, command: PlainCommand): KvRefusal | null {
+  if (hasAlarm(state.alarms, "import") && disturbsImport(command)) return "IMPORT_IN_PROGRESS";
+  return hasRoom(state, command) ? null : "NO_SPACE";
+}
+
+/** Whether the command may take a revision or a lease id that the import needs. */
+function disturbsImport(command: PlainCommand): boolean {
+  const { type } = command;
+  if (type === "txn") return !isReadOnly(command);
+  return type === "put" || type === "delete" || type === "grant" || type === "revoke";
 }
 
 /**
  * The first command under a key is carried out, and later ones get its response. Without room for
- * the response the command is refused. A refusal for lack of room is not cached: clients may retry.
+ * the response the command is refused.
  */
 function once(
   state: State,
@@ -52,7 +66,8 @@ function once(
   }
   if (known === "conflict") return refusal(state, "IDEMPOTENCY_CONFLICT", null);
   if (known !== null) return known;
-  if (!hasRoom(state, command)) return refusal(state, "NO_SPACE", null);
+  const obstacle = obstacleOf(state, command);
+  if (obstacle !== null) return refusal(state, obstacle, null);
   const hasPlace = responses.makeRoom(time, rules, responsesMax(state));
   if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
   const result = plain(state, command, time);

@@ -40,8 +40,8 @@ export interface Quota {
 
 /** alarms.ts describes the kinds. */
 export interface Alarm {
-  readonly kind: "noSpace" | "corrupt" | "refused";
-  /** For `refused`, a node id. Otherwise the member id that the operator gave, in decimal. */
+  readonly kind: "noSpace" | "corrupt" | "refused" | "import";
+  /** For `refused` and `import`, a node id. Otherwise the operator's member id, in decimal. */
   readonly member: string;
   /** For `refused`, the free space at which it ends. */
   readonly neededBytes: number;

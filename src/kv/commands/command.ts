@@ -189,7 +189,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.isNew(FORMAT_3);
       return importCodec.encode(out, command);
     case "alarm":
-      out.isNew(FORMAT_3);
+      out.isNew(command.kind === "import" ? FORMAT_4 : FORMAT_3);
       return alarmChangeCodec.encode(out, command);
     case "as":
       out.isNew();

@@ -51,6 +51,7 @@ export const REFUSALS = [
   "ROOT_WITHOUT_ROLE",
   "ROOT_PROTECTED",
   "TOO_MANY_USERS",
+  "IMPORT_IN_PROGRESS",
 ] as const;
 
 /** Why a command changed nothing. */

@@ -1,5 +1,6 @@
 /** Lowers the format of a state that begins a new cluster, so that earlier releases can read it. */
 import { ByteReader, bytesOf } from "../../lib/bytes.ts";
+import { hasAlarm } from "../alarms.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
 import { FORMAT_3, FORMAT_4 } from "../format.ts";
 import { NO_QUOTA } from "../quota.ts";
@@ -26,6 +27,7 @@ export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Ui
 /** Anything that a format adds to the state needs a check here. */
 function oldestFormatOf(view: KeysView, fields: FrozenFields): number {
   if (fields.format > FORMAT_4 || fields.quota.countsLikeEtcd) return fields.format;
+  if (hasAlarm(fields.alarms, "import")) return FORMAT_4;
   return needsFormat3(fields) || hasImportedHistory(view) ? FORMAT_3 : LOWERED_FORMAT;
 }
 

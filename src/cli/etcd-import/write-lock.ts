@@ -1,0 +1,67 @@
+/**
+ * Makes the cluster refuse other writes while an import runs. Each would take a revision that one
+ * of etcd's changes needs. The cluster ends the lock by itself if the import dies.
+ */
+import { QuorateError } from "../../client/error.ts";
+import type { Key } from "../../kv/mvcc/key.ts";
+import { FIXED } from "../../kv/rules.ts";
+import { rangeOf } from "../etcd-gateway.ts";
+import type { Target } from "./target.ts";
+
+const RENEW_MS = FIXED.importLockMs / 4;
+const ZERO = "\0" as Key;
+
+export class WriteLock {
+  readonly #target: Target;
+  readonly #warn: (text: string) => void;
+  /** Undefined: the lock is not held. */
+  #timer: NodeJS.Timeout | undefined;
+  #renewing: Promise<unknown> | null = null;
+
+  constructor(target: Target, warn: (text: string) => void) {
+    this.#target = target;
+    this.#warn = warn;
+  }
+
+  /** A cluster with keys outside the prefix serves other clients, and is not locked. */
+  async acquire(prefix: string): Promise<void> {
+    const risk = "other writes are not refused, and will shift the imported revisions";
+    if (prefix !== "" && (await this.#hasKeysOutside(prefix))) {
+      return this.#warn(`this cluster has keys outside the prefix: ${risk}`);
+    }
+    if (!(await this.#target.setLock(true))) {
+      return this.#warn(`a member runs a release before 0.3.0: ${risk}`);
+    }
+    this.#timer = setInterval(() => this.#renew(), RENEW_MS);
+  }
+
+  async release(): Promise<void> {
+    if (this.#timer === undefined) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+    await this.#renewing;
+    try {
+      await this.#target.setLock(false);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      const seconds = FIXED.importLockMs / 1_000;
+      this.#warn(`the cluster refuses writes for up to ${seconds} s more: ${error.message}`);
+    }
+  }
+
+  /** If it fails, the next renewal is in time. */
+  #renew(): void {
+    this.#renewing ??= this.#target
+      .setLock(true)
+      .catch((error: unknown) => {
+        if (!(error instanceof QuorateError)) throw error;
+      })
+      .finally(() => (this.#renewing = null));
+  }
+
+  async #hasKeysOutside(prefix: string): Promise<boolean> {
+    const { key, range_end: end } = rangeOf(prefix);
+    const inside = await this.#target.count(atob(key) as Key, atob(end) as Key);
+    return (await this.#target.count(ZERO, ZERO)) > inside;
+  }
+}
