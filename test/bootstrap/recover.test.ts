@@ -13,6 +13,7 @@ import { makeEntry } from "../../src/raft/entry.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { StorageError } from "../../src/storage/storage-error.ts";
+import { EMPTY_WRITE } from "../../src/storage/wal.ts";
 import { backupIn, contentsOf, filesIn, MEMBERS, temporaryFolder } from "./data-dirs.ts";
 
 const name = "n2" as NodeId;
@@ -159,6 +160,19 @@ async function append(...commands: readonly Uint8Array[]): Promise<number> {
     return index + 1;
   });
 }
+
+test("cancels a commit record that covers dropped entries", async () => {
+  const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));
+  const commit = { index: index + 2, isFinal: true };
+  const open = (disk) => openStorage(disk, { segmentBytesMax: 1e6 });
+  const recorded = () => withDisk(dataDir, async (disk) => open(disk).commit);
+  await withDisk(dataDir, (disk) =>
+    durable((done) => open(disk).wal.write({ ...EMPTY_WRITE, commit }, done)),
+  );
+  expect(await recorded()).toEqual(commit);
+  await recover({ name, dataDir }, { beforeEntry: index });
+  expect(await recorded()).toBe(null);
+});
 
 test("drops the entries from a given one on, which must be in the log", async () => {
   const index = await append(Uint8Array.of(1, 9), Uint8Array.of(1, 1), Uint8Array.of(1, 9));

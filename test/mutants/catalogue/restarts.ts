@@ -9,6 +9,7 @@ export const restarts: readonly Mutation[] = [
     id: "R16-no-final-record",
     breaks: "A clean shutdown does not save the commit index, so the last writes disappear.",
     edits: [{ file: recorder, from: "if (current === null) return", to: "if (true) return" }],
+    tests,
   },
   {
     id: "R16-serves-during-replay",
