@@ -14,7 +14,7 @@ PEER_PORT ?= 5001
 MAKEFLAGS += --no-print-directory
 
 .DEFAULT_GOAL := help
-.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity screenshots proto site site-preview npm docker
+.PHONY: help install run start kill-leader add-node remove-node up down grow shrink quick check test test-e2e test-full format build release audit clean sim chaos power fuzz model mutants bench bench-etcd bench-scaling bench-protected bench-capacity screenshots proto site site-preview npm docker
 
 ##@ Setup
 
@@ -165,6 +165,9 @@ build: $(stamp) ## Compile to dist/
 release: $(stamp) ## Build all release packages, with checksums, in release/
 	@echo "building all packages, for about a minute…"
 	@PATH="$$PWD/node_modules/.bin:$$PATH" node dev/release/main.ts
+
+audit: $(stamp) ## Check the packages in the program for known vulnerabilities
+	@node_modules/.bin/node dev/build/audit.ts
 
 clean: ## Remove build output and the data of `make run`
 	rm -rf dist dist-client release docs/site/dist coverage .quorate

@@ -1,20 +1,23 @@
 /** The licenses of the packages that are built into the program, which must go with it. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { builtInPackages, nameAt } from "./built-in.ts";
+import { builtInPackages } from "./built-in.ts";
+import { type Notice, noticeOf } from "./license-text.ts";
+import { swaggerUi } from "./swagger-ui.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");
 
 export function packageLicenses(): string {
-  return builtInPackages()
-    .filter(([path]) => existsSync(join(ROOT, path)))
-    .map(([path, { version, license }]) => {
-      return `=== ${nameAt(path)} ${version}: ${license}\n\n${textIn(join(ROOT, path))}`;
-    })
-    .join("\n");
+  const swagger = swaggerUi();
+  // Optional packages of other platforms are not installed, and so not built in.
+  const installed = builtInPackages().filter(([path]) => existsSync(join(ROOT, path)));
+  return [
+    ...installed.map(([path, { version = "" }]) => section(noticeOf(join(ROOT, path)), version)),
+    section(swagger, swagger.version),
+    ...swagger.packages.map((notice) => section(notice, "in Swagger UI")),
+  ].join("\n");
 }
 
-function textIn(folder: string): string {
-  const file = readdirSync(folder).find((name) => /^licen[cs]e/i.test(name));
-  return file === undefined ? "" : `${readFileSync(join(folder, file), "utf8").trim()}\n`;
+function section({ name, license, text }: Notice, version: string): string {
+  return `=== ${name} ${version}: ${license}\n\n${text}\n`;
 }

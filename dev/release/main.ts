@@ -7,8 +7,8 @@ import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import about from "../../package.json" with { type: "json" };
-import { builtInPackages, nameAt } from "../build/built-in.ts";
 import { packageLicenses } from "../build/licenses.ts";
+import { billOfMaterials } from "../build/sbom.ts";
 import { buildDebian, buildEtcdDebian } from "./debian.ts";
 import { writeEtcdPackage } from "./etcd-package.ts";
 import { type Architecture, buildExecutable, fetchNode } from "./executable.ts";
@@ -50,44 +50,10 @@ for (const arch of ARCHITECTURES) {
   run("tar", "-czf", archive, ...sameBytes, "-C", folder, "quorate", "as-etcd", "LICENSES");
   rmSync(folder, { recursive: true });
 }
-writeFileSync(join(RELEASE, `quorate-${about.version}.cdx.json`), billOfMaterials());
+writeFileSync(join(RELEASE, `quorate-${about.version}.cdx.json`), billOfMaterials(time));
 const sums = readdirSync(RELEASE).map((name) => {
   const hash = createHash("sha256").update(readFileSync(join(RELEASE, name)));
   return `${hash.digest("hex")}  ${name}\n`;
 });
 writeFileSync(join(RELEASE, "SHA256SUMS"), sums.join(""));
 process.stdout.write(run("ls", "-l", RELEASE));
-
-/** The packages in the program, and its Node.js, in the format of CycloneDX. */
-function billOfMaterials(): string {
-  const format = ["--sbom-format=cyclonedx", "--package-lock-only"];
-  const bill = JSON.parse(run("npm", "sbom", ...format)) as {
-    serialNumber?: string;
-    readonly metadata: { timestamp: string };
-    components: { readonly "bom-ref": string; readonly [field: string]: unknown }[];
-    dependencies: { readonly ref: string; readonly dependsOn: readonly string[] }[];
-  };
-  const refs = new Set(
-    builtInPackages().map(([path, { version }]) => `${nameAt(path)}@${version}`),
-  );
-  // npm marks them as optional development dependencies, but they are part of the program.
-  bill.components = bill.components
-    .filter((component) => refs.has(component["bom-ref"]))
-    .map((component) => ({ ...component, scope: "required", properties: [] }));
-  const direct = about.builtIn.map((name) => {
-    return `${name}@${about.devDependencies[name as keyof typeof about.devDependencies]}`;
-  });
-  bill.dependencies = [
-    { ref: `${about.name}@${about.version}`, dependsOn: direct },
-    ...bill.dependencies
-      .filter(({ ref }) => refs.has(ref))
-      .map(({ ref, dependsOn }) => ({ ref, dependsOn: dependsOn.filter((on) => refs.has(on)) })),
-  ];
-  // These would differ each time.
-  delete bill.serialNumber;
-  bill.metadata.timestamp = new Date(time * 1_000).toISOString();
-  const { node: version } = process.versions;
-  const purl = `pkg:generic/node@${version}`;
-  bill.components.push({ "bom-ref": purl, type: "platform", name: "node", version, purl });
-  return `${JSON.stringify(bill, null, 2)}\n`;
-}

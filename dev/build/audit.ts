@@ -1,0 +1,40 @@
+/**
+ * `make audit`: checks the packages in the program for known vulnerabilities. They are development
+ * dependencies, which `npm audit --omit=dev` skips, so npm gets a project that has exactly these.
+ * Arguments are passed on to `npm audit`.
+ */
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { builtInPackages, nameAt } from "./built-in.ts";
+import { swaggerUi } from "./swagger-ui.ts";
+
+const swagger = swaggerUi();
+const shipped = [
+  ...builtInPackages().map(([path, { version }]) => ({ name: nameAt(path), version })),
+  // Advisories use either name.
+  ...[swagger.name, "swagger-ui"].map((name) => ({ name, version: swagger.version })),
+];
+// Aliases, as a package may be there in several versions.
+const dependencies: Record<string, string> = {};
+const packages: Record<string, object> = { "": { dependencies } };
+for (const { name, version } of shipped) {
+  dependencies[`${name}-${version}`] = `npm:${name}@${version}`;
+  packages[`node_modules/${name}-${version}`] = { name, version };
+}
+
+const folder = mkdtempSync(join(tmpdir(), "quorate-audit-"));
+try {
+  const write = (file: string, json: object) => {
+    writeFileSync(join(folder, file), JSON.stringify(json));
+  };
+  write("package.json", { dependencies });
+  write("package-lock.json", { lockfileVersion: 3, packages });
+  const args = ["audit", "--package-lock-only", ...process.argv.slice(2)];
+  const { status, error } = spawnSync("npm", args, { cwd: folder, stdio: "inherit" });
+  if (error !== undefined) throw error;
+  process.exitCode = status ?? 1;
+} finally {
+  rmSync(folder, { recursive: true });
+}
