@@ -24,7 +24,7 @@ import { contentsOf, type Expected, readExpected, REPEATED } from "./contents.ts
 import { clientUrl, GoldenNodes, KEPT } from "./nodes.ts";
 import { configWith } from "../config/configuration.ts";
 
-const DIRECTORY_BYTES_MAX = 100_000;
+const DIRECTORY_BYTES_MAX = 200_000;
 const versions = readdirSync(import.meta.dirname).filter((name) => /^v\d+\.\d+$/.test(name));
 
 function expectedOf(version: string): Expected {
@@ -75,7 +75,7 @@ function hashOf(store: KvStore): string {
 }
 
 test("there is a version to read", () => {
-  expect(versions).toContain("v0.1");
+  expect(versions).toEqual(expect.arrayContaining(["v0.1", "v0.2"]));
 });
 
 describe.each(versions)("U3: the data directories of %s", (version) => {

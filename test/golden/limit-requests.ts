@@ -44,7 +44,10 @@ export class Requests {
 }
 
 /** The limits that every release has. */
-export async function commonLimits(node: Requests, readBytesMax: number): Promise<void> {
+export async function commonLimits(
+  node: Requests,
+  { format, readBytesMax }: { readonly format: number; readonly readBytesMax: number },
+): Promise<void> {
   await node.txn("ok", { put: { key: "k".repeat(4_096), value: "x".repeat(MIB) } });
   const longest = { "idempotency-key": "i".repeat(128) };
   for (const _ of [1, 2]) await node.expect("ok", "PUT /v1/kv/t", { value: "", ttl: TTL }, longest);
@@ -55,17 +58,19 @@ export async function commonLimits(node: Requests, readBytesMax: number): Promis
 
   // Each of these keys counts 1 MiB.
   const size = MIB - KEY_BYTES - "big/0".length;
-  for (let at = 0; at < readBytesMax / MIB; at++) await node.put(`big/${at}`, size);
+  for (let at = 0; at < readBytesMax / MIB; at++) await node.put(`big/${at.toString(16)}`, size);
   await node.txn("ok", { get: { prefix: "big/" } });
   await node.put("big/0", size + 1);
   await node.txn("VALUE_TOO_LARGE", { get: { prefix: "big/" } });
 
-  // Transactions of the greatest length, whose keys are then counted 125 times: 20,000 keys.
-  const names = Array.from({ length: 160 }, (_, at) => `many/${at}`);
-  for (const part of [names.slice(0, 127), names.slice(127)]) {
+  // Transactions of the greatest length, whose keys are then read 125 times. The limit is 20,000
+  // keys. From format 3 on it is 50,000, and counting them is free.
+  const names = Array.from({ length: format < 3 ? 160 : 400 }, (_, at) => `many/${at}`);
+  while (names.length > 0) {
+    const part = names.splice(0, 127);
     await node.txn("ok", ...part.map((key) => ({ put: { key, value: "" } })));
   }
-  const count = { get: { prefix: "many/", count_only: true } };
+  const count = { get: { prefix: "many/", count_only: format < 3 } };
   const counts = Array.from({ length: 125 }, () => count);
   await node.txn("ok", ...counts);
   await node.txn("VALUE_TOO_LARGE", ...counts, { get: { key: "many/0" } });

@@ -58,7 +58,7 @@ async function stateOfNode(): Promise<Recorded["directory"]> {
 }
 
 try {
-  let directory = await serve([], () => commonLimits(node, release.readBytesMax));
+  let directory = await serve([], () => commonLimits(node, release));
   if (release.format > 1) {
     const flags = ["--quota-bytes", `${QUOTA_BYTES}`];
     directory = await serve(flags, () => quotaLimits(node, QUOTA_BYTES));

@@ -131,8 +131,8 @@ async function make(folder: string, target: string): Promise<void> {
     const expected = await expectedOf(clientUrl("n1"), PAST);
     await nodes.stop(...KEPT);
     for (const name of KEPT) {
-      // What is not a file of data is the lock of a process that has ended.
-      const isData = (path: string) => !basename(path).startsWith("lock-");
+      // The lock and the reserve hold no data.
+      const isData = (path: string) => !/^(lock-|reserve)/.test(basename(path));
       cpSync(join(folder, name), join(target, name), { recursive: true, filter: isData });
     }
     writeFileSync(join(target, "expected.json"), `${JSON.stringify(expected, null, 2)}\n`);

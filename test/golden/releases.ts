@@ -8,6 +8,7 @@ const MIB = 1024 * 1024;
 export const RELEASES = [
   { commit: "9d620b3", format: 1, readBytesMax: 8 * MIB },
   { commit: "1bccba5", format: 2, readBytesMax: 2 * MIB },
+  { commit: "b3da91c", format: 3, readBytesMax: 16 * MIB },
 ] as const;
 
 export interface Recorded {
