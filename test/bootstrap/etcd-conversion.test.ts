@@ -17,7 +17,13 @@ import { temporaryFolder } from "./data-dirs.ts";
 
 /** A single member opens no port. */
 const withoutPeers = {
-  config: { name: "m0", peerUrl: "http://127.0.0.1:1", initialCluster: null, heartbeatMs: 100 },
+  config: {
+    name: "m0",
+    peerUrl: "http://127.0.0.1:1",
+    initialCluster: null,
+    heartbeatMs: 100,
+    electionMs: 1_000,
+  },
   log: { info() {}, warn() {} },
   security: { connectorTo: null, peerPort: null },
   requests: { scheduler: { guard: UNGUARDED } },
