@@ -48,7 +48,7 @@ export async function buildState(
   const { database, cluster, report } = source;
   const digest = Buffer.from(report.keysHash, "hex");
   const onProgress = source.progressOf("loading");
-  const { chunks } = await replay(database, cluster.log.pending, { digest, onProgress });
+  const chunks = await replay(database, cluster.log.pending, { digest, onProgress });
   const { last, members } = report;
   const draft = { last, members, term, time: database.time };
   const storage = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });

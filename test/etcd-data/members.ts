@@ -157,6 +157,7 @@ export async function fill(clients: Clients): Promise<number> {
 export class Members {
   readonly folder = mkdtempSync(join(tmpdir(), "quorate-etcd-"));
   readonly logs: string[] = [];
+  peerScheme = "http";
   readonly #ports: readonly number[];
   readonly #running = new Map<number, { child: ChildProcess; exited: Promise<unknown[]> }>();
   readonly #clients: Clients[] = [];
@@ -250,6 +251,6 @@ export class Members {
   }
 
   #peerUrl(at: number): string {
-    return `http://127.0.0.1:${this.#ports[2 * at + 1]}`;
+    return `${this.peerScheme}://127.0.0.1:${this.#ports[2 * at + 1]}`;
   }
 }

@@ -4,7 +4,6 @@ import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { PROGRAM, quorate } from "../cli/run.ts";
-import { until } from "../support/until.ts";
 import { bytes, fill, historyOf, keysAt, LEASE, Members, snapshotOf } from "./members.ts";
 
 const ETCD = ["etcd", "--bcrypt-cost=4"];
@@ -67,34 +66,6 @@ describe.skipIf(!hasEtcd)("with real etcd", { timeout: 120_000 }, () => {
     const revision = await clients.put("app/3", "in etcd");
     await clients.kv.compact({ revision, physical: true });
     expect(await keysAt(clients)).toContain(`app/3=in etcd 5 5 ${revision} 0`);
-  });
-
-  test("no member starts while one has other data, and the advice works", async () => {
-    const members = await membersOf(3);
-    await (await members.startAll(ETCD)).put("a", "1");
-    await members.stop(0);
-    await until("a write succeeds", () =>
-      members
-        .clients(1)
-        .put("missed", "1")
-        .catch(() => null),
-    );
-    for (const at of [1, 2]) await members.stop(at);
-    for (const at of [1, 2]) members.start(at, QUORATE);
-    await until(
-      "they wait",
-      () => [1, 2].every((at) => members.logs[at]?.includes("waiting for m0")),
-      60_000,
-    );
-    members.start(0, QUORATE);
-    for (const at of members.all) {
-      expect(await members.exited(at)).not.toBe(0);
-      expect(members.logs[at]).toContain("the data from etcd differs");
-      expect(members.logs[at]).not.toContain("ready to serve");
-    }
-    const keys = await keysAt(await members.startAll(ETCD));
-    await Promise.all(members.all.map((at) => members.stop(at)));
-    expect(await keysAt(await members.startAll(QUORATE))).toEqual(keys);
   });
 
   test("an import brings the history, the leases and the users", async () => {

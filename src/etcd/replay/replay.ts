@@ -27,12 +27,6 @@ import { AlarmType } from "../proto/etcd_pb.ts";
 import { isAdmitted } from "./admission.ts";
 import { authorOf, decodeRequest, type LoggedRequest } from "./requests.ts";
 
-export interface ReplayedState {
-  readonly revision: number;
-  /** Of Quorate's snapshot. */
-  readonly chunks: Generator<Uint8Array>;
-}
-
 export interface ReplayOptions {
   /** Becomes the hash of the state. */
   readonly digest: Buffer;
@@ -42,15 +36,15 @@ export interface ReplayOptions {
 
 const REQUESTS_PER_TURN = 100;
 
-/** Rejects with UnsupportedError or MalformedError. */
+/** Resolves to the chunks of a snapshot. Rejects with UnsupportedError or MalformedError. */
 export async function replay(
   database: EtcdDatabase,
   requests: readonly PendingRequest[],
   { digest, onProgress }: ReplayOptions,
-): Promise<ReplayedState> {
+): Promise<Generator<Uint8Array>> {
   const chunks = database.chunks(digest);
   // Without a replay, the data goes from file to file.
-  if (requests.length === 0) return { revision: database.keys.revision, chunks };
+  if (requests.length === 0) return chunks;
   const machine = new Machine(database, await inSlices(load(chunks), onProgress));
   for (const [at, { index, data }] of requests.entries()) {
     if (at % REQUESTS_PER_TURN === 0) await nextTurn();
@@ -106,9 +100,9 @@ class Machine {
     state.leases.settle();
   }
 
-  finish(): ReplayedState {
+  finish(): Generator<Uint8Array> {
     const { keyspace, leases, users, quota, format, clusterIds, alarms } = this.#state;
-    const chunks = encodeSnapshot(keyspace.freeze(), {
+    return encodeSnapshot(keyspace.freeze(), {
       ...this.#fields,
       nextLease: leases.nextId,
       leases: leases.freeze(),
@@ -119,7 +113,6 @@ class Machine {
       clusterIds,
       alarms,
     });
-    return { revision: keyspace.revision, chunks };
   }
 
   /** A request that fails in etcd changes nothing. */
