@@ -85,7 +85,7 @@ function contextOf(file: string, options: SecureContextOptions): SecureContext {
     return createSecureContext(options);
   } catch (cause) {
     const { code = "", message } = cause as NodeJS.ErrnoException;
-    const problem = /_KEY_TOO_SMALL$/.test(code)
+    const problem = code.endsWith("_KEY_TOO_SMALL")
       ? "has a key that is too short for OpenSSL: use RSA with 2048 bits or more, or P-256"
       : `is not a valid PEM file: ${message}`;
     throw new StartError(`${file} ${problem}`, { cause });

@@ -16,8 +16,8 @@ import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 
 const ALGORITHM = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 
-async function certify(name: string, issuer, extensions: x509.Extension[]) {
-  const keys = await webcrypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
+async function certify(name: string, issuer, extensions: x509.Extension[], keyType = ALGORITHM) {
+  const keys = await webcrypto.subtle.generateKey(keyType, true, ["sign", "verify"]);
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: `01${randomBytes(8).toString("hex")}`,
     subject: `CN=${name}`,
@@ -179,6 +179,13 @@ test.for<[string, x509.Extension[], string | null]>([
   const { warnings } = await securityWith(own);
   expect(warnings).toEqual(reason === null ? [] : [expect.stringContaining(reason)]);
   expect(await ask({ cert, key })).toContain(reason ?? name);
+});
+
+test("a short RSA key stops the start with that reason", async () => {
+  const size = { modulusLength: 1_024, publicExponent: Uint8Array.of(1, 0, 1) };
+  const keyType = { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256", ...size };
+  const { pem, key } = await certify("short", root, [], keyType);
+  await expect(securityWith({ "cert-file": pem, "key-file": key })).rejects.toThrow("too short");
 });
 
 test("a certificate can admit a client without making it a user", async () => {
