@@ -40,8 +40,6 @@ export interface SwapMemberData extends StateDirectory {
 const POLL_INTERVAL_MS = 100;
 const LOG_INTERVAL_MS = 10_000;
 const REASON_CHARS_MAX = 1_000;
-/** A member that gives up responds for this long, so that the others learn why. */
-const LINGER_MS = 3_000;
 
 const WAIT_TEXTS: Readonly<Record<WaitReason, readonly [what: string, advice: string]>> = {
   absent: [
@@ -215,7 +213,8 @@ export class Swap {
     if (!(error instanceof Refusal)) {
       this.#status = { report, stage: "failed", plan: null, reason: error.message };
     }
-    await sleep(LINGER_MS, undefined, { signal: this.#options.signal });
+    // It responds for one more round of calls, so that the others learn why.
+    await sleep(this.#peers.timeoutMs, undefined, { signal: this.#options.signal });
   }
 
   #refusalText({ why, member }: Step & { type: "refuse" }, peers: readonly SwapStatus[]): string {

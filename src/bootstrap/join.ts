@@ -6,6 +6,7 @@ import { tlsProblem } from "../client/tls-problem.ts";
 import type { Config } from "../config/config.ts";
 import { byteString, bytesOf } from "../lib/bytes.ts";
 import { isPlainName } from "../lib/text.ts";
+import { timeoutsFor } from "../lib/timeouts.ts";
 import type { NodeIdentity } from "../node/identity.ts";
 import { sortedById } from "../raft/membership.ts";
 import { asIndex, type Configuration, isNodeId, type NodeId } from "../raft/types.ts";
@@ -18,10 +19,6 @@ import { JOIN_FILE } from "./node-file-names.ts";
 
 /** The time between two rounds of asking all members. */
 const PAUSE_MS = 500;
-/** The timeout of a request to join, on which the cluster has to agree. */
-const ANSWER_MS = 10_000;
-/** The timeout of a request for the members. */
-const CHECK_MS = 1_000;
 
 const nodeId = z.string().refine(isNodeId);
 
@@ -57,6 +54,8 @@ export function foundingIdOf(answer: ClusterAnswer): string {
 /** What requests to other nodes need. */
 export interface Asker {
   readonly signal: AbortSignal;
+  /** The timeouts follow from it. */
+  readonly electionMs: number;
   /** Knows the certificates of this node. Left out: TLS needs none. */
   readonly dispatcher?: Dispatcher;
   /** Of an operator. Null: the cluster has no users. */
@@ -134,7 +133,8 @@ export async function tellUnusedJoin(
 
 /** Asks the node at this client URL for its cluster. Resolves to null if it does not answer. */
 export async function clusterAt(url: string, asker: Asker): Promise<ClusterAnswer | null> {
-  const response = await request(`${url}/v1/cluster`, { ...asker, timeoutMs: CHECK_MS });
+  const timeoutMs = timeoutsFor(asker.electionMs).peerMs;
+  const response = await request(`${url}/v1/cluster`, { ...asker, timeoutMs });
   if (response.type === "later") return null;
   return answerSchema.safeParse(jsonOf(response.text)).data ?? null;
 }
@@ -208,13 +208,14 @@ function refused(url: string, why: string): never {
 /** Sends `fields` by POST, or else a GET. Rejects with AbortError when the signal fires. */
 async function request(
   url: string,
-  { signal, dispatcher, token, timeoutMs = ANSWER_MS }: Asker & { readonly timeoutMs?: number },
+  asker: Asker & { readonly timeoutMs?: number },
   fields?: Readonly<Record<string, string>>,
 ): Promise<
   | { readonly type: "answered"; readonly status: number; readonly text: string }
   | { readonly type: "later"; readonly why: string }
 > {
   const isChange = fields !== undefined;
+  const { signal, dispatcher, token, timeoutMs = timeoutsFor(asker.electionMs).silenceMs } = asker;
   const headers = {
     ...(isChange && { "content-type": "application/json" }),
     ...(token && { authorization: `Bearer ${token}` }),

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { asCallError } from "../cluster/leader-calls.ts";
 import { must } from "../lib/assert.ts";
 import { printable } from "../lib/text.ts";
+import { timeoutsFor } from "../lib/timeouts.ts";
 import type { NodeIdentity } from "../node/identity.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { NodeId } from "../raft/types.ts";
@@ -35,8 +36,6 @@ export interface PeerJoinOptions {
 
 /** The time between two rounds of asking all members. */
 const PAUSE_MS = 500;
-/** The cluster has to agree on the change within this time. */
-const JOIN_MS = 10_000;
 const WHY_CHARS_MAX = 500;
 
 /**
@@ -86,7 +85,8 @@ export async function joinByPeers(
 }
 
 async function ask(transport: HttpTransport, id: NodeId, config: Config): Promise<JoinReply> {
-  const reply = await transport.calls.join(id, profileOf(config), JOIN_MS).catch(asCallError);
+  const { silenceMs } = timeoutsFor(config.electionMs);
+  const reply = await transport.calls.join(id, profileOf(config), silenceMs).catch(asCallError);
   if (!(reply instanceof PeerCallError)) return reply;
   const why = reply.isUnknownPath
     ? "that is not a Quorate peer port, or the node has an older version"

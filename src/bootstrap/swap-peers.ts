@@ -45,7 +45,8 @@ interface Local {
   readonly handlers: Pick<PeerHandlers, "swap" | "snapshot">;
 }
 
-const CALL_TIMEOUT_MS = 3_000;
+/** A member that converts its data responds more slowly than usual, by this factor. */
+const CALL_TIMEOUT_FACTOR = 3;
 
 /**
  * Every decision rests on the responses from the members' own peer URLs. A caller can only push a
@@ -85,6 +86,10 @@ export class SwapPeers {
     });
   }
 
+  get timeoutMs(): number {
+    return CALL_TIMEOUT_FACTOR * this.#transport.callTimeoutMs;
+  }
+
   async listen(): Promise<void> {
     const { config, security, releasePeerPort } = this.#network;
     await releasePeerPort();
@@ -98,7 +103,7 @@ export class SwapPeers {
     this.#transport.setPeers(this.#urls);
     const replies = await Promise.all(
       [...this.#urls.keys()].map((peer) =>
-        this.#transport.calls.swap(peer, clusterId, CALL_TIMEOUT_MS).catch(asCallError),
+        this.#transport.calls.swap(peer, clusterId, this.timeoutMs).catch(asCallError),
       ),
     );
     const statuses = new Map<string, SwapStatus>();
@@ -118,7 +123,7 @@ export class SwapPeers {
   async isEarlierClusterRunning(): Promise<boolean> {
     const replies = await Promise.all(
       [...this.#urls.keys()].map((peer) =>
-        this.#transport.calls.hello(peer, null, CALL_TIMEOUT_MS).catch(asCallError),
+        this.#transport.calls.hello(peer, null, this.timeoutMs).catch(asCallError),
       ),
     );
     return replies.some((reply) => !(reply instanceof PeerCallError) && !reply.fresh);

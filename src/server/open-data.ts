@@ -77,6 +77,7 @@ export async function resolveIdentity(
   const identity = await identityFor(disk, config, {
     log,
     signal,
+    electionMs: config.electionMs,
     dispatcher: security.dispatcher,
     token: config.joinToken,
     joinByPeers: (incarnation) => joinByPeers(incarnation, { ...context, releasePeerPort }),

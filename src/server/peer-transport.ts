@@ -19,9 +19,6 @@ const ADVICE: Partial<Readonly<Record<RefusalCode, string>>> = {
   WRONG_INCARNATION: "stop the other process; if it is gone, remove this member and join it again",
 };
 
-/** The timeout of a request to another node for who it is, or for a confirmation. */
-const HELLO_TIMEOUT_MS = 1_000;
-
 /** What the responses of peers reveal. The node subscribes before it sets any peer address. */
 export type PeerEvents = EventEmitter<{
   unreachable: [peer: NodeId];
@@ -73,7 +70,7 @@ export function createPeerTransport(
 
 /** Asks a node who it is. Resolves to null if it does not answer. */
 export function hello(transport: HttpTransport, peer: NodeId): Promise<HelloReply | null> {
-  return answerOf(transport.calls.hello(peer, null, HELLO_TIMEOUT_MS));
+  return answerOf(transport.calls.hello(peer, null, transport.callTimeoutMs));
 }
 
 /** Asks a node whether the claim is true. False: it is not, or there is no answer. */
@@ -82,7 +79,7 @@ export async function vouch(
   peer: NodeId,
   claim: Claim,
 ): Promise<boolean> {
-  return (await answerOf(transport.calls.vouch(peer, claim, HELLO_TIMEOUT_MS))) ?? false;
+  return (await answerOf(transport.calls.vouch(peer, claim, transport.callTimeoutMs))) ?? false;
 }
 
 async function answerOf<Reply>(asked: Promise<Reply>): Promise<Reply | null> {

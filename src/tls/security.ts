@@ -25,7 +25,7 @@ export interface Security {
   readonly certificateEnds: () => ReadonlyMap<string, number>;
 }
 
-/** The requests have shorter timeouts of their own. */
+/** Only a backstop for a TCP and TLS handshake, as each request has its own timeout. */
 const CONNECT_MS = 10_000;
 
 /** Rejects with StartError if a file is of no use. */

@@ -38,6 +38,8 @@ export interface TransportLimits {
   readonly connectTimeoutMs: number;
   /** The time that a peer has to read a batch, beside the time that its bytes take. */
   readonly messageTimeoutMs: number;
+  /** The timeout of a call that the peer answers from its own state. */
+  readonly callTimeoutMs: number;
   readonly outbox: OutboxLimits;
   readonly batchBytesMax: number;
   /** The pauses after failed requests grow from the first to the second. */
@@ -56,16 +58,18 @@ export function transportLimits({
 }: Pick<RaftOptions, "heartbeatMs" | "electionMs">): TransportLimits {
   // The transport must not give up on a link that is still fast enough for Raft.
   const timeoutMs = Math.max(10 * heartbeatMs, electionMs);
+  const { peerMs, transferMs } = timeoutsFor(electionMs);
   return {
     connectTimeoutMs: timeoutMs,
     messageTimeoutMs: timeoutMs,
+    callTimeoutMs: peerMs,
     outbox: { messages: 1024, bytes: 2 * MESSAGES_BODY_BYTES_MAX },
     batchBytesMax: 1024 * 1024, // A heartbeat waits for one batch at most.
     backoffMinMs: heartbeatMs / 2,
     backoffMaxMs: 2 * heartbeatMs,
     callConnectionsMax: 16,
     snapshotChunkBytesMax: SNAPSHOT_CHUNK_BYTES_MAX,
-    snapshotProgressTimeoutMs: timeoutsFor(electionMs).transferMs,
+    snapshotProgressTimeoutMs: transferMs,
   };
 }
 
@@ -110,6 +114,10 @@ export class HttpTransport {
     for (const [id, url] of urls) {
       if (!this.#peers.has(id) && isPeerUrl(url)) this.#peers.set(id, this.#join(id, url));
     }
+  }
+
+  get callTimeoutMs(): number {
+    return this.#options.limits.callTimeoutMs;
   }
 
   /** Queues the messages. Drops them if the peer has no address. */

@@ -52,7 +52,11 @@ async function member(): Promise<string> {
 
 function joinBy(...urls: readonly string[]) {
   const flags = { name: "n4", "data-dir": path, join: urls.join(",") };
-  return joinCluster(disk, configWith(flags), { log, signal: AbortSignal.timeout(10_000) });
+  return joinCluster(disk, configWith(flags), {
+    log,
+    signal: AbortSignal.timeout(10_000),
+    electionMs: 500,
+  });
 }
 
 test("who was removed is passed over, and the next one asked", async () => {

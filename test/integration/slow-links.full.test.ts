@@ -24,4 +24,12 @@ test("with a round trip of 1.2 s, every node takes writes and reaches the others
     });
   });
   await Promise.all(checks);
+
+  // A node that starts must identify its peers over the slow links.
+  const [follower] = await cluster.followers();
+  await follower?.kill();
+  follower?.start();
+  await using client = new QuorateClient({ endpoints: [follower?.url ?? ""], timeoutMs: 60_000 });
+  await cluster.ready();
+  await client.put("after the restart", "v");
 });

@@ -368,6 +368,7 @@ test.each([
   expect(transportLimits(settings)).toMatchObject({
     connectTimeoutMs: settings.timeoutMs,
     messageTimeoutMs: settings.timeoutMs,
+    callTimeoutMs: Math.max(1_000, settings.electionMs),
     backoffMaxMs: 2 * settings.heartbeatMs,
   });
 });

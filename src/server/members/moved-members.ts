@@ -14,8 +14,6 @@ import { clusterAt, foundingIdOf, isToJoin } from "../../bootstrap/join.ts";
 
 /** How often a node asks for the addresses of the others, while it does not find them. */
 const ASK_MS = 1_000;
-/** The timeout of a question to a member. */
-const ANSWER_MS = 1_000;
 
 /**
  * Takes new addresses of members from --initial-cluster. Throws StorageError if that lists the
@@ -54,7 +52,7 @@ interface DiscoveryOptions {
  * each other to change both at once.
  */
 export function findMembers(parts: Parts, { config, jobs, dispatcher }: DiscoveryOptions): void {
-  const { join, joinToken: token, keepsRecordedPeerUrl } = config;
+  const { join, joinToken: token, electionMs, keepsRecordedPeerUrl } = config;
   const { self, leaders, peers, opened } = parts;
   // It never fires: the requests time out soon after the node has stopped.
   const { signal } = new AbortController();
@@ -73,7 +71,7 @@ export function findMembers(parts: Parts, { config, jobs, dispatcher }: Discover
     const known = peers.members.flatMap(({ clientUrl }) => clientUrl ?? []);
     const urls = [...new Set([...join, ...known])];
     const answers = await Promise.all(
-      urls.map((url) => clusterAt(url, { signal, dispatcher, token })),
+      urls.map((url) => clusterAt(url, { signal, dispatcher, token, electionMs })),
     );
     for (const answer of answers) {
       if (answer === null || foundingIdOf(answer) !== self.cluster) continue;
@@ -85,6 +83,6 @@ export function findMembers(parts: Parts, { config, jobs, dispatcher }: Discover
 
 /** The addresses of all members, as this one knows them. Empty: it does not answer. */
 async function toldBy({ transport }: Parts, id: NodeId): Promise<NodeReport["members"]> {
-  const report = await transport.calls.report(id, null, ANSWER_MS).catch(asCallError);
+  const report = await transport.calls.report(id, null, transport.callTimeoutMs).catch(asCallError);
   return report instanceof PeerCallError ? [] : report.members;
 }

@@ -12,9 +12,7 @@ import { throttled } from "../../process/throttle.ts";
 
 /** How often a node checks whether the configuration has its address. */
 const LOOK_MS = 1_000;
-/** The timeout of the change. */
-const CHANGE_MS = 5_000;
-/** The timeout for another node to become leader. */
+/** Fixed, as the transfers must fit into the time that a service manager allows for a stop. */
 const TRANSFER_MS = 2_000;
 /** On a busy machine, the first transfer may take too long. */
 const TRANSFERS = 2;
@@ -36,7 +34,7 @@ export function keepPeerUrl(
     const places = [...peers.moved, self];
     const moves = places.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
     try {
-      await service.members.change(moves, ownCall(CHANGE_MS));
+      await service.members.change(moves, ownCall(service.timeouts.requestMs));
       log.info(`the cluster has recorded that this node is at ${self.peerUrl}`);
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;

@@ -13,11 +13,10 @@ import type { LocalIdentity } from "../../bootstrap/local-identity.ts";
 
 /** How often a node checks whether the configuration has its profile. */
 const LOOK_MS = 1_000;
-const CHANGE_MS = 5_000;
 
 interface Publisher {
   readonly self: Pick<LocalIdentity, "id" | "epoch">;
-  readonly service: Pick<KvService, "members" | "whenCaughtUp">;
+  readonly service: Pick<KvService, "members" | "whenCaughtUp" | "timeouts">;
   readonly store: Pick<KvStore, "format">;
 }
 
@@ -39,7 +38,7 @@ export function publishProfile(
   const job = jobs.every("the profile update", LOOK_MS, async () => {
     if (!isDue()) return;
     try {
-      await service.members.change([change], ownCall(CHANGE_MS));
+      await service.members.change([change], ownCall(service.timeouts.requestMs));
     } catch (error) {
       // The next look tries again.
       if (!(error instanceof ServiceError)) throw error;

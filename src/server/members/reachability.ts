@@ -10,8 +10,6 @@ import type { EventLog } from "../monitoring/event-log.ts";
 import { addressText, isLoopback } from "../../config/values.ts";
 import type { Log } from "../../process/log.ts";
 
-/** A member that is silent for so long is not just slow. */
-export const SILENT_MS = 10_000;
 /** A member that is silent for so many election timeouts is worth a look. */
 const QUIET_ELECTIONS = 4;
 /** How often a node checks this. */
@@ -43,9 +41,9 @@ export class SilentMembers {
   }
 }
 
-export function silentLine({ name, peerUrl }: Known): string {
+export function silentLine({ name, peerUrl }: Known, silenceMs: number): string {
   return (
-    `${name} has been silent for ${SILENT_MS / 1_000} s: is it running, and can it be reached ` +
+    `${name} has been silent for ${silenceMs / 1_000} s: is it running, and can it be reached ` +
     `from here at ${peerUrl}?`
   );
 }
@@ -57,10 +55,11 @@ export function watchMembers(
 ): void {
   const { eventLog } = monitoring;
   const quiet = new SilentMembers(QUIET_ELECTIONS * config.electionMs);
-  const silent = new SilentMembers(SILENT_MS);
+  const { silenceMs } = service.timeouts;
+  const silent = new SilentMembers(silenceMs);
   jobs.every("the reachability check", LOOK_MS, () => {
     const { members } = service.members.view();
-    for (const member of silent.look(members).silent) log.warn(silentLine(member));
+    for (const member of silent.look(members).silent) log.warn(silentLine(member, silenceMs));
     const news = quiet.look(members);
     for (const { name } of news.silent) eventLog.add(`${name} is unreachable`);
     for (const name of news.back) eventLog.add(`${name} is reachable again`);
@@ -75,11 +74,14 @@ export interface WatchMembersOptions {
 }
 
 /** Warns if a node that has joined hears of no leader. */
-export function awaitLeader({ self, leaders }: Parts, { log, jobs }: WatchMembersOptions): void {
+export function awaitLeader(
+  { self, leaders, service }: Parts,
+  { log, jobs }: WatchMembersOptions,
+): void {
   const from = nodeClock.now();
   const job = jobs.every("the wait for a leader", LOOK_MS, () => {
     if (leaders.leader !== null) return job.cancel();
-    if (nodeClock.now() - from < SILENT_MS) return;
+    if (nodeClock.now() - from < service.timeouts.silenceMs) return;
     log.warn(`no leader has reached this node: can the others reach ${self.peerUrl}?`);
     job.cancel();
   });

@@ -31,7 +31,7 @@ test("the token for joining does not go to the address of a removed member", asy
   } as unknown as Parts;
   const network = new MockAgent({ enableCallHistory: true });
   network.disableNetConnect();
-  const config = { join: [], joinToken: "t" } as unknown as Config;
+  const config = { join: [], joinToken: "t", electionMs: 500 } as unknown as Config;
   findMembers(parts, { config, jobs: testJobs(), dispatcher: network });
   const asked = () =>
     new Set(

@@ -1,7 +1,6 @@
 /** What is said of members that cannot be reached. */
 import { expect, test } from "vitest";
 import {
-  SILENT_MS,
   silentLine,
   SilentMembers,
   unreachableLine,
@@ -15,6 +14,7 @@ function member(name: string, lastContactMs: number | null) {
   return { name: name as NodeId, peerUrl: `http://${name}.test:5001`, progress };
 }
 
+const SILENT_MS = 10_000;
 const silent = SILENT_MS + 1;
 const NO_NEWS = { silent: [], back: [] };
 
@@ -22,7 +22,7 @@ test("a member that is silent for long is told once, by name and peer URL", () =
   const members = new SilentMembers(SILENT_MS);
   expect(members.look([member("n1", 0), member("n2", SILENT_MS)])).toEqual(NO_NEWS);
   const news = members.look([member("n1", 0), member("n2", silent)]);
-  expect(news.silent.map(silentLine)).toEqual([
+  expect(news.silent.map((each) => silentLine(each, SILENT_MS))).toEqual([
     "n2 has been silent for 10 s: is it running, and can it be reached from here at " +
       "http://n2.test:5001?",
   ]);
