@@ -3,7 +3,6 @@ import { gunzipSync } from "node:zlib";
 import { bufferOf } from "../lib/node-text.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import { SMALL_BYTES, workBytes } from "../request/limits.ts";
-import { noMemory } from "../request/memory.ts";
 import type { RequestScope } from "../request/scope.ts";
 import type { CompressedMessage } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
@@ -70,7 +69,9 @@ export class Decompressor {
     const { clock } = scope.layer.scheduler;
     const waitMs = this.#decodingMs.waitMs(client, clock.now());
     if (waitMs === 0) return;
-    if (clock.now() + waitMs > (scope.deadline ?? Number.POSITIVE_INFINITY)) throw noMemory();
+    if (clock.now() + waitMs > (scope.deadline ?? Number.POSITIVE_INFINITY)) {
+      throw new RpcError(Code.resourceExhausted, "etcdserver: too many requests");
+    }
     await new Promise<void>((resolve) => clock.after(waitMs, resolve));
   }
 }

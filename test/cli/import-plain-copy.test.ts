@@ -8,15 +8,16 @@ import { endpointOf } from "../../src/client/endpoint.ts";
 
 /** A gateway that has these sorted keys, and ignores writes. */
 async function gateway(keys: readonly string[], watch = (_response: ServerResponse) => {}) {
-  const server = createServer(async (request, response) => {
+  const respond = async (request, response: ServerResponse) => {
     const { key = "", limit } = await json(request);
     if (request.url === "/v3/watch") return watch(response);
     const first = atob(key);
     const found = keys.filter((each) => each >= first);
     const kvs = found.slice(0, limit).map((each) => ({ key: btoa(each), mod_revision: "1" }));
     response.end(JSON.stringify({ header: { revision: "1" }, kvs, more: found.length > limit }));
-  }).listen(0, "127.0.0.1");
-  onTestFinished(() => void server.close().closeAllConnections());
+  };
+  const server = createServer((...exchange) => void respond(...exchange)).listen(0, "127.0.0.1");
+  onTestFinished(() => server.close().closeAllConnections());
   await once(server, "listening");
   return `http://127.0.0.1:${server.address().port}`;
 }

@@ -112,6 +112,6 @@ test("an address whose requests are slow to decode waits, and other addresses do
   };
   for (let count = 0; count < 100; count++) await send("first");
   expect(now).toBeGreaterThan(3 * 100 * 100);
-  await expect(send("first", now + 1)).rejects.toMatchObject({ code: "OVERLOADED" });
+  await expect(send("first", now + 1)).rejects.toMatchObject({ code: Code.resourceExhausted });
   await send("second", now + 1);
 });

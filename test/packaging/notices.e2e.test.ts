@@ -40,7 +40,7 @@ test("the audit asks about the bundled packages, and fails on an advisory", asyn
   const { fastify: version } = about.devDependencies;
   const advisory = { id: 1, title: "A test advisory", severity: "high", vulnerable_versions: "*" };
   let asked = {};
-  await using registry = createServer(async (request, response) => {
+  const respond = async (request, response) => {
     response.setHeader("content-type", "application/json");
     if (request.method === "GET") {
       return response.end(
@@ -49,7 +49,9 @@ test("the audit asks about the bundled packages, and fails on an advisory", asyn
     }
     asked = JSON.parse(String(gunzipSync(await buffer(request))));
     return response.end(JSON.stringify({ fastify: [{ ...advisory, url: "" }] }));
-  }).listen((await freePorts(1))[0], "127.0.0.1");
+  };
+  await using registry = createServer((...exchange) => void respond(...exchange));
+  registry.listen((await freePorts(1))[0], "127.0.0.1");
   await once(registry, "listening");
   const flags = [
     `--registry=http://127.0.0.1:${registry.address().port}`,
