@@ -5,18 +5,18 @@ import type { CommitRecord } from "../storage/commit-record.ts";
 import { EMPTY_WRITE, type Wal } from "../storage/wal.ts";
 
 /**
- * Every write of the log carries the commit index. Only an idle log needs a write for it, after an
- * election timeout. That is also about how much a node can be behind after a crash.
+ * Every log write carries the commit index. Only an idle log needs an extra write, which happens
+ * after an election timeout. That also bounds how far behind a node can be after a crash.
  *
- * Recording starts when the node may serve clients. Before that, its commit index can be lower than
- * what it served before it lost its log, or under a release that kept no record.
+ * Recording starts once the node may serve clients. Until then its commit index can be lower than
+ * what it served before a log loss, or under a release without commit records.
  */
 export class CommitRecorder {
   readonly #core: Core;
   readonly #wal: Pick<Wal, "write" | "commitRecord">;
   #isRecording = false;
   #isWriting = false;
-  /** The saved index when it was first seen to lag, and that time. */
+  /** The saved index that lags behind the commit index, and since when. */
   #lag: { readonly index: number; readonly since: Millis } | null = null;
 
   constructor(core: Core, wal: Pick<Wal, "write" | "commitRecord">) {

@@ -15,12 +15,12 @@ import { type Configuration, isNodeId, type NodeId } from "../raft/types.ts";
 import { type Disk, type ReadableDisk, replaceFile } from "../storage/disk.ts";
 import { DamageError, StorageError } from "../storage/storage-error.ts";
 
-/** What a data directory says about its node. */
+/** The node's identity, as stored in its data directory. */
 export interface NodeIdentity {
   readonly cluster: string;
   readonly id: NodeId;
   readonly incarnation: string;
-  /** The node has been a part of the cluster, so there must be a log. */
+  /** The node has joined the cluster, so the directory must contain a log. */
   readonly joined: boolean;
   /**
    * The index of the entry that ended the recovery of this incarnation; 0 for the first incarnation
@@ -94,17 +94,17 @@ export function join(disk: Disk, identity: NodeIdentity, done: () => void): void
   writeIdentity(disk, { ...identity, joined: true }, done);
 }
 
-/** The answer of a peer to a node with a new data directory. */
+/** A peer's response to the handshake of a node with a new data directory. */
 export interface Hello {
   /** The peer has saved another incarnation for this node. */
   readonly knowsAnother: boolean;
 }
 
 /**
- * Whether a node with a new data directory may vote. `yes`: as many peers as make a majority have
- * saved this incarnation. `lost`: a peer knows another incarnation, so the node had a data
- * directory before, with votes in it. `wait`: too few peers have answered. Any two majorities share
- * a peer, so a second incarnation always meets one that knows the first.
+ * Whether a node with a new data directory may vote. `yes`: a majority of peers has saved this
+ * incarnation. `lost`: a peer knows another incarnation, so the node has lost an earlier data
+ * directory and its votes. `wait`: too few peers have responded. Any two majorities intersect, so a
+ * second incarnation always reaches a peer that knows the first.
  */
 export function mayStart(
   voters: readonly NodeId[],
@@ -116,9 +116,9 @@ export function mayStart(
 }
 
 /**
- * The number of a start has two parts: the log segment that the start creates, and a random number
- * below this. The second part tells two starts from copies of one directory apart, as both create
- * the same segment.
+ * A start number combines the log segment that the start creates with a random number below this
+ * bound. The random part distinguishes starts from two copies of one directory, which create the
+ * same segment.
  */
 const RANDOM_PART = 2 ** 20;
 
@@ -198,9 +198,9 @@ export class PeerBook {
 
   /**
    * Whether to accept messages from a peer. `later`: its identity is being saved, and the peer must
-   * send again. `no`: the name belongs to another data directory. `older`: the peer runs from an
-   * older copy of its directory. A recovering peer has no vote, so its messages do no harm, unless
-   * this incarnation had recovered before: then its directory is an older copy.
+   * resend. `no`: the name belongs to another data directory. `older`: the peer's directory was
+   * rolled back. A recovering peer has no vote, so its messages are accepted, unless this
+   * incarnation already completed recovery, which also indicates a rollback.
    */
   admit(from: NodeId, { incarnation, since, start }: Presented): "yes" | "no" | "older" | "later" {
     const known = this.known.get(from);

@@ -24,14 +24,14 @@ interface IncomingOptions {
   readonly fileName: string;
   readonly first: SnapshotChunk;
   readonly restorer: Restorer;
-  /** The state is not built as the chunks arrive, but from the file. Left out: false. */
+  /** If true, the state is loaded from the file afterwards, not built as the chunks arrive. */
   readonly isLoadedLater?: boolean;
 }
 
 /** Checks, reads and stores the chunks. The snapshot is not used before all of it was checked. */
 export class IncomingSnapshot {
   readonly fileName: string;
-  /** Has only the first chunk, which names the format, if the state is loaded later. */
+  /** If the state is loaded later, it gets only the first chunk, which names the format. */
   readonly restorer: Restorer;
   readonly isLoadedLater: boolean;
   /** The number of bytes received, which is the offset of the next chunk. */
@@ -83,8 +83,8 @@ export class IncomingSnapshot {
   }
 
   /**
-   * Stores what was read last. `isWanted` is false if the snapshot was discarded meanwhile. If the
-   * data is not durable, the disk is full, and the snapshot must be discarded.
+   * Writes the data that was just read. `isWanted` is false if the snapshot was discarded
+   * meanwhile. `isDurable` is false if the disk is full, and the snapshot must then be discarded.
    */
   write(data: Uint8Array, done: (isWanted: boolean, isDurable: boolean) => void): void {
     this.disk.tryAppend(this.fileName, [data], (isDurable) => {

@@ -1,4 +1,4 @@
-/** Drives one Raft core: queues its inputs, and carries out what the core decides. */
+/** Drives one Raft core: queues its inputs, and executes its outputs. */
 import { MalformedError, NewerError } from "../lib/bytes.ts";
 import type { Guard } from "../lib/guard.ts";
 import type { MemberChange } from "../raft/change.ts";
@@ -25,9 +25,9 @@ import { type Waiter, Waiters } from "./waiters.ts";
 /** A turn applies entries for no longer than this, as heartbeats wait meanwhile. */
 const APPLY_MS = 10;
 /**
- * Until the last batch of requests is written and committed, new ones wait for each other: one
- * large batch costs all nodes much less than many small ones. They wait at most this long after
- * that batch began, so a slow disk or network adds no round trip.
+ * New requests are batched until the previous batch is written and committed, because one large
+ * batch is much cheaper than many small ones. They wait at most this long after the previous batch
+ * began, so a slow disk or network adds no extra round trip.
  */
 const GATHER_MS = 5;
 
@@ -52,13 +52,13 @@ export interface CurrentConfiguration {
   readonly configuration: Configuration;
   /** The index of its entry, or of a snapshot that covers the entry. */
   readonly index: Index;
-  /** As `index`, but entries that only publish a profile do not count. */
+  /** Like `index`, but ignores entries that only publish a profile. */
   readonly changedAt: Index;
   readonly isCommitted: boolean;
 }
 
 /**
- * What became of an entry that was appended.
+ * The outcome of an appended entry.
  *
  * - `committed`: the entry stays in the log permanently.
  * - `lost`: another entry is committed at its index.
@@ -67,8 +67,8 @@ export interface CurrentConfiguration {
 export type EntryStatus = "committed" | "lost" | "unknown";
 
 /**
- * What proves that a read is linearizable: a quorum that answered after the read came, or the
- * leader's lease, which holds as long as clocks differ in speed by less than their bound.
+ * How a read is proven linearizable: by a quorum that responded after the read arrived, or by the
+ * leader's lease, which is safe while clock drift stays within its bound.
  */
 export type ReadProof = "quorum" | "lease";
 
@@ -112,15 +112,15 @@ export class RaftNode<Result> {
     deps.snapshots.attach((input) => this.enqueue(input));
   }
 
-  /** Starts the ticks. Returns how to stop them, which does not abort writes that are under way. */
+  /** Starts the tick timer. Returns a function that stops it, without aborting writes in flight. */
   start(): () => void {
     const { raft, runtime } = this.deps;
     return runtime.every(raft.core.options.tickMs, () => this.enqueue({ type: "tick" }));
   }
 
   /**
-   * For a node whose state is wrong, although its log is right: from now on it refuses requests,
-   * sends no messages and applies no entries.
+   * Takes the node out of service because its state has diverged, although its log is intact. From
+   * now on it refuses requests, sends no messages and applies no entries.
    */
   retire(): void {
     const { raft, guard } = this.deps;
@@ -146,7 +146,7 @@ export class RaftNode<Result> {
     return this.deps.raft.core.clusterTime();
   }
 
-  /** Takes messages of a peer. If one is implausible it takes none, and throws MalformedError. */
+  /** Queues a peer's messages. If any is implausible, queues none and throws MalformedError. */
   receive(messages: readonly Message[]): void {
     for (const message of messages) {
       const reason = whyImplausible(this.deps.raft.core, message);
@@ -157,7 +157,9 @@ export class RaftNode<Result> {
     });
   }
 
-  /** Takes a part of a peer's snapshot. Calls `answer` once, with what to send next. */
+  /**
+   * Handles a chunk of a peer's snapshot. Calls `respond` once, with the next offset or a refusal.
+   */
   receiveSnapshot(chunk: SnapshotChunk, answer: (answer: ChunkAnswer) => void): void {
     if (this.isRetired) return answer({ type: "refused", reason: "not_wanted" });
     const { snapshots, raft, guard } = this.deps;
@@ -171,16 +173,16 @@ export class RaftNode<Result> {
   }
 
   /**
-   * Appends commands to the log, all or none. `taken` gets the position of the first one, or why
-   * this node refused: then none of them will ever be applied.
+   * Appends all commands to the log, or none. `done` gets the position of the first one, or a
+   * refusal, which guarantees that none will ever be applied.
    */
   submit(data: readonly Uint8Array[], taken: (result: Position | Refusal) => void): void {
     this.ask((now) => this.deps.raft.propose(data, now), taken);
   }
 
   /**
-   * Changes the members: makes all the changes or none. `taken` gets the entry that begins them, or
-   * why nothing was done. `onConfiguration` is called when they are complete.
+   * Applies all membership changes, or none. `done` gets the position of the entry that starts
+   * them, or a refusal. `onConfiguration` is called when they are complete.
    */
   change(
     changes: readonly MemberChange[],
@@ -190,8 +192,8 @@ export class RaftNode<Result> {
   }
 
   /**
-   * Transfers leadership; null: to the voter with the longest log. The transfer can still fail
-   * after `begun`: `onChange` tells who leads.
+   * Transfers leadership to `target` or, if null, to the voter with the longest log. The transfer
+   * can still fail after `done` is called. `onChange` reports the new leader.
    */
   transfer(
     target: NodeId | null,
@@ -227,8 +229,7 @@ export class RaftNode<Result> {
   }
 
   /**
-   * Calls `done` with the outcome of a command that this or another node appended. Returns how to
-   * cancel that.
+   * Calls `done` with the outcome of a command that any node appended. Returns a cancel function.
    */
   whenApplied(position: Position, done: Waiter<Result>): () => void {
     if (position.index <= this.deps.raft.core.log.applied) {
@@ -245,11 +246,11 @@ export class RaftNode<Result> {
    */
   readIndex(done: ReadDone, proof: ReadProof = "quorum"): void {
     this.reads[proof].push(done);
-    // A turn begins anyway when the round that is under way ends.
+    // While a read round is in flight, its completion triggers the next turn.
     if (this.pendingReads.size === 0) this.wake();
   }
 
-  /** Calls `done` when everything up to `index` is applied here. Returns how to cancel that. */
+  /** Calls `done` once this node has applied up to `index`. Returns a cancel function. */
   whenReached(index: Index, done: () => void): () => void {
     if (index <= this.deps.raft.core.log.applied) {
       done();
@@ -451,7 +452,7 @@ export class RaftNode<Result> {
     }
   }
 
-  /** A command of a newer version is sound: this node has to be upgraded. */
+  /** Wraps the error in an ApplyError, unless the command is valid but needs a newer version. */
   private blamed(error: unknown): unknown {
     const entry = this.lastCommand;
     if (entry === null || (error instanceof Error && error.cause instanceof NewerError))

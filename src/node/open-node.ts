@@ -44,15 +44,15 @@ export interface OpenNode<Result> {
   readonly raft: Raft;
   readonly wal: Wal;
   /**
-   * The node applies its log up to this record without a leader. Null: it may have served more than
-   * it can restore by itself.
+   * The node replays its log up to this record without a leader. Null if it may have served more
+   * than it can restore by itself.
    */
   readonly commit: CommitRecord | null;
   /** The number of this start, greater than those of all before it on the same disk. */
   readonly start: number;
-  /** To be called every SCRUB_STEP_MS. */
+  /** Its `step` must be called every SCRUB_STEP_MS. */
   readonly scrub: Scrub;
-  /** Its `look` must be called every HEADROOM_STEP_MS. */
+  /** Its `check` must be called every HEADROOM_STEP_MS. */
   readonly headroom: Headroom;
   /** What was repaired, each in one line for the operator. */
   readonly notes: readonly string[];

@@ -23,7 +23,7 @@ export interface OutgoingSnapshot {
 
 /** Deterministic: the same commands in the same order give the same results and bytes. */
 export interface StateMachine<Result> {
-  /** Shared with the node: what happens after an exception in the core, or in a callback. */
+  /** The exception policy, shared with the node, for errors in the core and in callbacks. */
   readonly guard: Guard;
   /** Called with each committed command, in order. May keep the bytes, which never change. */
   apply(command: Uint8Array, time: ClusterTime): Result;

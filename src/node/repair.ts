@@ -15,7 +15,7 @@ import { type OpenNode, openNode, type OpenNodeOptions } from "./open-node.ts";
 
 export interface RepairOptions<Result> extends Omit<OpenNodeOptions<Result>, "recoveringAs"> {
   readonly identity: NodeIdentity;
-  /** Returns a name that no incarnation ever had. */
+  /** Returns a new, unique incarnation. */
   readonly newIncarnation: () => string;
 }
 
@@ -23,7 +23,7 @@ export interface Repaired<Result> {
   readonly opened: OpenNode<Result>;
   /** The present identity, which has a new incarnation if something was damaged. */
   readonly identity: NodeIdentity;
-  /** What was damaged, in one line; null: nothing. */
+  /** A one-line description of the damage, or null if there was none. */
   readonly damage: string | null;
 }
 
@@ -41,7 +41,7 @@ export function openOrRepair<Result>(
   done: (repaired: Repaired<Result> | StorageError) => void,
 ): void {
   const attempt = (identity: NodeIdentity, damage: string | null): void => {
-    // After damage, this function itself has renamed the log.
+    // On the second attempt the log is expected to be missing, as it was just set aside.
     const needsLog = identity.joined && damage === null;
     tryOpen({ ...options, identity, needsLog }, (opened) => {
       if (!(opened instanceof StorageError)) return done({ opened, identity, damage });
@@ -95,7 +95,8 @@ function tryOpen<Result>(
   const { identity, disk, needsLog } = options;
   const recoveringAs = identity.since === null ? identity.incarnation : null;
   try {
-    // A recovering node needs its log too: it may have recovered, and not yet have saved that.
+    // A recovering node needs its log too: it may have completed recovery without recording that
+    // yet.
     if (needsLog && !hasLog(disk)) return done(new DamageError("the log is missing"));
     openNode({ ...options, recoveringAs }, done);
   } catch (error) {

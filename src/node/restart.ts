@@ -1,4 +1,4 @@
-/** Decides what a restarted node may serve before it has heard a leader. */
+/** Decides what a restarted node may serve before it hears from a leader. */
 import type { Raft } from "../raft/raft.ts";
 import { asIndex } from "../raft/types.ts";
 import type { CommitRecord } from "../storage/commit-record.ts";
@@ -14,7 +14,7 @@ export function isReplaying({ raft, commit }: Restarted): boolean {
   return commit !== null && raft.core.log.applied < commit.index;
 }
 
-/** Whether the state includes what the node served before, but for the last moment of a crash. */
+/** Whether the state includes all that the node served before, except just before a crash. */
 export function hasRestoredState(node: Restarted): boolean {
   const { recovering, isRolledBack } = node.raft.core;
   return node.commit !== null && !isReplaying(node) && recovering === null && !isRolledBack;

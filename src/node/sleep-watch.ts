@@ -1,10 +1,10 @@
 /**
- * Notices that the machine has slept. The monotonic clock stops during sleep, so an expired leader
- * lease would still seem to be valid.
+ * Detects that the machine was suspended. The monotonic clock stops during a suspend, so an expired
+ * leader lease would still look valid.
  */
 import type { Millis, Runtime } from "../lib/clock.ts";
 
-/** The clocks are read one after the other, and the one that includes sleep is exact to 10 ms. */
+/** The two clocks are read at different moments, and the suspend-aware one has 10 ms resolution. */
 const TOLERANCE_MS = 50;
 
 export class SleepWatch {

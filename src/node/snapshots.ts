@@ -25,13 +25,13 @@ export interface SnapshotLimits {
   /** The log keeps this number of entries before a snapshot, for followers that lag a little. */
   readonly trailingEntries: number;
   /**
-   * A state up to this size stays in use while a received snapshot is loaded beside it. A larger
-   * one is freed first, and the node pauses until the snapshot is loaded. Left out: no limit.
+   * A state up to this size stays in use while a received snapshot is loaded alongside it. A larger
+   * state is freed first, and the node pauses until the snapshot is loaded. Unlimited if omitted.
    */
   readonly besideBytesMax?: number;
 }
 
-/** `want`: send the chunk at this offset. At the end of the file: it is complete and durable. */
+/** `want` requests the chunk at `offset`. An offset at the end means the file is durable. */
 export type ChunkAnswer =
   | { readonly type: "want"; readonly offset: number }
   | { readonly type: "refused"; readonly reason: "stale_term" | "not_wanted" | "no_space" };
@@ -85,11 +85,11 @@ interface Healing {
 
 /** A received chunk is read in parts of this size, one in each turn. */
 const READ_BYTES = 32 * 1024;
-/** The next snapshot waits so long after one that did not fit on the disk. */
+/** The backoff after a snapshot that did not fit on the disk. */
 const FULL_PAUSE_MS = 10_000;
 /**
- * The log may grow to this share of the last snapshot. It holds replaced values in memory, and
- * takes several times as long as a snapshot to read at the start.
+ * The log may grow to this fraction of the last snapshot's size. The log keeps overwritten values
+ * in memory, and is several times slower than a snapshot to read at startup.
  */
 const LOG_SHARE = 1 / 4;
 const EVERYTHING = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
@@ -182,9 +182,9 @@ export class Snapshots {
   }
 
   /**
-   * Whether a follower still needs the entries after the snapshot that it was sent: without them it
-   * would need another snapshot. So the log keeps them until it is half full, or has many entries
-   * and half the size of the snapshot. Until then a new snapshot could not make it shorter.
+   * Whether the log is retained for a follower that is catching up after a snapshot, and would
+   * otherwise need another one. Retention ends when the log is half full, or has many entries and
+   * half the snapshot's size. Until then a new snapshot could not shorten the log.
    */
   private isHeld(core: Core): boolean {
     const { log, snapshot, options, role } = core;
@@ -206,9 +206,9 @@ export class Snapshots {
   }
 
   /**
-   * A snapshot is not due before the log has a share of the size of the last one, so that a large
-   * state is not written too often. It is due at the latest when the log is half full, so that
-   * there is room for writes while the snapshot is saved.
+   * A snapshot is not due until the log reaches LOG_SHARE of the last snapshot's size, so that a
+   * large state is not written too often. It is due at the latest when the log is half full, which
+   * leaves room for writes while the snapshot is saved.
    */
   private isDue({ core }: Raft): boolean {
     const { log, snapshot, options } = core;
@@ -235,7 +235,9 @@ export class Snapshots {
     });
   }
 
-  /** Takes a chunk of another node's snapshot. Calls `answer` once, with what to send next. */
+  /**
+   * Handles a chunk of a peer's snapshot. Calls `respond` once, with the next offset or a refusal.
+   */
   receive(chunk: SnapshotChunk, core: Core, answer: (answer: ChunkAnswer) => void): void {
     const { from, term } = chunk;
     const isOld = term < core.term || (term === core.term && (core.leader ?? from) !== from);
@@ -258,7 +260,9 @@ export class Snapshots {
     });
   }
 
-  /** Reads a part in each turn, as many small keys take long. `isSound`: it was not damaged. */
+  /**
+   * Decodes one slice per turn, as many small keys are slow. `done` gets false if it is damaged.
+   */
   private read(
     incoming: IncomingSnapshot,
     data: Uint8Array,
@@ -313,8 +317,8 @@ export class Snapshots {
   }
 
   /**
-   * Frees the state, and reads the snapshot in its place. This blocks the event loop, so that no
-   * request sees a part of a state. To the other nodes it is a pause of a follower that lags.
+   * Frees the state, and loads the snapshot in its place. This blocks the event loop, so that no
+   * request sees a partial state. Peers see only a pause in a follower that already lags.
    */
   private load(meta: SnapshotMeta): Restorer {
     const { disk, machine, onEvent } = this.deps;
@@ -329,7 +333,7 @@ export class Snapshots {
     return restorer;
   }
 
-  /** Calls `done` when the snapshot is durable; never, if a received one is installed meanwhile. */
+  /** Calls `done` once the snapshot is durable, unless a received snapshot is installed first. */
   private save(meta: SnapshotMeta, done: () => void): void {
     const { store, machine, limits, now, onEvent, wal } = this.deps;
     const startedAt = now();
@@ -362,7 +366,7 @@ export class Snapshots {
     this.saving = saving;
   }
 
-  /** Before the first entry is applied there can be no snapshot: then the next turn tries again. */
+  /** No snapshot is possible before the first entry is applied. The next turn then retries. */
   private heal(raft: Raft, { damage, done }: Healing): void {
     const { store, wal, onEvent } = this.deps;
     const { core } = raft;
@@ -378,7 +382,7 @@ export class Snapshots {
         if (damage.name !== snapshotName(meta)) store.discard(damage.name);
         return healed();
       }
-      // The log has got all these entries before, so this write only repeats them.
+      // These entries were all written to the log before, so this write only repeats them.
       const entries = core.log.batchFrom((meta.index + 1) as Index, EVERYTHING);
       wal.write({ number: 0, hardState: null, reset: meta, entries }, healed);
     });

@@ -62,7 +62,7 @@ export class Waiters<Result> {
     else answer(position.term, done, recent);
   }
 
-  /** Calls `done` when the entry at this position is applied. Returns how to cancel that. */
+  /** Calls `done` when the entry at this position is applied. Returns a cancel function. */
   addProposal(position: Position, done: Waiter<Result>): () => void {
     const { index, term } = position;
     const guarded: Waiter<Result> = (outcome) =>
@@ -74,7 +74,7 @@ export class Waiters<Result> {
     return () => this.removeProposal(index, waiting);
   }
 
-  /** Calls `done` when everything up to `index` is applied. Returns how to cancel that. */
+  /** Calls `done` when everything up to `index` is applied. Returns a cancel function. */
   addIndex(index: Index, done: () => void): () => void {
     const waiting = { done };
     const all = this.indexes.get(index) ?? new Set();
@@ -84,7 +84,7 @@ export class Waiters<Result> {
     };
   }
 
-  /** Must be called for each entry that is applied; `result` is null if it is no command. */
+  /** Must be called for each applied entry. `result` is null if the entry is not a command. */
   applied({ index, term }: Position, result: Result | null): void {
     const bytes = result === null ? 0 : this.bytesOf(result);
     const applied = { position: { index, term }, result, bytes };
@@ -118,7 +118,7 @@ export class Waiters<Result> {
     this.forget(at);
     this.recent[at] = applied;
     this.recentBytes += applied.bytes;
-    // The oldest result comes next.
+    // Evict the oldest results first. In the ring buffer they follow the newest.
     for (let next = at + 1; this.recentBytes > RECENT_BYTES_MAX; next++) {
       this.forget(next % RECENT_MAX);
     }

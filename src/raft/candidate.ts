@@ -1,4 +1,4 @@
-/** Campaigns: a pre-vote, the election, and the count of the votes. */
+/** The candidate role: pre-vote, election and vote counting. */
 import type { Core } from "./core.ts";
 import { becomeLeader } from "./leader.ts";
 import { isVoter } from "./membership.ts";
@@ -9,7 +9,7 @@ import { asTerm, type NodeId } from "./types.ts";
 
 /**
  * Starts a campaign with a pre-vote (§9.6 of the thesis), so that only a node that could win starts
- * a new term. A pre-vote changes no state, so the node's own one does not wait for the disk.
+ * a new term. A pre-vote changes no state, so the node's own pre-vote needs no disk write.
  */
 export function startPreVote(core: Core): void {
   core.resetElectionTimer();
@@ -36,7 +36,7 @@ export function onVoteResponse(core: Core, m: MessageOf<"voteResponse">): void {
   countVotes(core, core.role);
 }
 
-/** A candidate's own vote counts when it is on disk, as every other vote. */
+/** Like any other vote, the candidate's own vote counts only once it is durable. */
 export function countOwnVote(core: Core): void {
   if (core.role.kind !== "candidate" || !core.termIsDurable) return;
   core.role.votes.set(core.id, true);

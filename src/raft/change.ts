@@ -1,9 +1,9 @@
 /**
- * Computes the configuration after a change of members (§6).
+ * Computes the configuration that results from a membership change (§6).
  *
- * A change of voters takes two entries in the log. The first has a joint configuration, in which
- * old and new voters must agree. When it is committed, the second has the new voters alone. A
- * change of learners takes one entry.
+ * A change of voters takes two log entries. The first holds a joint configuration, in which old and
+ * new voters must agree. Once it is committed, the second holds only the new voters. A change of
+ * learners takes one entry.
  */
 import {
   sortedById,
@@ -17,11 +17,11 @@ import { NO_PROFILE } from "./profile.ts";
 import type { Configuration, Index, Member, NodeId, Profile } from "./types.ts";
 
 /**
- * A change of one member. Several in one request take effect together or not at all. A change may
- * have a profile only when all members can read it.
+ * A change to one member. All changes in a request are applied atomically. A change may carry a
+ * profile only if every member supports profiles.
  */
 export type MemberChange =
-  /** Adds a learner, or tells the incarnation of a member that was announced without one. */
+  /** Adds a learner, or sets the incarnation of a member that was announced without one. */
   | (Arrival & { readonly type: "add"; readonly isJoining: boolean })
   /** The member that was announced at `peerUrl` gets this id and this incarnation. */
   | (Arrival & { readonly type: "claim" })
@@ -29,9 +29,9 @@ export type MemberChange =
   /** Makes a voter a learner. */
   | (OfMember & { readonly type: "demote" })
   | (OfMember & { readonly type: "remove" })
-  /** Changes the peer URL. The profile has all of the new ones. */
+  /** Changes the peer URL. The profile lists all new peer URLs. */
   | (OfMember & { readonly type: "move"; readonly peerUrl: string })
-  /** Publishes the name and the URLs in the profile. */
+  /** Publishes the member's name and URLs from the profile. */
   | { readonly type: "describe"; readonly id: NodeId; readonly profile?: Profile };
 
 type Arrival = Pick<Member, "id" | "peerUrl" | "incarnation" | "profile">;
@@ -42,7 +42,7 @@ interface OfMember {
   readonly profile?: Profile;
 }
 
-/** Why a change makes no sense for this configuration. `id`: the first member with a problem. */
+/** Why a change is invalid for this configuration. `id` is the first offending member. */
 export interface ChangeProblem {
   readonly problem:
     | "exists"
@@ -57,7 +57,7 @@ export interface ChangeProblem {
 }
 
 /**
- * The configuration when all changes have ended. `at` is the index of the entry that will start
+ * The configuration once all changes are complete. `at` is the index of the entry that will start
  * them. `config` must not be joint.
  */
 export function configurationAfter(
@@ -104,7 +104,7 @@ export function withoutOutgoing(config: Configuration): Configuration {
   return { voters, outgoing: [], learners, members: staying };
 }
 
-/** Whether the configuration already is as the change wants it. */
+/** Whether the configuration already reflects the change. */
 export function isDone(config: Configuration, change: MemberChange): boolean {
   if (isJoint(config)) return false;
   const member = memberOf(config, change.id);
@@ -126,7 +126,7 @@ export function isDone(config: Configuration, change: MemberChange): boolean {
   }
 }
 
-/** Whether the member was added without a data directory, and none has joined as it yet. */
+/** Whether the member was added ahead of its first start, and no node has joined as it yet. */
 export function isAnnounced(config: Configuration, { id, incarnation, epoch }: Member): boolean {
   return incarnation === "" && epoch > 0 && config.learners.includes(id);
 }
@@ -154,7 +154,7 @@ function moved(member: Member, change: Pick<Member, "peerUrl" | "profile">): Mem
   return { ...member, peerUrl, ...(needsProfile && { profile }) };
 }
 
-/** The member keeps its id, and the peer URLs that an operator has given it. */
+/** Applies a published profile, but keeps the member id and any peer URLs set by an operator. */
 function described(member: Member, given = NO_PROFILE): Member {
   const { memberId, peerUrls: known } = member.profile ?? NO_PROFILE;
   const isFirst = known.length === 0 && given.peerUrls.includes(member.peerUrl);
@@ -212,8 +212,8 @@ function applyChange(
 }
 
 /**
- * A member that was announced without an incarnation can be added once more with one. It has never
- * run, so it can get another id: by a claim, or if it was announced without a name.
+ * A member that was announced without an incarnation can be added again with one. Such a member has
+ * never run, so its id may change: through a claim, or if it was announced without a name.
  */
 function addMember(
   config: Configuration,
@@ -230,7 +230,7 @@ function addMember(
   const rest = { ...config, members, learners: without(config.learners, announced?.id ?? id) };
   if (memberOf(rest, id) !== undefined) return { problem: "exists", id };
   if (isTaken(rest, change)) return { problem: "url_taken", id };
-  // The announcement has said whether it becomes a voter.
+  // The announcement already decided whether the member is promoted automatically.
   const isJoining = announced?.isJoining ?? (change.type === "add" && change.isJoining);
   const known = announced ?? (profile && { profile });
   const member = { ...known, id, peerUrl, incarnation, epoch: at, isJoining };

@@ -26,17 +26,17 @@ export class ConfigurationHistory {
     return this.last().configuration;
   }
 
-  /** The entry of the current one, or an index at which it was already the current one. */
+  /** The index of the current configuration's entry, or of a snapshot that covers the entry. */
   get index(): Index {
     return this.last().index;
   }
 
-  /** As `index`, but entries that only publish a profile do not count. */
+  /** Like `index`, but ignores entries that only publish a profile. */
   get changedAt(): Index {
     return this.last().changedAt;
   }
 
-  /** The one before the current one; null: it is not kept, as the current one is committed. */
+  /** The previous configuration, or null if it has been compacted away. */
   get previous(): Configuration | null {
     return this.list.at(-2)?.configuration ?? null;
   }
@@ -48,7 +48,7 @@ export class ConfigurationHistory {
     return { index: found.index, configuration: found.configuration };
   }
 
-  /** Whether a configuration here is from the entry that made this node a member, or later. */
+  /** Whether the history has reached the entry that added this member. */
   includesMember({ id, epoch }: Pick<Member, "id" | "epoch">): boolean {
     return this.list.some(
       ({ index, configuration }) => index >= epoch && memberOf(configuration, id)?.epoch === epoch,
@@ -58,7 +58,7 @@ export class ConfigurationHistory {
   append(index: Index, configuration: Configuration): void {
     assert(index > this.last().index, () => `configuration ${index} is not the newest`);
     const before = this.last();
-    // A node that has joined begins with a configuration from a later index.
+    // A node that joins starts with a bootstrap configuration that is ahead of its log.
     const isLater = before.configuration.members.some(({ epoch }) => epoch > before.index);
     const isSame = !isLater && isDescription(before.configuration, configuration);
     this.list.push({ index, configuration, changedAt: isSame ? before.changedAt : index });

@@ -1,8 +1,8 @@
 /**
- * The state of one Raft node, and what every role does with it.
+ * The state of one Raft node, and the operations that all roles share.
  *
- * The code of the roles is functions over this state: leader.ts, candidate.ts and follower.ts. Each
- * of these files imports only those before it, and raft.ts passes inputs to all of them.
+ * Each role is a set of functions over this state: leader.ts, candidate.ts and follower.ts. Each of
+ * these files imports only those listed before it, and raft.ts dispatches inputs to them.
  */
 import { assert } from "../lib/assert.ts";
 import { ConfigurationHistory } from "./configuration-history.ts";
@@ -36,13 +36,13 @@ interface PendingWrite {
   at: Millis;
 }
 
-/** After a gap of more than this many tick intervals the process was paused. */
+/** A gap of more than this many tick intervals means that the process was paused. */
 const STALL_TICKS = 5;
 const ROUND_BOUND = 2 ** 31;
-/** How often `past` is sampled. */
+/** How often `baseline` is sampled. */
 const PAST_MS = 60_000;
 
-/** The position of a node at some time. */
+/** A sample of the node's term, last index and cluster time. */
 interface Past {
   readonly at: Millis;
   readonly term: Term;
@@ -64,38 +64,38 @@ export class Core {
   role: Role = { kind: "follower", leader: null };
   /** The newest snapshot of this node's state. */
   snapshot: SnapshotMeta | null;
-  /** Not null: this node has lost data, so it neither votes nor counts towards a quorum. */
+  /** Set while this node recovers from data loss. It neither votes nor counts toward a quorum. */
   recovering: Recovering | null;
   /**
-   * The disk has an older copy of the data directory. The node ignores messages and sends none
-   * until it is recovering.
+   * The data directory was replaced by an older copy. The node neither handles nor sends messages
+   * until recovery starts.
    */
   isRolledBack = false;
-  /** Up to here the log is known to equal the log of this term's leader. */
+  /** The last index at which the log is known to match the current leader's log. */
   verified: Index = asIndex(0);
-  /** Up to here the leader of this term says that this node has acknowledged entries. */
+  /** The last index that this node has acknowledged, according to the current leader. */
   acknowledged: Index = asIndex(0);
-  /** The entry that ended a recovery since the process started; null: there was none. */
+  /** The index of the entry that completed a recovery in this process, or null. */
   recoveredIndex: Index | null = null;
-  /** The position of this node up to `PAST_MS` ago. Implausible messages are found by it. */
+  /** A sample at most `BASELINE_INTERVAL_MS` old, used to detect implausible messages. */
   past: Past;
-  /** When to campaign. */
+  /** The election deadline. */
   electionAt: Millis;
-  /** When this node last heard the leader of this term. */
+  /** When this node last heard from the leader of this term. */
   heardLeaderAt: Millis | null = null;
   /**
-   * Nodes that have asked for pre-votes in this term. They do not lead this term any more, and
-   * never will. So a message from such a node as the leader is old.
+   * Nodes that have requested pre-votes in this term. They can never lead this term again, so any
+   * leader message from them is stale.
    */
   readonly steppedDown = new Set<NodeId>();
   /**
-   * Before this time the node grants no vote: a leader of an older term, or one that it heard
-   * before a restart, may still count on it.
+   * The node grants no vote before this time, because the lease of a previous leader (of an older
+   * term, or from before a restart) may still depend on it.
    */
   mayVoteAt: Millis;
   /**
-   * The number of the newest campaign, by which responses to older ones are recognised. It starts
-   * at a random value, so that responses from before a restart cannot match.
+   * The number of the latest campaign, used to discard responses to older campaigns. It starts at a
+   * random value, so that responses from before a restart cannot match.
    */
   round: number;
   /** The number of the newest snapshot transfer. */
@@ -144,7 +144,7 @@ export class Core {
     if (!this.isAlone) this.resetElectionTimer();
   }
 
-  /** Nobody else has ever been a member, so nobody else can lead. */
+  /** True if no other node has ever been a member, so no other leader can exist. */
   private get isAlone(): boolean {
     const { current, index } = this.configurations;
     return index === 0 && current.members.length === 1 && isVoter(current, this.id);
@@ -160,13 +160,13 @@ export class Core {
   }
 
   /**
-   * A removed voter may campaign until its removal is known to be committed. The entry of that
-   * removal may be only in the logs of nodes that leave, and then no other node could be elected
-   * (§4.2.2 of the thesis). The removed node's own vote does not count.
+   * A removed voter may campaign until its removal is known to be committed. The removal entry may
+   * exist only in the logs of departing nodes, and then no other node could be elected (§4.2.2 of
+   * the thesis). The removed node's own vote does not count.
    */
   get mayCampaign(): boolean {
     if (this.recovering !== null || !this.hasJoined) return false;
-    // There is no later term. Only `quorate recover` helps.
+    // The term cannot be incremented. Only `quorate recover` can fix this.
     if (this.term === Number.MAX_SAFE_INTEGER) return false;
     if (isVoter(this.configuration, this.id)) return true;
     const { previous, index } = this.configurations;
@@ -174,16 +174,16 @@ export class Core {
   }
 
   /**
-   * Whether the log has reached the entry that made this node a member. Earlier entries may name an
-   * older machine with the same name. This node does not know what that machine has promised, so
-   * until then it neither votes nor acknowledges.
+   * Whether the log has reached the entry that added this node. Earlier entries may refer to a
+   * previous member with the same name, whose votes and acknowledgements this node does not know.
+   * Until then it neither votes nor acknowledges.
    */
   get hasJoined(): boolean {
     const { id, epoch, configurations, snapshot } = this;
     return epoch <= (snapshot?.index ?? 0) || configurations.includesMember({ id, epoch });
   }
 
-  /** The time for a new entry: at a leader never before its last entry, elsewhere that entry's. */
+  /** On a leader, the timestamp for a new entry (monotonic). Otherwise, the last entry's time. */
   clusterTime(): ClusterTime {
     const { role, log, now } = this;
     if (role.kind !== "leader") return log.lastTime;
@@ -198,7 +198,7 @@ export class Core {
     this.outbox.push({ from: this.id, to, term: this.term, ...body });
   }
 
-  /** Sends when everything so far is on disk: the message promises durability. */
+  /** Sends once all earlier writes are durable. For messages that promise durability. */
   sendAfterPersist(to: NodeId, body: Body): void {
     this.outboxAfterPersist.push({ from: this.id, to, term: this.term, ...body });
   }
@@ -227,13 +227,13 @@ export class Core {
     this.hardStateChanged = true;
   }
 
-  /** The log is an older copy of what this node had. */
+  /** Records that the data directory was replaced by an older copy. */
   markRolledBack(): void {
     this.becomeFollower(this.term);
     this.isRolledBack = true;
   }
 
-  /** Data is lost. `incarnation` is new: the log has no recovery request with it yet. */
+  /** Starts recovery after data loss. `incarnation` must not be in any earlier recovery request. */
   startRecovering(incarnation: string): void {
     this.recovering = new Recovering({ id: this.id, incarnation });
     this.isRolledBack = false;
@@ -245,7 +245,7 @@ export class Core {
     return this.durableTerm === this.term;
   }
 
-  /** Becomes or stays a follower. It has no leader until it hears one. */
+  /** Becomes or stays a follower, with no known leader. */
   becomeFollower(term: Term): void {
     if (term > this.term) {
       this.setHardState(term, null);
@@ -253,15 +253,15 @@ export class Core {
     }
     if (this.role.kind === "leader") {
       this.lostReads.push(...this.reads.abandon());
-      // The election timer did not run while this node led. Give the others the first try.
+      // The election timer did not run while this node led. Let the other nodes campaign first.
       this.resetElectionTimer();
     }
     this.role = { kind: "follower", leader: null };
   }
 
   /**
-   * No leader of the new term has been heard yet. But the last leader may still count on this node
-   * for its lease: the new term may come from a candidate that cannot win.
+   * Clears the leader contact for a new term, but still delays voting. The previous leader's lease
+   * may depend on this node, as the new term may come from a candidate that cannot win.
    */
   private forgetLeader(): void {
     if (this.heardLeaderAt === null) return;
@@ -280,8 +280,8 @@ export class Core {
   }
 
   /**
-   * Whether this node has heard a leader of this term lately. Then it grants no votes (§4.2.3 of
-   * the thesis), so that a node that cannot hear the leader does not disturb the others.
+   * Whether this node recently heard from a leader of this term. If so it grants no votes (§4.2.3
+   * of the thesis), so that a node that is cut off from the leader cannot disrupt the cluster.
    */
   get hasLiveLeader(): boolean {
     if (this.role.kind === "leader") return true;
@@ -308,7 +308,7 @@ export class Core {
     this.configurations.truncateFrom(asIndex(index));
     this.recovering?.logTruncated(index);
     this.verified = asIndex(Math.min(this.verified, index - 1));
-    // A write under way has the old entries at these indexes, not those that will replace them.
+    // Writes in flight contain the old entries at these indexes, not their replacements.
     for (const write of this.writes) write.lastIndex = Math.min(write.lastIndex, index - 1);
   }
 
@@ -322,7 +322,7 @@ export class Core {
     this.restore = meta;
   }
 
-  /** Handles entries that are for Raft itself. */
+  /** Tracks configuration and recovery entries, which Raft itself consumes. */
   private learnFrom(entry: Entry): void {
     this.recovering?.entryAppended(entry);
     if (entry.kind !== "config" || entry.index <= (this.snapshot?.index ?? 0)) return;
@@ -355,7 +355,7 @@ export class Core {
     }
   }
 
-  /** A write takes so long that this node should neither lead nor campaign. */
+  /** Whether a write has been pending so long that this node should neither lead nor campaign. */
   get diskHangs(): boolean {
     return this.diskHangsAt(this.now);
   }
@@ -373,9 +373,9 @@ export class Core {
   // ---- time
 
   /**
-   * Notes a tick, and returns how long the process was paused before it. During a pause the node
-   * hears nobody, though others may be alive. So deadlines move by the length of the pause, but not
-   * beyond where they would be if they were set now: some were set after the pause.
+   * Records a tick, and returns how long the process was paused before it. A paused node receives
+   * nothing even if its peers are alive. So deadlines are extended by the pause, but never beyond a
+   * freshly set deadline, because some were set after the pause.
    */
   noteTick(): number {
     const { tickMs, heartbeatMs, electionMs } = this.options;
@@ -383,8 +383,9 @@ export class Core {
     const gap = this.now - this.lastTickAt;
     this.lastTickAt = this.now;
     if (gap <= STALL_TICKS * tickMs) return 0;
-    // Messages that came during the pause are read by now, so one heartbeat interval of it counts.
-    // Otherwise a process on a slow machine, with pauses all the time, would hardly ever campaign.
+    // Messages that arrived during the pause have been read by now, so one heartbeat interval of
+    // the pause counts as silence. Otherwise a process that stalls constantly would rarely
+    // campaign.
     const stalled = Math.max(0, gap - heartbeatMs);
     this.electionAt = Math.min(this.electionAt + stalled, this.now + 2 * electionMs) as Millis;
     for (const write of this.writes) write.at = Math.min(write.at + stalled, this.now) as Millis;

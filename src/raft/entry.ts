@@ -57,17 +57,17 @@ export const ENTRY_DATA_BYTES_MAX = 16 * 1024 * 1024;
 
 const KINDS: readonly EntryKind[] = ["noop", "command", "config", "recovery"];
 /**
- * Entries share large buffers, as the log drops its oldest ones together. The store leaves values
- * in these buffers, so that they are in memory only once.
+ * Entries share large buffers, because the log drops old entries in bulk. The store references
+ * values inside these buffers instead of copying them.
  */
 const pool = new BytePool(1024 * 1024);
 
-/** Memory for encoded entries, which must never change once they are decoded. */
+/** Allocates memory for encoded entries. The bytes must not change after decoding. */
 export function entryMemory(length: number): Uint8Array {
   return pool.take(length);
 }
 
-/** As `decodeEntry`, but the entry has a copy of `bytes`. */
+/** Like `decodeEntry`, but copies `bytes` first. */
 export function decodeEntryCopy(bytes: Uint8Array): Entry {
   const copy = entryMemory(bytes.length);
   copy.set(bytes);
@@ -119,10 +119,10 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   };
 }
 
-/** The data of an entry of kind `recovery`: a node that has lost its log asks to count again. */
+/** The data of a `recovery` entry: a node that lost its log asks to count toward quorums again. */
 export interface RecoveryRequest {
   readonly id: NodeId;
-  /** The node has taken it after the loss. */
+  /** The new incarnation that the node chose after the data loss. */
   readonly incarnation: string;
 }
 

@@ -1,4 +1,4 @@
-/** Followers: they append the leader's entries, vote, and campaign when they hear no leader. */
+/** The follower role: appends the leader's entries, votes, and campaigns on election timeout. */
 import { must } from "../lib/assert.ts";
 import { campaign, startPreVote } from "./candidate.ts";
 import type { Core } from "./core.ts";
@@ -34,7 +34,7 @@ export function onAppend(core: Core, m: MessageOf<"append">): void {
     return core.reply(m.from, { type: "appendRejected", prevIndex: m.prevIndex, hint, hintTerm });
   }
   for (const entry of m.entries) {
-    if (log.has(entry.index, entry.term)) continue; // It arrived before.
+    if (log.has(entry.index, entry.term)) continue; // Duplicate.
     if (entry.index <= core.acknowledged) return core.markRolledBack();
     if (entry.index <= log.lastIndex) core.truncateFrom(entry.index);
     core.append(entry);
@@ -54,7 +54,7 @@ export function onHeartbeat(core: Core, m: MessageOf<"heartbeat">): void {
     core.reply(m.from, { type: "heartbeatResponse", readSeq: m.readSeq });
   else if (recovering?.requestIndex === null)
     core.reply(m.from, { type: "recoveryRequest", incarnation: recovering.request.incarnation });
-  // This says only that the node is alive. Responses to appends say how long its log is.
+  // This only signals liveness. Append responses report the real match index.
   else core.reply(m.from, { type: "appendedNonVoting", matchIndex: asIndex(0) });
 }
 
@@ -63,9 +63,10 @@ export function onCommit(core: Core, m: MessageOf<"commit">): void {
 }
 
 /**
- * `commit` is at most what this node has acknowledged in this term. But since a restart the log may
- * be an older copy, where these entries are missing or different. So the commit index follows only
- * as far as an append has verified the log, and a rejection asks the leader for an append.
+ * `commit` never exceeds what this node has acknowledged in this term. After a restart, however,
+ * the log may be a rolled-back copy in which these entries are missing or different. So the commit
+ * index advances only as far as an append has verified the log. A rejection prompts the leader to
+ * send such an append.
  */
 function learnCommit(core: Core, commit: Index): void {
   const { recovering, leader, log, verified } = core;
@@ -101,9 +102,9 @@ export function onSnapshot(core: Core, m: MessageOf<"snapshot">): void {
 }
 
 /**
- * Ends the recovery when the entry with this node's request is committed and on disk. The leader of
- * this term was elected without this node, or by a vote of this node that is lost. So the vote is
- * given to that leader: no other node may get it in this term.
+ * Completes recovery once the entry with this node's request is committed and durable. The current
+ * leader was elected either without this node or with a vote that this node has lost. So the node
+ * records a vote for that leader, which prevents a second vote in this term.
  */
 export function finishRecovering(core: Core): void {
   const { recovering, leader, log } = core;
@@ -113,14 +114,14 @@ export function finishRecovering(core: Core): void {
   if (core.vote === null) core.setHardState(core.term, leader);
   core.recovering = null;
   core.recoveredIndex = requestIndex;
-  // Acknowledges everything that is known to match: the next append may be a long time away.
+  // Acknowledge everything that is known to match, as the next append may not come soon.
   const matchIndex = asIndex(Math.max(log.committed, core.verified));
   core.sendAfterPersist(leader, { type: "appended", matchIndex });
 }
 
 /**
- * Campaigns for a transfer of leadership, without a pre-vote: the other voters still hear the
- * leader and would refuse it. If the network repeats an old request, that costs one term.
+ * Campaigns for a leadership transfer. It skips the pre-vote, which voters with a live leader would
+ * reject. A duplicate of an old request costs one extra term.
  */
 export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   const { role } = core;
@@ -128,7 +129,7 @@ export function onTimeoutNow(core: Core, m: MessageOf<"timeoutNow">): void {
   if (core.mayCampaign && !core.diskHangs) campaign(core, true);
 }
 
-/** Says whether this node would grant a vote now. That promises nothing. */
+/** Reports whether this node would grant a vote now. The response is not binding. */
 export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
   if (m.term === core.term) noteStepDown(core, m.from);
   const granted = m.term >= core.term && mayVote(core, false) && isUpToDate(core, m);
@@ -136,9 +137,9 @@ export function onPreVote(core: Core, m: MessageOf<"preVote">): void {
 }
 
 /**
- * A node that asks for pre-votes does not lead this term, even if it did before a restart. From now
- * on its messages as a leader do not count: the network may repeat old ones, and they would keep
- * the followers from electing another leader.
+ * A node that requests pre-votes no longer leads this term, even if it did before a restart. Its
+ * leader messages stop resetting the election timer, because delayed duplicates would keep the
+ * followers from electing a new leader.
  */
 function noteStepDown(core: Core, id: NodeId): void {
   core.steppedDown.add(id);
@@ -159,9 +160,9 @@ export function onVote(core: Core, m: MessageOf<"vote">): void {
 }
 
 /**
- * Whether this node may vote for a new leader. Not while it hears a leader, and not shortly after a
- * restart, as it may have heard one before; unless the leader itself has asked for the election.
- * Not while it is recovering, as it may have voted already, and not while its disk hangs.
+ * Whether this node may vote for a new leader. It may not while it is recovering (it may have voted
+ * already) or while its disk hangs. Except in a leadership transfer, it also may not while it has a
+ * live leader, or shortly after a restart, when it may have had one.
  */
 export function mayVote(core: Core, isTransfer: boolean): boolean {
   if (core.recovering !== null || !core.hasJoined || core.diskHangs) return false;
@@ -176,7 +177,7 @@ function isUpToDate(core: Core, candidate: { lastIndex: Index; lastTerm: Term })
   return candidate.lastIndex >= lastIndex;
 }
 
-/** Follows the leader that sent a message. False: another node leads this term, so ignore it. */
+/** Accepts the sender as leader. Returns false if another node already leads this term. */
 function follow(core: Core, leader: NodeId): boolean {
   if (core.leader !== null && core.leader !== leader) return false;
   if (core.leader === null) core.role = { kind: "follower", leader };

@@ -13,9 +13,9 @@ import type { Millis } from "../lib/clock.ts";
 import { asIndex, type ClusterTime, type Index, type NodeId, type Position } from "./types.ts";
 
 const NO_DATA = new Uint8Array(0);
-/** How long the commit index waits for an append that carries it. */
+/** How long a commit notification is delayed, so that an append can carry it instead. */
 const COMMIT_DELAY_MS = 20;
-/** What a new leader may append to a full log: many deletes, and a write of the usual limit. */
+/** How much a new leader may append to a full log: many deletes plus one large write. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024;
 
 export function becomeLeader(core: Core): void {
@@ -45,7 +45,7 @@ export function becomeLeader(core: Core): void {
 
 /** Appends all commands or none. Returns the position of the first one. */
 export function propose(core: Core, data: readonly Uint8Array[]): Position | Refusal {
-  // During a transfer of leadership the log must not grow, so that the target can catch up.
+  // The log must not grow during a leadership transfer, so that the target can catch up.
   if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
   if (isBusy(core, core.role, data)) return "busy";
   const first: Position = { index: asIndex(core.log.lastIndex + 1), term: core.term };
@@ -57,8 +57,9 @@ export function propose(core: Core, data: readonly Uint8Array[]): Position | Ref
 }
 
 /**
- * A follower takes all entries, so a new leader's log can be over the limit. If its disk has no
- * space for a snapshot, only deletes help, and they are entries too. So it may append a few.
+ * Followers accept all entries, so a new leader's log can exceed the limit. If its disk has no
+ * space for a snapshot, only deletes can free space, and deletes are entries too. So a new leader
+ * gets a small allowance beyond the limit.
  */
 function isLogFull({ log, options }: Core, leader: Leader, bytes: number): boolean {
   if (log.bytes + bytes <= options.logBytesMax) return false;
@@ -73,7 +74,7 @@ function isBusy(core: Core, leader: Leader, data: readonly Uint8Array[]): boolea
   return log.lastIndex - log.applied + data.length > options.unappliedEntriesMax;
 }
 
-/** Checks the deadlines. `stalledMs`: for how long this process was paused before. */
+/** Checks the leader's deadlines. `stalledMs` is how long the process was just paused. */
 export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): void {
   for (const progress of leader.progress.values()) {
     progress.heardAt = Math.min(progress.heardAt + stalledMs, core.now) as Millis;
@@ -89,12 +90,12 @@ export function onLeaderTick(core: Core, leader: Leader, stalledMs: number): voi
   if (core.now >= leader.heartbeatAt) sendHeartbeats(core, leader);
 }
 
-/** Otherwise no leader can commit without this node's disk, and stepping down gains nothing. */
+/** If the other voters are not a quorum, every commit needs this disk: stepping down is futile. */
 function hasQuorumWithoutSelf(core: Core): boolean {
   return quorumReached(core.configuration, (id) => (id === core.id ? 0 : 1)) > 0;
 }
 
-/** When this leader last heard a quorum. It hears itself at any time. */
+/** When this leader last heard from a quorum. The leader itself counts as `now`. */
 export function quorumContact(core: Core, leader: Leader, now: Millis): number {
   return quorumReached(core.configuration, (id) => {
     if (id === core.id) return now;
@@ -126,7 +127,7 @@ export function onAppended(
   advanceCommit(core, leader);
 }
 
-/** Goes back, by whole terms, to an index where both logs may agree (§5.3). */
+/** Backtracks, one term at a time, to an index where both logs may agree (§5.3). */
 export function onAppendRejected(core: Core, leader: Leader, m: MessageOf<"appendRejected">): void {
   const progress = noteResponse(core, leader, m.from);
   if (progress === null || progress.mode === "snapshot") return;
@@ -135,7 +136,7 @@ export function onAppendRejected(core: Core, leader: Leader, m: MessageOf<"appen
   if (m.prevIndex <= progress.matchIndex) {
     // This response is late: the follower has accepted a later append since.
     if (!isProbe) return;
-    // The follower has lost entries that it had acknowledged: its disk has an older copy.
+    // The follower lost entries that it had acknowledged: its data directory was rolled back.
     progress.reset();
   }
   const agree = core.log.lastWithTermAtMost(m.hint, m.hintTerm);
@@ -152,7 +153,7 @@ export function onHeartbeatResponse(
   const progress = noteResponse(core, leader, m.from);
   if (progress === null) return;
   progress.readAcked = Math.max(progress.readAcked, m.readSeq);
-  // The recovery has ended, but the response that said so was lost. A probe brings another one.
+  // Recovery is complete, but the response that reported it was lost. A probe triggers another.
   if (progress.recoveringAs !== null && progress.mode === "replicate")
     progress.probeFrom(progress.nextIndex);
 }
@@ -166,15 +167,15 @@ export function onRecoveryRequest(
   const progress = noteResponse(core, leader, m.from);
   if (progress === null) return;
   if (progress.recoveringAs !== m.incarnation) progress.startRecovering(m.incarnation);
-  // Append a second entry only if the follower is past the first and still recovers. Then it got
-  // the first one within a snapshot, where it cannot see it.
+  // Append a second request only if the follower is past the first and is still recovering. That
+  // means the first entry reached it inside a snapshot, where it is not visible.
   const { recoveryIndex } = progress;
   if (recoveryIndex !== null && recoveryIndex > progress.matchIndex) return;
   const data = encodeRecoveryRequest({ id: m.from, incarnation: m.incarnation });
   progress.recoveryIndex = core.appendNew("recovery", data).index;
 }
 
-/** Clients of the peer wait until the entry at `index` is committed. */
+/** Records that clients of the peer are waiting for the entry at `index` to commit. */
 export function awaitCommit(leader: Leader, peer: NodeId, index: Index): void {
   const progress = leader.progress.get(peer);
   if (progress === undefined) return;
@@ -191,13 +192,13 @@ export function onSnapshotSent(core: Core, leader: Leader, result: SnapshotResul
   if (progress?.mode !== "snapshot" || progress.transfer !== result.transfer) return;
   const after = result.ok ? progress.snapshotIndex + 1 : 0;
   progress.probeFrom(Math.min(after, core.log.lastIndex + 1));
-  // After a failure try again only when the peer has been heard.
+  // After a failure, retry only once the peer has responded again.
   if (!result.ok) pauseUntilHeard(core, progress);
 }
 
 /**
- * Entries after this index must stay in the log for followers that have got a snapshot, or are
- * getting one. Otherwise a slow follower would need one snapshot after the other.
+ * The index after which entries must be retained for followers that have received or are receiving
+ * a snapshot. Otherwise a slow follower would need snapshot after snapshot.
  */
 export function neededAfterSnapshots(core: Core, leader: Leader): Index {
   let index = core.log.lastIndex;
@@ -213,7 +214,7 @@ interface SnapshotResult extends SnapshotTransfer {
   readonly ok: boolean;
 }
 
-/** Does everything that has become possible since the last drain. */
+/** Advances commits, reads, membership changes, transfers and replication before a drain. */
 export function leaderDrain(core: Core, leader: Leader): void {
   advanceCommit(core, leader);
   confirmReads(core, leader);
@@ -240,8 +241,9 @@ function readNow(core: Core, leader: Leader): void {
 }
 
 /**
- * Sends the round to fewer followers, which halves the messages of a read among three nodes. It is
- * as safe as if the other heartbeats were delayed. False: nothing was sent, and all must be asked.
+ * Sends the read round only to the fastest followers, which halves the messages per read with three
+ * nodes. This is as safe as delaying the other heartbeats. Returns false if nothing was sent and
+ * the caller must broadcast.
  */
 function askQuickFollowers(core: Core, leader: Leader): boolean {
   const { readHedgeMs } = core.options;
@@ -276,8 +278,8 @@ function replicate(core: Core, peer: NodeId, progress: Progress): void {
 }
 
 /**
- * Sends the commit index if no append has carried it: at once if clients of the follower wait for
- * it, otherwise a little later, as under load the next append carries it soon.
+ * Sends the commit index if no append has carried it. It is sent at once if the follower's clients
+ * are waiting for it. Otherwise it is delayed, because under load the next append will carry it.
  */
 function sendCommit(core: Core, peer: NodeId, progress: Progress): void {
   const commit = commitFor(core, progress);
@@ -297,7 +299,7 @@ function sendCommit(core: Core, peer: NodeId, progress: Progress): void {
   core.send(peer, { type: "commit", commit });
 }
 
-/** Whether an append may be lost: it has no response, but the follower has been heard since. */
+/** Whether an append is probably lost: the follower has since responded, but not to the append. */
 function isOverdue(core: Core, progress: Progress): boolean {
   if (!progress.unanswered || core.now < progress.retryAt) return false;
   return progress.heardAt + core.options.heartbeatMs > progress.retryAt;
@@ -323,7 +325,7 @@ function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   return true;
 }
 
-/** Sends an append without entries after the last one. If one is lost, the follower rejects it. */
+/** Sends an empty append. The follower rejects it if an earlier append was lost. */
 function sendEmpty(core: Core, peer: NodeId, progress: Progress): void {
   const prevIndex = asIndex(progress.nextIndex - 1);
   const prevTerm = core.log.termAt(prevIndex);
@@ -344,7 +346,7 @@ function startSnapshot(core: Core, peer: NodeId, progress: Progress): void {
 }
 
 function sendHeartbeats(core: Core, leader: Leader): void {
-  // The responses renew the lease: for `electionMs` these followers elect no other leader.
+  // The responses renew the lease, as these followers will not vote for `electionMs`.
   if (leader.mayLease) core.reads.startRound(core.now, null);
   broadcastHeartbeat(core, leader);
 }
@@ -361,7 +363,7 @@ function sendHeartbeat(core: Core, peer: NodeId, progress: Progress): void {
   core.send(peer, { type: "heartbeat", commit, readSeq: core.reads.seq });
 }
 
-/** Commits what is on the disks of a quorum, if it is of this term (§5.3, §5.4.2). */
+/** Commits the highest entry that is durable on a quorum, if it is of this term (§5.3, §5.4.2). */
 function advanceCommit(core: Core, leader: Leader): void {
   const { log } = core;
   const index = quorumReached(core.configuration, (id) =>
@@ -387,7 +389,7 @@ function confirmReads(core: Core, leader: Leader): void {
   leader.leaseUntil = Math.max(leader.leaseUntil, sentAt + core.options.leaseMs) as Millis;
 }
 
-/** Notes a response of this term. Null: the sender is no member. */
+/** Records a response in this term. Returns null if the sender is not a member. */
 function noteResponse(core: Core, leader: Leader, from: NodeId): Progress | null {
   const progress = leader.progress.get(from);
   if (progress === undefined) return null;
@@ -399,7 +401,7 @@ function commitFor(core: Core, progress: Progress): Index {
   return asIndex(Math.min(core.log.committed, progress.matchIndex));
 }
 
-/** Sends nothing to the follower until it is heard again. */
+/** Pauses appends to the follower until it responds again. */
 function pauseUntilHeard(core: Core, progress: Progress): void {
   progress.probeFrom(progress.nextIndex);
   progress.retryAt = nextHeartbeatAt(core);

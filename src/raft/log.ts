@@ -95,7 +95,7 @@ export class RaftLog {
     this.unappliedBytes += entry.bytes.length;
   }
 
-  /** Removes every entry from `index` on: a newer leader has others there. */
+  /** Removes every entry from `index` on, because they conflict with a newer leader's log. */
   truncateFrom(index: Index): void {
     assert(index > this.committed, () => `truncating committed entry ${index}`);
     const dropped = this.entries.splice(index - this.base.index - 1);
@@ -134,9 +134,7 @@ export class RaftLog {
     return taken;
   }
 
-  /**
-   * Takes back entries from `index` on that were not applied. `takeCommitted` returns them again.
-   */
+  /** Undoes `takeCommitted` from `index` on, for entries that the driver did not apply. */
   giveBackFrom(index: Index): void {
     assert(index > this.base.index && index <= this.applied, "entries that were not taken");
     const from = index - this.base.index - 1;
@@ -153,8 +151,8 @@ export class RaftLog {
       const entry = must(this.entries[end], "inside the log");
       bytes += entry.bytes.length;
       const full = bytes > limits.bytes || end - first >= limits.entries;
-      // An older version refuses a batch with profiles. It must get the entries before them, one of
-      // which makes it exit with the advice to upgrade.
+      // Older versions reject a batch that contains profiles. They must still receive the preceding
+      // entries, one of which makes them exit with the advice to upgrade.
       const isNewer = entry.kind === "config" && hasProfiles(entry.data);
       if ((full || isNewer) && end > first) break;
       end += 1;
@@ -164,7 +162,8 @@ export class RaftLog {
 
   /**
    * The last position up to `index` with a term of at most `term`. If two logs differ at `index`,
-   * they can agree there at best. So a leader skips whole terms at once (§5.3, last paragraphs).
+   * this is the latest point at which they can agree. It lets a leader skip whole terms (§5.3, last
+   * paragraphs).
    */
   lastWithTermAtMost(index: Index, term: Term): Position {
     let at = Math.min(index, this.lastIndex);

@@ -1,7 +1,7 @@
 /**
- * Configurations: questions about them, and their encoding in the log. Start here to read how
- * members change; then change.ts (which configuration follows), reconfigure.ts (how a leader gets
- * there) and configuration-history.ts (which configuration each node uses).
+ * Queries on configurations, and their encoding in the log. To follow a membership change, start
+ * here, then read change.ts (computes the next configuration), reconfigure.ts (the leader's steps)
+ * and configuration-history.ts (which configuration each node uses).
  */
 import { ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
 import { profileCodec } from "./profile.ts";
@@ -15,7 +15,7 @@ import {
   type NodeId,
 } from "./types.ts";
 
-/** Format 3 is used only if a member has a profile, so older versions read all others. */
+/** Format 3 is used only if a member has a profile, so that older versions can read the rest. */
 const FORMAT = 3;
 const FORMAT_WITHOUT_PROFILES = 2;
 /** More members would only make every decision slower. */
@@ -33,7 +33,7 @@ export function foundingConfiguration(urls: ReadonlyMap<NodeId, string>): Config
   return { ...configurationOf({ voters: [...urls.keys()] }), members: sortedById(members) };
 }
 
-/** A configuration of founders without URLs. */
+/** A configuration of founding members without URLs. */
 export function configurationOf(parts: {
   readonly voters: readonly NodeId[];
   readonly outgoing?: readonly NodeId[];
@@ -61,12 +61,12 @@ export function isVoter(config: VoterSets, id: NodeId): boolean {
   return config.voters.includes(id) || config.outgoing.includes(id);
 }
 
-/** Whether a change of the voters is under way. */
+/** Whether a change of voters is in progress. */
 export function isJoint(config: VoterSets): boolean {
   return config.outgoing.length > 0;
 }
 
-/** Whether the node is a member, and still is one when the change under way has ended. */
+/** Whether the node will be a member once the current change is complete. */
 export function isMemberAfterChange(config: Configuration, id: NodeId): boolean {
   return config.voters.includes(id) || config.learners.includes(id);
 }
@@ -121,8 +121,8 @@ function flagsOf(config: Configuration, { id, isJoining, profile }: Member): num
 }
 
 /**
- * Throws MalformedError if the bytes are no configuration or one without voters, and NewerError if
- * the format is unknown.
+ * Throws MalformedError if the bytes are invalid or name no voters, and NewerError if the format is
+ * unknown.
  */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const source = new ByteReader(bytes);
@@ -149,7 +149,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return config;
 }
 
-/** `before` is the last member's name. Names are in order, so that none is there twice. */
+/** `before` is the previous member's id. Ids must be sorted, which rules out duplicates. */
 function readMember(
   source: ByteReader,
   before: string,

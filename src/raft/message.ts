@@ -1,4 +1,4 @@
-/** Messages between nodes, inputs of a node, and what a node wants its driver to do. */
+/** The messages between nodes, the inputs of the Raft core, and its outputs for the driver. */
 import type { Millis } from "../lib/clock.ts";
 import type { Entry } from "./entry.ts";
 import type { ConfirmedRead } from "./read-index.ts";
@@ -39,7 +39,7 @@ export type Body =
     }
   /** Up to `matchIndex` the log equals the leader's, and is on disk. */
   | { readonly type: "appended"; readonly matchIndex: Index }
-  /** The same from a node that does not count: it is recovering, or has not joined yet. */
+  /** Like `appended`, from a node that is recovering or has not joined, and so does not count. */
   | { readonly type: "appendedNonVoting"; readonly matchIndex: Index }
   /**
    * The log has no entry of `prevTerm` at `prevIndex`. `hint` is the last index where both logs may
@@ -60,7 +60,7 @@ export type Body =
   | { readonly type: "timeoutNow" }
   /** Sends a commit index without an append. There is no response. */
   | { readonly type: "commit"; readonly commit: Index }
-  /** The receiver's driver has a snapshot of the leader, and has checked and read it. */
+  /** A snapshot from the leader, which the receiver's driver has already stored and verified. */
   | { readonly type: "snapshot"; readonly meta: SnapshotMeta }
   /** The response to a leader of an older term. It steps down when it sees the newer term. */
   | { readonly type: "higherTerm" };
@@ -76,7 +76,7 @@ export type Input =
   | { readonly type: "unreachable"; readonly peer: NodeId }
   /** A snapshot transfer has ended. */
   | ({ readonly type: "snapshotSent"; readonly ok: boolean } & SnapshotTransfer)
-  /** A peer has heard a later start of this node than its disk knows, so the disk is older. */
+  /** A peer knows a later start of this node than the disk does, so the disk was rolled back. */
   | { readonly type: "rolledBack" }
   /** The node starts to recover from a loss of data, with a new incarnation. */
   | { readonly type: "recover"; readonly incarnation: string }
@@ -95,7 +95,7 @@ export interface SnapshotSaved {
 
 /** A write to the log, which must be on disk before `messagesAfterPersist` may be sent. */
 export interface Write {
-  /** One more than that of the last write. The input `persisted` repeats it. */
+  /** A sequence number, which the `persisted` input echoes. */
   readonly number: number;
   /** Null: unchanged. */
   readonly hardState: HardState | null;
@@ -123,9 +123,9 @@ export interface Ready {
   readonly reads: readonly ConfirmedRead[];
   /** Reads that were not confirmed before this node lost its leadership. */
   readonly readsLost: readonly number[];
-  /** Send the newest snapshot to these peers: the log has not all entries that they need. */
+  /** Peers that need the newest snapshot, because the entries they need are compacted. */
   readonly snapshotsTo: readonly SnapshotTransfer[];
-  /** Tick at this time too, as a commit index is due then. Null: the next tick is in time. */
+  /** The time of an extra tick, or null if the next regular tick is soon enough. */
   readonly tickAt: Millis | null;
 }
 

@@ -1,4 +1,4 @@
-/** What a node is given when it starts: its options, and what recovery found on disk. */
+/** The startup inputs of a Raft node: its options, and the state recovered from disk. */
 import type { Random } from "../lib/random.ts";
 import type { Entry } from "./entry.ts";
 import type { Configuration, HardState, NodeId, Position, SnapshotMeta } from "./types.ts";
@@ -10,21 +10,21 @@ export interface RaftOptions {
   readonly bootstrap: Configuration;
   readonly heartbeatMs: number;
   /**
-   * A node campaigns after it has heard no leader for a random time between `electionMs` and twice
-   * that: see `Core.resetElectionTimer`.
+   * A node campaigns after hearing from no leader for a random time between `electionMs` and twice
+   * that. See `Core.resetElectionTimer`.
    */
   readonly electionMs: number;
   /**
-   * How long a leader may answer reads alone after a quorum has confirmed it; 0: never. It must be
-   * shorter than `electionMs` by as much as the speed of clocks may differ.
+   * How long a leader may serve reads locally after a quorum has confirmed it; 0 disables the
+   * lease. It must be shorter than `electionMs` by the maximum clock drift.
    */
   readonly leaseMs: number;
   /**
-   * A round of reads asks only the quorum that confirmed the last round, and the other followers
-   * after this time. Left out: it asks all at once.
+   * A read round first goes only to the quorum that confirmed the previous round, and to the other
+   * followers after this delay. If omitted, it goes to all followers at once.
    */
   readonly readHedgeMs?: number;
-  /** The interval of the input `tick`. After a much longer gap the process was paused. */
+  /** The interval between `tick` inputs. A much longer gap means that the process was paused. */
   readonly tickMs: number;
   /** Limits of one append message. It always holds at least one entry, however large. */
   readonly appendEntriesMax: number;
@@ -33,9 +33,9 @@ export interface RaftOptions {
   readonly window: Window;
   /** How many entries one `drain` returns to be applied, so that a turn stays short. */
   readonly applyEntriesMax: number;
-  /** Proposals are refused as `busy` while the log takes more memory than this, … */
+  /** Proposals are refused as `busy` while the log uses more memory than this. */
   readonly logBytesMax: number;
-  /** … or while more entries than this wait to be applied: a longer queue only adds latency. */
+  /** Proposals are also refused beyond this backlog of unapplied entries, to bound latency. */
   readonly unappliedEntriesMax: number;
   readonly unappliedBytesMax: number;
   readonly random: Random;
@@ -57,8 +57,8 @@ export interface Saved {
   /** Contiguous, from `base.index + 1`. All of them are on disk. */
   readonly entries: readonly Entry[];
   /**
-   * Not null: the log was lost or damaged, so the node is recovering (recovering.ts). This is the
-   * incarnation that it took after the loss.
+   * If the log was lost or damaged, the new incarnation under which the node recovers
+   * (recovering.ts). Otherwise null.
    */
   readonly recoveringAs: string | null;
 }

@@ -1,20 +1,20 @@
 /**
  * Rejects terms, indexes and times that no node of this cluster can have reached. Terms and cluster
- * time never decrease, so a cluster that accepted a number near the maximum would soon stop. The
- * limits are relative to this node's position up to a minute ago, so many small steps do not get
- * past them either.
+ * time never decrease, so a cluster that accepted a value near the maximum would soon halt. The
+ * limits are relative to a sample of this node's state that is up to a minute old, so many small
+ * increments cannot bypass them either.
  */
 import { unreachable } from "../lib/assert.ts";
 import type { Core } from "./core.ts";
 import type { Message } from "./message.ts";
 import type { ClusterTime } from "./types.ts";
 
-/** A node that is switched off falls behind by so much only in centuries. */
+/** An offline node would take centuries to fall this far behind. */
 const TERMS_AHEAD_MAX = 2 ** 32;
 const ENTRIES_AHEAD_MAX = 2 ** 40;
 const MS_AHEAD_MAX = 2 ** 40;
 
-/** Why a message to this node is implausible; null: it is not. */
+/** Returns why a message is implausible, or null if it is plausible. */
 export function whyImplausible(core: Core, m: Message): string | null {
   if (m.term > core.past.term + TERMS_AHEAD_MAX) return "a term that is too far ahead";
   switch (m.type) {

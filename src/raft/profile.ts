@@ -8,7 +8,7 @@ import type { Profile } from "./types.ts";
  * stays below 1 MiB.
  */
 const PART_CHARS_MAX = 1024;
-/** A name of so many UTF-16 code units always fits. */
+/** A name of this many UTF-16 code units always fits. */
 const SHORT_NAME_CHARS = 113;
 
 export const NO_PROFILE: Profile = { memberId: "", name: "", peerUrls: [], clientUrls: [] };
@@ -37,7 +37,7 @@ function decodeName(encoded: string): string {
   }
 }
 
-/** A profile that can be encoded: without the end of a very long name, or of a very long list. */
+/** Truncates an overlong name or URL list, so that the profile can be encoded. */
 export function fittedProfile(parts: Partial<Profile>): Profile {
   const { memberId, name, peerUrls, clientUrls } = { ...NO_PROFILE, ...parts };
   const fits = isPart(encodeURIComponent(name.toWellFormed()));

@@ -1,5 +1,5 @@
 /**
- * The replication to one follower, as its leader knows it.
+ * The replication state that the leader keeps for one follower.
  *
  * ```
  *            appended                      rejected, unreachable
@@ -23,14 +23,14 @@ export type ProgressMode = "probe" | "replicate" | "snapshot";
  */
 export class Progress {
   mode: ProgressMode = "probe";
-  /** Up to here the follower's log equals the leader's, and is on the follower's disk. */
+  /** The last index at which the follower's durable log matches the leader's. */
   matchIndex: Index = asIndex(0);
   /**
-   * Up to here the follower counts towards a commit. Lower than `matchIndex` while it recovers or
-   * has not joined.
+   * The last index for which the follower counts toward a commit. It is below `matchIndex` while
+   * the follower is recovering or has not joined.
    */
   ackedIndex: Index = asIndex(0);
-  /** Not null: the follower does not count. Its incarnation, if it has sent a recovery request. */
+  /** Set while the follower is excluded from quorums: its incarnation, or "" if not known yet. */
   recoveringAs: string | null = null;
   /** The entry with the follower's recovery request. */
   recoveryIndex: Index | null = null;
@@ -40,21 +40,21 @@ export class Progress {
   heardAt: Millis;
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
-  /** The follower had responded to the last round when a quorum confirmed it. */
+  /** Whether the follower was in the quorum that confirmed the last read round. */
   isQuick = false;
   /** The last commit index that was sent to the follower. */
   commitSent: Index = asIndex(0);
-  /** Clients of the follower wait until this entry is committed. */
+  /** The highest index whose commit the follower's clients are waiting for. */
   commitAwaited: Index = asIndex(0);
   /** When to send the commit index if no append has carried it. */
   commitDueAt: Millis | null = null;
-  /** When a response is overdue, so a message may be lost. */
+  /** When an unacknowledged append is presumed lost. */
   retryAt: Millis;
-  /** The newest snapshot transfer to the follower. In mode `snapshot` it is under way. */
+  /** The id of the latest snapshot transfer, which is in flight in mode `snapshot`. */
   transfer = 0;
   /** The last entry that the snapshot covers. */
   snapshotIndex: Index = asIndex(0);
-  /** At the last measurement by `noteRound` the follower caught up in time. */
+  /** Whether the follower caught up in time in the last round measured by `noteRound`. */
   keepsUp = false;
   private round: { readonly target: Index; readonly startedAt: Millis };
   /** A probe has no response yet: send no other before `retryAt`. */
@@ -80,7 +80,7 @@ export class Progress {
     if (isOver || took > limitMs) this.keepsUp = isOver && took <= limitMs;
   }
 
-  /** The follower may have lost its log. */
+  /** Discards the follower's progress, because it may have lost its log. */
   startRecovering(incarnation: string): void {
     this.recoveringAs = incarnation;
     this.recoveryIndex = null;
@@ -112,7 +112,7 @@ export class Progress {
     return this.waiting || this.inflight.length > 0;
   }
 
-  /** An append was sent, with entries up to `last`. Less than `nextIndex`: it had no entries. */
+  /** Records an append with entries up to `last`. An empty append has `last < nextIndex`. */
   sent(last: Index, bytes: number): void {
     if (this.mode === "probe") {
       this.waiting = true;
@@ -126,8 +126,8 @@ export class Progress {
   }
 
   /**
-   * The follower has acknowledged everything up to `matchIndex`, and was not recovering then. So
-   * these entries count, but not those that it got while it was recovering.
+   * Records an acknowledgement up to `matchIndex` from a follower that is not recovering. Only such
+   * acknowledgements count toward a commit.
    */
   noteAck(matchIndex: Index): void {
     this.recoveringAs = null;
@@ -136,8 +136,8 @@ export class Progress {
   }
 
   /**
-   * The follower has everything up to `matchIndex`. Responses may come late, twice, or in any
-   * order. If this one is for less than the probe has sent, it belongs to an older append.
+   * Records that the follower has all entries up to `matchIndex`. Responses may be delayed,
+   * duplicated or reordered. A response below the probed index belongs to an older append.
    */
   noteMatch(matchIndex: Index): void {
     const isProbeAnswered = matchIndex >= this.nextIndex - 1;

@@ -9,9 +9,9 @@ export function majority(count: number): number {
 }
 
 /**
- * The largest number that a quorum has reached. `value` is the number that a member has reached. In
- * a joint configuration a majority of the old and one of the new voters must have reached it (§6).
- * Infinity for no voters.
+ * The largest value (an index, round or time) that a quorum has reached, given each member's
+ * `value`. A joint configuration needs a majority of both the old and the new voters (§6). Returns
+ * Infinity if there are no voters.
  */
 export function quorumReached(config: VoterSets, value: (id: NodeId) => number): number {
   return Math.min(reachedBy(config.voters, value), reachedBy(config.outgoing, value));
@@ -19,7 +19,7 @@ export function quorumReached(config: VoterSets, value: (id: NodeId) => number):
 
 function reachedBy(ids: readonly NodeId[], value: (id: NodeId) => number): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
-  // In descending order, by insertion: this runs in every turn, and `sort` is slow to start.
+  // Insertion sort, descending. This runs every turn, and `sort` has a high fixed cost.
   const values: number[] = [];
   for (const id of ids) {
     const reached = value(id);

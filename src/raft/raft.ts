@@ -45,7 +45,9 @@ import { asIndex, type Index, type NodeId, type Position, type SnapshotMeta } fr
 export class Raft {
   /** Only tests may change it. */
   readonly core: Core;
-  /** When this node last heard a leader, or a quorum while it led. For `RaftStatus` only. */
+  /**
+   * When this node last heard from a leader or, as leader, from a quorum. Only for `RaftStatus`.
+   */
   private contactAt: number | null = null;
 
   constructor(options: RaftOptions, saved: Saved, now: Millis) {
@@ -182,14 +184,14 @@ export class Raft {
     return ready;
   }
 
-  /** The node as it is at `now`, which may be later than its last input. */
+  /** The node's status at `now`, which may be later than its last input. */
   status(now: Millis): RaftStatus {
     return statusOf(this.core, now, this.contactAt);
   }
 
   /**
-   * The position, time and members for a snapshot of the applied state. Null: the last snapshot has
-   * the same state, or this node has joined and does not know the members at that index.
+   * The metadata for a snapshot of the applied state. Returns null if nothing was applied since the
+   * last snapshot, or if this node joined later and does not know the configuration at that index.
    */
   snapshotMeta(): SnapshotMeta | null {
     const { log, snapshot, configurations, epoch } = this.core;
@@ -219,7 +221,7 @@ export class Raft {
     this.onCurrentMessage(m);
   }
 
-  /** Handles a message of an older term: a response brings the newer term to the sender. */
+  /** Responds to a message from an older term, so that the sender learns the current term. */
   private onOldMessage(m: Message): void {
     const { core } = this;
     if (m.type === "vote") {

@@ -17,7 +17,7 @@ export interface ConfirmedRead {
   readonly byLease: boolean;
 }
 
-/** A round that is under way. A round of a plain heartbeat has no reads. */
+/** A read round in flight. The round of a plain heartbeat has no reads. */
 interface Round {
   readonly seq: number;
   readonly index: Index | null;
@@ -50,14 +50,14 @@ export class ReadQueue {
     return this.rounds.length > 0;
   }
 
-  /** Whether a round with reads is under way. */
+  /** Whether a round with reads is in flight. */
   get isAsking(): boolean {
     return this.rounds.some(({ tokens }) => tokens.length > 0);
   }
 
   /**
-   * Starts a round with all waiting reads, which `index`, the commit index now, will serve. Null: a
-   * round without reads.
+   * Starts a round with all waiting reads, using the current commit index `index` as their read
+   * index. If `index` is null, the round has no reads.
    */
   startRound(now: Millis, index: Index | null): void {
     this.seq += 1;

@@ -33,7 +33,7 @@ import {
  * Why a change was refused.
  * - `not_ready`: this leader has not committed an entry of its term yet, or a new profile. Try
  *   again soon.
- * - `in_progress`: another change is under way.
+ * - `in_progress`: another change is in progress.
  * - `behind`: the nodes `ids` are down or have not caught up, so they cannot become voters.
  * - `unsafe`: the voters `ids` are down, and the others would be no majority after the change.
  */
@@ -45,8 +45,8 @@ export type ChangeRefusal =
   | ({ readonly refused: "problem" } & ChangeProblem);
 
 /**
- * The entry that starts the change. If the leader fails, it may be lost: then the entry at that
- * index has another term. If there is nothing to do, this is the newest committed entry.
+ * The position of the entry that starts the change. If the leader fails, the entry may be replaced
+ * by one of another term. For a no-op change, this is the last committed entry.
  */
 export type ChangeTaken = Position;
 
@@ -86,8 +86,9 @@ export function reconfigureDrain(core: Core, leader: Leader): void {
 }
 
 /**
- * After the second entry of a change the leader sends nothing more to removed members. So it first
- * sends them the commits that their clients wait for, but delays the entry by `electionMs` at most.
+ * After the second entry of a change, the leader sends nothing more to removed members. So it first
+ * sends them the commit index that their clients are waiting for, delaying the entry by at most
+ * `electionMs`.
  */
 function mayLeaveJoint(core: Core, leader: Leader): boolean {
   leader.leaveJointBy ??= (core.now + core.options.electionMs) as Millis;
@@ -108,7 +109,7 @@ export function onMembersTick(core: Core, leader: Leader): void {
   }
 }
 
-/** Makes joining learners voters when they keep up. After a refusal the next drain tries again. */
+/** Promotes joining learners that have caught up. If refused, the next drain retries. */
 function promoteJoined(core: Core, leader: Leader): void {
   const joined = core.configuration.members.filter(
     ({ id, isJoining }) => isJoining && isPresent(core, leader, id) && keepsUp(leader, id),
@@ -128,7 +129,7 @@ function appendConfiguration(core: Core, leader: Leader, configuration: Configur
   leader.progress.clear();
   for (const { id, epoch } of core.configuration.members) {
     if (id === core.id) continue;
-    // Another machine with the same name has a log of its own.
+    // A re-added member with the same name has a different log.
     const isSame = memberOf(previous, id)?.epoch === epoch;
     const known = isSame ? before.get(id) : undefined;
     const next = asIndex(core.log.lastIndex + 1);
@@ -136,7 +137,7 @@ function appendConfiguration(core: Core, leader: Leader, configuration: Configur
   }
 }
 
-/** Nodes publish their profiles by themselves, which must not make an operator's change fail. */
+/** Whether only a profile update is uncommitted. It must not make an operator's change fail. */
 function isPublishing({ configurations: { index, changedAt }, log }: Core): boolean {
   return index > log.committed && changedAt <= log.committed;
 }
@@ -150,7 +151,7 @@ export function hasCommittedInTerm({ log, term }: Core): boolean {
   return log.termAt(log.committed) === term;
 }
 
-/** Why the cluster might have no quorum after the change; null: it would have one. */
+/** Returns a refusal if the cluster might lose its quorum after the change, otherwise null. */
 function whyUnsafe(core: Core, leader: Leader, target: Configuration): ChangeRefusal | null {
   const { configuration } = core;
   const isNew = (id: NodeId) => !configuration.voters.includes(id);

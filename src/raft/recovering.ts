@@ -1,14 +1,14 @@
 /**
- * A recovering node has lost its log, or a part of it. It may have voted and acknowledged what it
- * no longer remembers. So it takes entries like every follower, but it neither votes nor counts
- * towards a quorum until it has again everything that it may have promised
- * (docs/DESIGN-NOTES.md#recovering-nodes has the proof).
+ * A recovering node has lost all or part of its log, and with it possibly votes and
+ * acknowledgements. It replicates like any follower, but neither votes nor counts toward a quorum
+ * until it has regained everything that it may have promised (see the proof in
+ * docs/DESIGN-NOTES.md#recovering-nodes).
  *
- * It sends its leader a recovery request, and the leader appends that to the log as an entry with
- * the node's name and its new incarnation. The entry was made after the loss, and a majority of the
- * other members commits it. That proves two things: every entry that this node helped to commit
- * is before it in the log, and no candidate can still win with a vote that this node has lost. When
- * the entry is committed, and on this node's own disk, the recovery is complete.
+ * The node sends a recovery request, which the leader appends as an entry with the node's name and
+ * new incarnation. That entry is created after the loss, and committed by a majority without the
+ * node. This proves that every entry the node helped to commit precedes it in the log, and that no
+ * candidate can still win with a lost vote. Recovery is complete once the entry is committed and
+ * durable on this node.
  */
 import { decodeRecoveryRequest, type Entry, type RecoveryRequest } from "./entry.ts";
 import type { Index } from "./types.ts";
@@ -29,7 +29,7 @@ export class Recovering {
     if (isOwn) this.requestIndex = entry.index;
   }
 
-  /** The log has no entry at `index` or after it any more. */
+  /** Called when the entries from `index` on have been removed. */
   logTruncated(index: number): void {
     if (this.requestIndex !== null && this.requestIndex >= index) this.requestIndex = null;
   }

@@ -29,17 +29,15 @@ export interface Leader {
   startedAt: Millis;
   readonly timeAtStart: ClusterTime;
   heartbeatAt: Millis;
-  /** When to ask all followers, as the quick ones have not confirmed the reads. Null: no need. */
+  /** When to send the read round to all followers, if the fastest have not confirmed it by then. */
   hedgeAt: Millis | null;
-  /** Not null: a transfer of leadership is under way. */
+  /** The leadership transfer in progress, if any. */
   transfer: Transfer | null;
   /** Until then no other leader can have been elected, so reads need no confirmation. */
   leaseUntil: Millis;
   /** False for the rest of the term once this leader has asked another node to campaign. */
   mayLease: boolean;
-  /**
-   * When the leader leaves a joint configuration at the latest. Null: it does not wait for anyone.
-   */
+  /** The deadline for leaving a joint configuration. Null if the leader is not waiting to leave. */
   leaveJointBy: Millis | null;
   /** When this node's disk was last as fast as the disks of a quorum. */
   diskKeptUpAt: Millis;
@@ -47,13 +45,11 @@ export interface Leader {
   proposedBytes: number;
 }
 
-/**
- * A transfer of leadership. The leader takes no proposals meanwhile, so the target can catch up.
- */
+/** A leadership transfer. The leader refuses proposals meanwhile, so the target can catch up. */
 export interface Transfer {
   readonly target: NodeId;
   /** When the leader gives up: the target may be down. */
   readonly until: Millis;
-  /** When to ask the target to campaign, for the first time or again. */
+  /** When to send or resend `timeoutNow` to the target. */
   askAt: Millis;
 }

@@ -1,4 +1,4 @@
-/** What operators and the layers above may know of a Raft node. */
+/** The read-only status of a Raft node, for operators and higher layers. */
 import type { Core } from "./core.ts";
 import { quorumContact } from "./leader.ts";
 import type { Role } from "./role.ts";
@@ -25,33 +25,33 @@ export interface RaftStatus {
   readonly logBytes: number;
   readonly snapshotIndex: Index;
   readonly configuration: Configuration;
-  /** The entry of the configuration, or an index at which it was already the current one. */
+  /** The index of the configuration's entry, or of a snapshot that covers the entry. */
   readonly configurationIndex: Index;
-  /** All members, the leader too. Null at a node that does not lead. */
+  /** All members, including the leader. Null unless this node is the leader. */
   readonly followers: readonly FollowerStatus[] | null;
-  /** The target of a transfer of leadership that is under way. */
+  /** The target of the leadership transfer in progress. */
   readonly transferTo: NodeId | null;
   /**
-   * Milliseconds since this node heard a leader or, if it leads, a quorum. Null: never since it
-   * started.
+   * Milliseconds since this node heard from a leader or, as leader, from a quorum. Null if there
+   * was no contact since startup.
    */
   readonly lastContactMs: number | null;
-  /** At the leader the time for a new entry, elsewhere the time of the last entry. */
+  /** On the leader, the timestamp for a new entry. Otherwise, the time of the last entry. */
   readonly clusterTime: ClusterTime;
   /** The node neither votes nor counts towards a quorum (recovering.ts). */
   readonly isRecovering: boolean;
-  /** The disk has an older copy of the data. The node does nothing until it is recovering. */
+  /** The data directory was replaced by an older copy. The node is idle until recovery starts. */
   readonly isRolledBack: boolean;
-  /** The entry that ended a recovery since the process started; null: there was none. */
+  /** The index of the entry that completed a recovery in this process, or null. */
   readonly recoveredIndex: Index | null;
-  /** A write takes so long that the node neither leads nor votes. */
+  /** A write has been pending so long that the node neither leads nor votes. */
   readonly diskHangs: boolean;
 }
 
 /** The state of one member, as the leader knows it. */
 export interface FollowerStatus {
   readonly id: NodeId;
-  /** Up to here its log equals the leader's, and is on its disk. */
+  /** The last index at which the member's durable log matches the leader's. */
   readonly matchIndex: Index;
   /** Milliseconds since its last response; 0 for the leader itself. */
   readonly lastContactMs: number;

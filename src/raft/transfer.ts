@@ -1,13 +1,13 @@
 /**
- * Transfers of leadership. The target campaigns as soon as it has the whole log, without the
- * silence that an election waits for (§3.10 of the thesis).
+ * Leadership transfer. The target campaigns as soon as it has the whole log, without waiting for an
+ * election timeout (§3.10 of the thesis).
  */
 import type { Core } from "./core.ts";
 import type { Leader } from "./role.ts";
 import type { Millis } from "../lib/clock.ts";
 import type { NodeId } from "./types.ts";
 
-/** `no_target`: the target is no voter, has not been heard lately, or is too far behind. */
+/** `no_target`: the target is not a voter, has not responded recently, or is too far behind. */
 export type TransferRefusal = "not_leader" | "in_progress" | "no_target";
 
 /**
@@ -40,7 +40,7 @@ export function onTransferTick(core: Core, leader: Leader): void {
   if (core.now >= transfer.until) leader.transfer = null;
 }
 
-/** Asks the target to campaign as soon as it has the whole log: with less it could not win. */
+/** Tells the target to campaign once it has the whole log, which it needs to win. */
 export function transferDrain(core: Core, leader: Leader): void {
   const { transfer } = leader;
   if (transfer === null || core.now < transfer.askAt) return;
@@ -57,7 +57,7 @@ export function stepDown(core: Core, leader: Leader): void {
   core.becomeFollower(core.term);
 }
 
-/** The target may be elected while the other voters still hear this leader. So no lease is safe. */
+/** The target can be elected while other voters still follow this leader, so a lease is unsafe. */
 function dropLease(leader: Leader): void {
   leader.leaseUntil = 0 as Millis;
   leader.mayLease = false;
@@ -81,15 +81,16 @@ function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
   return isHeard && progress.recoveringAs === null && progress.mode !== "snapshot";
 }
 
-/** In election timeouts: longer than a snapshot or a burst of writes keeps a disk busy. */
+/** How many election timeouts a disk may lag: longer than a snapshot or a write burst takes. */
 const SLOW_DISK_PATIENCE = 10;
 
 /**
  * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
- * commit, so no client waits for the leader's disk. But entries that this disk has yet to write
- * fill the memory, until the leader would refuse writes that the others could take.
+ * commit, so clients do not wait for the leader's disk. But unwritten entries pile up in memory,
+ * until the leader would refuse writes that the other nodes could handle.
  *
- * With equally slow disks leadership stays: a leader starts to write first, so it is not behind.
+ * If all disks are equally slow, leadership stays: the leader starts writing first, so it never
+ * lags.
  */
 export function transferFromSlowDisk(core: Core, leader: Leader): void {
   const { log, now, options } = core;

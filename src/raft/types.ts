@@ -9,9 +9,9 @@ export type Index = Brand<number, "Index">;
 /** Election epoch. At most one leader exists per term. */
 export type Term = Brand<number, "Term">;
 /**
- * For how many milliseconds the cluster has had a leader so far. Each entry has the cluster time at
- * which its leader made it, and it never decreases along the log. It stops while there is no
- * leader, so a deadline in cluster time may be late but is never early.
+ * The total milliseconds for which the cluster has had a leader. Each entry is stamped with the
+ * cluster time, which never decreases along the log. The clock stops while there is no leader, so a
+ * deadline in cluster time may fire late but never early.
  */
 export type ClusterTime = Brand<number, "ClusterTime">;
 
@@ -49,35 +49,35 @@ export interface Member {
   readonly id: NodeId;
   /** The URL for other nodes. */
   readonly peerUrl: string;
-  /** The incarnation of its data directory; empty: the first one that the others hear. */
+  /** The incarnation of its data directory. If empty, peers accept the first one that they see. */
   readonly incarnation: string;
   /**
-   * The index of the entry that made it a member; 0 for a founder. After a removal another machine
-   * can get the same name, and this tells the two apart.
+   * The index of the entry that added the member; 0 for a founding member. This distinguishes a
+   * removed member from a later one with the same name.
    */
   readonly epoch: Index;
   /** The leader makes this learner a voter as soon as it has caught up. */
   readonly isJoining: boolean;
-  /** Left out: the member has not published one, and has the id that follows from its name. */
+  /** Absent if the member has not published one. Its etcd id is then derived from its name. */
   readonly profile?: Profile;
 }
 
-/** What clients know of a member. Raft only replicates it. */
+/** A member's metadata for clients. Raft only replicates it. */
 export interface Profile {
-  /** Its id for clients of etcd, as 16 hexadecimal digits. Empty: it follows from the node's id. */
+  /** The etcd member id, as 16 hexadecimal digits. If empty, it is derived from the node id. */
   readonly memberId: string;
   /** Any text. Empty: the member was added without a name, and has not started. */
   readonly name: string;
-  /** All of its peer URLs. Empty: it has only that of the member. */
+  /** All peer URLs. If empty, `Member.peerUrl` is the only one. */
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];
 }
 
 /**
- * The members of a cluster. A decision needs a majority of `voters`. While a change is under way
- * the configuration is joint: `outgoing` has the old voters, and a decision needs a majority of
- * them too (§6). Learners receive the log and have no vote. A voter that becomes a learner is in
- * `outgoing` and in `learners` until the change ends.
+ * The members of a cluster. A decision needs a majority of `voters`. During a change the
+ * configuration is joint: `outgoing` holds the old voters, and a decision needs a majority of them
+ * too (§6). Learners receive the log but do not vote. A demoted voter is in both `outgoing` and
+ * `learners` until the change is complete.
  */
 export interface Configuration {
   readonly voters: readonly NodeId[];

@@ -1,5 +1,5 @@
 /**
- * One append to the log file. It has all writes that waited when the disk became free.
+ * One append to the log file, containing all writes that queued up during the previous append.
  *
  * A batch is laid out in sectors (sector.ts). Its content, numbers being big-endian:
  *
@@ -73,7 +73,7 @@ export interface Location {
   readonly chain: number;
 }
 
-/** Null as `chain`: the batch before is unknown. */
+/** A location whose `chain` is null if the previous batch is unknown. */
 export type UnchainedLocation = Omit<Location, "chain"> & { readonly chain: number | null };
 
 /** `checksum` is the chain of the next batch. */
@@ -115,7 +115,7 @@ const WITH_HARD_STATE = 1;
 const WITH_POSITION = 2;
 const WITH_RESET = 4;
 
-/** A view of a small array of its own is slow: V8 must first move that out of its heap. */
+/** Pooled, because V8 must move a small standalone array off its heap before creating a view. */
 const pool = new BytePool();
 
 export function encodeBatch(batch: Batch, location: Location): EncodedBatch {
@@ -149,11 +149,11 @@ export function encodeBatch(batch: Batch, location: Location): EncodedBatch {
   return { bytes, checksum, commit };
 }
 
-/** Reads a batch of a segment file, which must have whole sectors, and one at the offset. */
+/** Reads the batch at `location`. The file must consist of whole sectors, and reach that offset. */
 export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBatch {
   const { segment, offset } = location;
   const first = new SectorReader(file, offset).take(HEADER_BYTES);
-  // The segment before the oldest one is gone, so the chain is read from the batch itself.
+  // The oldest segment has no predecessor, so its chain value is read from the batch itself.
   const chain = location.chain ?? viewOf(first).getUint32(CHAIN_AT);
   const expected: Location = { segment, offset, chain };
   const state = sectorState(file, offset, tagAt(expected));
@@ -163,7 +163,7 @@ export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBa
   return must(missing(file, expected, file.length), "a blank sector is a missing one");
 }
 
-/** Reads the first sector of a batch. Null: it is damaged, or of another batch. */
+/** Parses the first sector of a batch. Returns null if it is damaged or from another batch. */
 export function readHead(sector: Uint8Array, location: UnchainedLocation): BatchHead | null {
   const bytes = sector.subarray(TAG_BYTES, HEAD_BYTES);
   const chain = location.chain ?? viewOf(bytes).getUint32(CHAIN_AT);
@@ -177,8 +177,9 @@ export function readHead(sector: Uint8Array, location: UnchainedLocation): Batch
 }
 
 /**
- * Where the log stands before the entries of a segment, and where its first batch ends, by its
- * first sector. Null: that is damaged. The position is not checked before the whole batch is read.
+ * Parses a segment's first sector, and returns the log position before the segment and the end of
+ * its first batch. Returns null if the sector is damaged. The position is unverified until the
+ * whole batch is read.
  */
 export function readStart(
   sector: Uint8Array,
@@ -224,8 +225,8 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
 }
 
 /**
- * Null: all sectors of the batch have its tag. `torn`: some were never written, and nothing
- * follows. If more follows, this is damage, as one append ends before the next one begins.
+ * Returns null if all sectors of the batch have its tag, and `torn` if some were never written and
+ * nothing follows. Missing sectors followed by more data are damage, because appends never overlap.
  */
 function missing(file: Uint8Array, location: Location, end: number): ReadBatch | null {
   const tag = tagAt(location);

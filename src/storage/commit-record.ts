@@ -36,9 +36,9 @@ export function readCommitRecord(padding: Uint8Array): CommitRecord | null {
 }
 
 /**
- * The record that is valid after a batch. A hard state without a record cancels the earlier one.
- * Every process starts with a hard state. So no record outlives a run of an earlier release, or an
- * offline command that rewrites the log.
+ * The commit record in effect after a batch. A hard state without a record invalidates the previous
+ * record. Every process first writes a hard state, so no record survives a run of an earlier
+ * release, or an offline command that rewrites the log.
  */
 export function commitRecordAfter(
   previous: CommitRecord | null,

@@ -1,6 +1,6 @@
 /**
- * Finds the segments of the log that a start need not read, as the snapshot has all their entries.
- * They stay on disk in case that snapshot is damaged, and the scrub checks them.
+ * Finds the log segments that startup can skip, because the snapshot covers all their entries. They
+ * stay on disk in case that snapshot is damaged, and the scrub checks them.
  */
 import type { Index } from "../raft/types.ts";
 import { readStart } from "./batch.ts";
@@ -8,7 +8,7 @@ import type { Disk } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
 
-/** Less is read anyway: that takes little time, and followers that lag may need the entries. */
+/** Below this total nothing is skipped: reading is quick, and lagging followers may need it. */
 export const COVERED_BYTES_MIN = 8 * 1024 * 1024;
 
 /**
@@ -26,7 +26,7 @@ export function coveredSegments(
     const name = segmentName(first);
     const start = readStart(disk.read(name, { offset: 0, length: SECTOR_BYTES }), first);
     if (start === null || start.position.index > index) continue;
-    // The last append may be unfinished, and the log cannot begin with that.
+    // The last append may be torn, so it cannot be the first batch that is read.
     if (at === sequences.length - 1 && start.end >= disk.size(name)) continue;
     const covered = sequences
       .filter((sequence, place) => place < at && first - sequence === at - place)

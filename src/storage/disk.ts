@@ -9,7 +9,7 @@ export interface Range {
   readonly length: number;
 }
 
-/** The new end of a file. */
+/** Bytes that replace the end of a file, from `offset` on. */
 export interface FileEnd {
   readonly offset: number;
   readonly bytes: Uint8Array;
@@ -19,8 +19,8 @@ export interface FileEnd {
 export interface DiskSpace {
   readonly free: number;
   /**
-   * What the file system has free, whatever the quota of the directory. New snapshots may use it
-   * for a while, as they replace more than they need.
+   * Free space on the file system, ignoring the directory's quota. A new snapshot may use it
+   * temporarily, because it frees more space than it takes.
    */
   readonly freeOnDisk: number;
   readonly total: number;
@@ -56,8 +56,8 @@ export interface Disk extends ReadableDisk {
    */
   append(name: string, chunks: readonly Uint8Array[], done: Done): void;
   /**
-   * As `append`, but if the disk is full, `done` gets false, and a part may be written. This is for
-   * files that the node does not need.
+   * Like `append`, but reports false if the disk is full, possibly after a partial write. This is
+   * for files that the node can do without.
    */
   tryAppend(name: string, chunks: readonly Uint8Array[], done: (isThere: boolean) => void): void;
   /**

@@ -1,9 +1,9 @@
 /**
- * Checks that the disk has the space that a node needs to free space by itself: for a new snapshot,
- * and for the log until then (docs/DESIGN-NOTES.md#full-disks).
+ * Keeps enough disk space for a node to free space by itself: room for a new snapshot, and for the
+ * log until then (docs/DESIGN-NOTES.md#full-disks).
  *
- * Other programs may fill the disk, too. So a file is kept in reserve, and removed when the disk is
- * full: then there is space for elections, deletes and compaction.
+ * Other programs may also fill the disk. So a reserve file is kept, and removed when the disk is
+ * full, to make room for elections, deletes and compaction.
  */
 import { type Disk, type DiskSpace, type Done, RESERVE } from "./disk.ts";
 import type { SnapshotStore } from "./snapshots.ts";
@@ -13,17 +13,17 @@ export interface HeadroomDeps {
   readonly disk: Disk;
   readonly wal: Pick<Wal, "counters" | "release">;
   readonly snapshots: Pick<SnapshotStore, "newest" | "releasable" | "keep">;
-  /** A snapshot of the present state takes no more than this. */
+  /** `heldBytes` is an upper bound on the size of a snapshot of the current state. */
   readonly state: {
     readonly heldBytes: number;
-    /** How much less it takes after the next change. */
+    /** The part of `heldBytes` that the next change will free. */
     readonly lastDeletedBytes: number;
   };
   /** The log never grows by more than this before there is a new snapshot. */
   readonly logBytesMax: number;
 }
 
-/** How often to call `look`. */
+/** How often to call `check`. */
 export const HEADROOM_STEP_MS = 1_000;
 
 const MIB = 1024 * 1024;
@@ -32,13 +32,13 @@ const LOG_BYTES_USUAL = 1024 * MIB;
 const RESERVE_BYTES_MAX = 16 * MIB;
 /** The part of a small disk that is kept in reserve. */
 const RESERVE_SHARE = 1 / 32;
-/** After the disk was low, it needs so many times the space. */
+/** Once the disk is low, it needs this multiple of the required space to recover. */
 const HYSTERESIS = 1.25;
 const PIECE_BYTES = MIB;
-/** The words of 32 bits in the smallest block of a file system. */
+/** The number of 32-bit words in the smallest file system block. */
 const BLOCK_WORDS = 128;
 
-/** All properties are as of the last `look`. */
+/** All properties reflect the last `check`. */
 export class Headroom {
   private readonly deps: HeadroomDeps;
   private isMakingReserve = false;
@@ -58,12 +58,12 @@ export class Headroom {
     return this.low;
   }
 
-  /** The disk space at the last look. */
+  /** The disk space at the last check. */
   get space(): DiskSpace {
     return this.last;
   }
 
-  /** The disk is low until so many bytes are free. */
+  /** The free bytes needed to clear `isLow`. */
   get needed(): number {
     return this.neededBytes;
   }
@@ -78,12 +78,12 @@ export class Headroom {
     return this.fitsSnapshot;
   }
 
-  /** The disk fills, and a new snapshot would free much space. */
+  /** Whether the disk is filling up, and a new snapshot would free a lot of space. */
   get shouldSave(): boolean {
     return this.wasteful && this.fitsSnapshot;
   }
 
-  /** Truncates the reserve of an earlier start if that had a larger quota: it counts as used. */
+  /** Shrinks a reserve file left by a run with a larger quota, since it counts as used space. */
   fitReserve(done: Done): void {
     const { disk } = this.deps;
     const offset = reserveBytes(disk.space());
@@ -93,7 +93,7 @@ export class Headroom {
     else done();
   }
 
-  /** Checks the disk space, and removes what the node can do without if it becomes scarce. */
+  /** Checks the disk space, and removes optional files if it is running low. */
   look(): void {
     const { disk, wal, snapshots, state } = this.deps;
     this.last = disk.space();
@@ -104,7 +104,7 @@ export class Headroom {
     const snapshot = Math.min(state.heldBytes, replaced);
     const logBytesMax = Math.min(this.deps.logBytesMax, Math.max(LOG_BYTES_USUAL, snapshot));
     const hasReserve = disk.list().includes(RESERVE);
-    // What the last change has deleted is freed by the next one, which must not be refused for it.
+    // The next change frees the bytes that the last one deleted, so they must not block it.
     const next = Math.min(state.heldBytes - state.lastDeletedBytes, replaced);
     const needed = next + logBytesMax + (hasReserve ? 0 : reserve);
     const fills = free < 2 * needed;

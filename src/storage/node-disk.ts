@@ -40,17 +40,17 @@ import { StorageError } from "./storage-error.ts";
 export interface NodeDiskOptions {
   readonly path: string;
   /**
-   * Called at the first failed write, fsync or read, with a line for the operator. The process must
-   * end then, as the disk calls no `done` any more.
+   * Called on the first failed write, fsync or read, with a message for the operator. The process
+   * must then exit, because no `done` callback runs afterwards.
    */
   readonly fail: (error: Error, what: string) => void;
   /** Called with the duration of each fsync of a file, in milliseconds. */
   readonly onSync?: (ms: number) => void;
-  /** How much the directory may use. Null or left out: the whole file system. */
+  /** The directory's quota. If null or omitted, it may use the whole file system. */
   readonly bytesMax?: number | null;
   /**
-   * Called with a line for the operator when a write waits because the disk is full. Left out: a
-   * full disk is a failure.
+   * Called with a message for the operator when a write waits because the disk is full. If omitted,
+   * a full disk is a failure.
    */
   readonly onFull?: (what: string) => void;
 }
@@ -162,8 +162,7 @@ export class NodeDisk extends NodeFolder implements Disk {
       };
       const write = (left: readonly Uint8Array[]): void => {
         this.#write({ name, what, chunks: left }, (error, rest) => {
-          // The rest is written at the end of the file, as the bytes that did not fit were not
-          // written.
+          // Retry by appending only the bytes that did not fit.
           if (!this.#waits(error, what, () => write(rest))) finish();
         });
       };
@@ -266,8 +265,8 @@ export class NodeDisk extends NodeFolder implements Disk {
   }
 
   /**
-   * Whether the caller must stop, because of a failure or a full disk. If the disk is full, `again`
-   * is called later, and also at once if the reserve could be removed.
+   * Returns true if the caller must stop, because of a failure or a full disk. On a full disk it
+   * schedules `again`: as soon as the reserve file is removed or, if there is none, after a delay.
    */
   #waits(error: NodeJS.ErrnoException | null, what: string, again: Done): boolean {
     const { onFull } = this.#options;
@@ -306,7 +305,7 @@ export class NodeDisk extends NodeFolder implements Disk {
           if (file.isEntryDurable) finish();
           else this.#syncDirectory(what, finish);
         });
-        // This is checked while the disk works.
+        // Checked while the fsync is in flight, to add no latency.
         lost = this.#files.lost(file);
       });
     });

@@ -114,7 +114,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
   ["EFBIG", "the file would exceed the size limit (ulimit -f)"],
 ]);
 
-/** The error, in words that tell the operator what to do. */
+/** Describes the error, with advice for the operator if there is any. */
 export function reason(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error && typeof error.code === "string" ? error.code : "";
@@ -125,7 +125,7 @@ export function reason(error: unknown): string {
 /** Identifies an open file, socket or directory on this machine. */
 export type Inode = Readonly<Pick<Stats, "dev" | "ino">>;
 
-/** The problem if the path is no longer of this file; null: it is. */
+/** Returns an error if `path` no longer refers to this inode, otherwise null. */
 export function replaced(path: string, { dev, ino }: Inode): Error | null {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
@@ -139,7 +139,7 @@ export function replaced(path: string, { dev, ino }: Inode): Error | null {
   }
 }
 
-/** A node may create so many files before it can remove one. */
+/** The free inodes that a node may need before it can remove a file. */
 const FILES_MIN = 16;
 
 /** `bytesMax`: how much the directory may use; null: the whole file system. */

@@ -4,12 +4,12 @@
  * Each process listens on its own Unix socket in the directory, and then tries to connect to all
  * other sockets there. If one accepts, the process gives up. So if two start together, the one that
  * listens later finds the other. When a process dies, the kernel closes its socket. A socket that
- * refuses is removed, which is safe as no name is used twice. This works between containers that
- * share a volume, where process ids would not, but not between two machines.
+ * refuses connections is removed, which is safe because names are never reused. Unlike process ids,
+ * this works across containers that share a volume. It does not work across machines.
  *
- * The file of a socket could be removed, and then the next process would not find it. So the
- * program `flock` locks the directory, too. Some systems do not have it, so a process also ends
- * when the file of its socket is gone.
+ * If a socket file were deleted, the next process would not find it. So the directory is also
+ * locked with the `flock` program. Some systems lack `flock`, so a process also exits when its
+ * socket file disappears.
  */
 import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -31,7 +31,7 @@ const LOCK_NAME = /^lock-(\d+)-[0-9a-f]{12}\.sock$/;
 /** Rejects with StorageError if another process, or this one, has locked the directory. */
 export async function lockDirectory(path: string): Promise<DirectoryLock> {
   const directory = openSync(path, "r");
-  // The path of a socket can have 108 bytes at most. Linux has a short one for each open file.
+  // A socket path is limited to 108 bytes. On Linux, /proc offers a short alias for the directory.
   const near = process.platform === "linux" ? `/proc/self/fd/${directory}` : path;
   const own = `lock-${process.pid}-${randomBytes(6).toString("hex")}.sock`;
   const server = createServer((socket) => socket.destroy());
@@ -64,8 +64,8 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
 }
 
 /**
- * Locks the open directory, unless another process has locked it. The lock stays as long as the
- * directory is open in this process, though `flock` ends at once.
+ * Tries to lock the open directory, and returns true if another process holds the lock. The lock
+ * lasts while this process keeps the directory open, even though `flock` exits at once.
  */
 export function isLockedByAnother(directory: number): boolean {
   const { status, stderr } = spawnSync("flock", ["-n", "3"], {
@@ -87,7 +87,7 @@ function close(server: Server): Promise<void> {
   return new Promise((resolve) => server.close(() => resolve()));
 }
 
-/** After any error but a refusal, the other process may be running. */
+/** Any error other than ECONNREFUSED or ENOENT counts as listening, to be safe. */
 export function isListening(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path);

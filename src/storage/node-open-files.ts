@@ -36,8 +36,8 @@ export class OpenFiles {
   }
 
   /**
-   * The problem if the next start would not find this file; null: it would. Once the directory
-   * entry is durable, a replaced directory is noticed by the lock.
+   * Returns an error if the file was moved or replaced, so that a restart would not find it. Once
+   * the directory entry is durable, the lock detects a replaced directory.
    */
   lost({ path, inode, isEntryDurable }: OpenFile): Error | null {
     const elsewhere = isEntryDurable ? null : replaced(this.#path, this.#directory);

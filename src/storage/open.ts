@@ -1,8 +1,8 @@
 /**
- * Opens the data directory: reads the newest snapshot and the log, or fails with a line that says
- * why this node must not start.
+ * Opens the data directory: reads the newest snapshot and the log, or throws an error that explains
+ * why the node must not start.
  *
- * It changes nothing unless both can be used. Then it removes unfinished appends and old files
+ * Nothing is modified unless both are usable. Torn appends and obsolete files are then removed
  * before the first write to the log.
  */
 import { type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
@@ -19,7 +19,7 @@ import { Wal } from "./wal.ts";
 
 export interface OpenStorage {
   readonly saved: Saved;
-  /** Null: it is unknown how much the node has served, or its log may lack some of that. */
+  /** Null if it is unknown how much the node has served, or if its log may lack some of that. */
   readonly commit: CommitRecord | null;
   /** The file to restore the state from, with readSnapshotChunks. Null: the state is empty. */
   readonly snapshotName: string | null;
@@ -29,7 +29,7 @@ export interface OpenStorage {
   readonly notes: readonly string[];
 }
 
-/** The names of files that an interrupted process has left. */
+/** Matches temporary files left behind by an interrupted process. */
 const TEMPORARY = /\.tmp$|^incoming-/;
 
 export interface OpenStorageOptions {
@@ -98,7 +98,7 @@ function readLog(disk: Disk, names: readonly string[], index: Index): RecoveredL
     if (log.isNewer) throw new StorageError(log.line);
     throw new DamageError(`the log is damaged: ${log.line}`);
   }
-  // If the log begins later, a reset has replaced all before it.
+  // If the recovered log starts in a later segment, a reset has replaced all earlier segments.
   const kept = log.segments[0]?.sequence === first ? covered : [];
   const older = sequences.filter((sequence) => sequence < (kept[0]?.sequence ?? first));
   return { ...log, segments: [...kept, ...log.segments], leftovers: [...older, ...log.leftovers] };
@@ -152,10 +152,9 @@ function repairs(disk: Disk, log: RecoveredLog, { damaged }: FoundSnapshots): re
   }
   const { end } = log;
   if (end !== null) {
-    // The end of the file can be read, but it may be in memory only: its process was killed before
-    // the fsync, or the fsync has failed. After a failure, the system never writes these pages
-    // again, so the same bytes are written once more. A crash cannot damage them, and they need no
-    // space.
+    // The end of the file is readable, but may exist only in the page cache, if the process was
+    // killed before the fsync or the fsync failed. After a failed fsync the kernel never retries
+    // those pages, so the same bytes are rewritten in place. That is crash-safe and needs no space.
     steps.push((done) => disk.replaceEnd(segmentName(end.sequence), end, done));
   }
   return steps;

@@ -40,7 +40,7 @@ export interface RecoveredLog {
   readonly tear: Tear | null;
   /** The end of the last file, which may not be durable yet. Null: there is no file. */
   readonly end: SegmentEnd | null;
-  /** Segments that were removed, but exist again after a crash. They are not needed. */
+  /** Obsolete segments whose removal was undone by a crash. */
   readonly leftovers: readonly number[];
 }
 
@@ -71,7 +71,7 @@ export function recoverLog(files: readonly SegmentFile[]): RecoveredLog | LogPro
   const kept = newestRun(files);
   const log = recoverFrom(kept, files);
   if (log.kind === "log") return log;
-  // A reset has replaced all before it: those files should be gone, but a crash can undo that.
+  // A reset replaces all earlier segments. They were removed, but a crash can undo that.
   const first = kept.findLastIndex(beginsWithReset);
   return first > 0 ? recoverFrom(kept.slice(first), files) : log;
 }
@@ -109,9 +109,9 @@ function beginsWithReset(file: SegmentFile): boolean {
 }
 
 /**
- * The newest segments that follow each other without a gap. What is before a gap was removed once:
- * removals are not synced, so a crash may undo some of them. Should the gap have another cause, the
- * log begins too late for the snapshot, and that is found.
+ * The newest run of consecutive segments. Segments before a gap were removed earlier, but removals
+ * are not synced, so a crash may undo some of them. If the gap has another cause, the log starts
+ * after the snapshot's end, which the caller detects.
  */
 function newestRun(files: readonly SegmentFile[]): readonly SegmentFile[] {
   let first = files.length - 1;
@@ -184,7 +184,7 @@ class Walk {
     if (isLast) {
       this.end = { sequence, offset: lastOffset, bytes: bytes.slice(lastOffset, offset) };
     }
-    // A segment whose very first append did not finish is begun again under the same number.
+    // A segment whose first append was torn is restarted under the same number.
     if (offset === 0) return null;
     this.segments.push({ sequence, bytes: offset, lastIndex });
     this.sequence = sequence + 1;
@@ -198,10 +198,10 @@ class Replay {
   base: Position | null = null;
   entries: Entry[] = [];
   commit: CommitRecord | null = null;
-  /** Whether the base is of a snapshot. Then no entry before it can be replaced. */
+  /** Whether the base comes from a snapshot, in which case no earlier entry can be replaced. */
   private baseIsFinal = false;
 
-  /** Returns the problem of the batch; null: it is valid. */
+  /** Applies the batch. Returns an error message if it is invalid, otherwise null. */
   take(batch: Batch, isFirstOfSegment: boolean): string | null {
     const problem = malformedIn(() => {
       this.takeHardState(batch, isFirstOfSegment);
@@ -254,8 +254,8 @@ class Replay {
       throw new MalformedError(`${show(entry)} does not follow ${show(end)}`);
     }
     if (entry.index <= base.index) {
-      // The segment began after entries that this one replaces. The entries before it are only in a
-      // snapshot now.
+      // This entry overwrites entries from before the first segment. The entries that precede it
+      // now exist only in a snapshot.
       if (this.baseIsFinal) throw new MalformedError(`${show(entry)} is already in a snapshot`);
       this.base = { index: entry.index, term: entry.term };
       this.entries = [];

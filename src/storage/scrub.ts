@@ -1,8 +1,8 @@
 /**
- * Reads all files again and again, slowly, to find damage while the node runs. Then it can repair
- * its disk from memory, which it cannot at the next start.
+ * Slowly rereads all files in a loop, to find damage while the node runs. A running node can repair
+ * its disk from memory, which is no longer possible after a restart.
  *
- * It reads one slice at a time, so that an append to the same file never waits for long.
+ * The scrub reads one slice at a time, so that an append to the same file never waits long.
  */
 import { assert } from "../lib/assert.ts";
 import { malformedIn } from "../lib/bytes.ts";
@@ -30,12 +30,12 @@ export interface ScrubDeps {
 }
 
 export interface ScrubCounters {
-  /** How often all files were read. */
+  /** The number of complete passes over all files. */
   readonly rounds: number;
   readonly damages: number;
 }
 
-/** How often `step` should be called. With the slice that makes 2 MiB a second. */
+/** How often to call `step`. At one slice per step, the scrub reads 2 MiB per second. */
 export const SCRUB_STEP_MS = 250;
 /** This takes a few milliseconds, or much less if the file is cached. */
 const SLICE_BYTES = 512 * 1024;
@@ -60,7 +60,7 @@ interface Reading {
   readonly release: () => void;
 }
 
-/** Works only in `step`. */
+/** Has no timer of its own: the caller drives it with `step`. */
 export class Scrub {
   private readonly deps: ScrubDeps;
   /** Null: between two rounds. */
@@ -69,7 +69,7 @@ export class Scrub {
   /** A slice is being read, or damage is being repaired. */
   private isBusy = false;
   private pause = 0;
-  /** The segment read last in this round, and the checksum that the next one goes on from. */
+  /** The last segment read in this round, and the checksum that the next segment chains to. */
   private last: { readonly sequence: number; readonly chain: number } | null = null;
   private rounds = 0;
   private damages = 0;
@@ -163,7 +163,7 @@ export class Scrub {
 
   private readSlice(reading: Reading): void {
     const { task, bytes, offset } = reading;
-    // To read a file that was removed would end the process.
+    // Reading a removed file would be a fatal disk error.
     if (!this.isOfUse(task)) return this.close(reading);
     if (!this.deps.disk.list().includes(task.name))
       return this.found(reading, "the file is missing");

@@ -6,7 +6,9 @@ import { snapshotPosition } from "./snapshot-files.ts";
 export interface Segment {
   readonly sequence: number;
   readonly bytes: number;
-  /** The highest index in the file. 0: it has no entries. A snapshot after it replaces the file. */
+  /**
+   * The highest index in the file, or 0 if it has no entries. A later snapshot makes it obsolete.
+   */
   readonly lastIndex: Index;
 }
 

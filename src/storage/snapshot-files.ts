@@ -30,8 +30,8 @@ export interface FoundSnapshots {
 /** How much is handled in one turn. This limits the time that the event loop is blocked. */
 export const SLICE_BYTES = 1024 * 1024;
 /**
- * How much is loaded at once. Values stay in these buffers, except those of a chunk that is in two
- * of them: they are copied, and their first place is unused. In 4 MiB that is less than 1 percent.
+ * The size of one read. Loaded values keep referencing these buffers. A chunk that spans two
+ * buffers is copied, which wastes its original bytes: less than 1 percent at 4 MiB.
  */
 const READ_BYTES = 4 * 1024 * 1024;
 
@@ -74,7 +74,7 @@ export function newestSnapshot(disk: Disk, checked: SnapshotFile | null = null):
 }
 
 export interface SnapshotReading extends SnapshotEvents {
-  /** Called once: with the problem of the file, which `onChunk` may have thrown, or with null. */
+  /** Called once, with the file or with an error, which may come from `onChunk`. */
   readonly onEnd: (...end: [problem: MalformedError, file: null] | [null, SnapshotFile]) => void;
 }
 
@@ -100,7 +100,7 @@ export function readSnapshotChunks(disk: Disk, name: string, events: SnapshotRea
   readFrom(0);
 }
 
-/** Blocks while it reads. Throws MalformedError unless the file is complete and has its name. */
+/** Reads synchronously. Throws MalformedError unless the file is complete and matches its name. */
 export function verifySnapshot(
   disk: ReadableDisk,
   name: string,

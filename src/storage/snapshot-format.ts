@@ -48,7 +48,7 @@ export class SnapshotEncoder {
     return writer.finish();
   }
 
-  /** The bytes before those of `chunk`, which must not be empty. */
+  /** The length and checksum that precede `chunk`, which must not be empty. */
   chunkHead(chunk: Uint8Array): Uint8Array {
     assert(chunk.length > 0 && chunk.length <= CHUNK_BYTES_MAX, "a chunk of no usable size");
     const crc = crc32c(chunk);
@@ -69,7 +69,7 @@ export class SnapshotEncoder {
   }
 }
 
-/** A snapshot as bytes, a piece for each chunk. An empty chunk is a pause, and stays one. */
+/** Encodes a snapshot, one buffer per chunk. Empty chunks are yield points, and pass through. */
 export function* snapshotBytes(
   meta: SnapshotMeta,
   chunks: Iterator<Uint8Array>,
@@ -136,7 +136,7 @@ export class SnapshotScanner {
     return this.found;
   }
 
-  /** Parts of one buffer become one piece again, so that a chunk in both needs no copy. */
+  /** Merges adjacent views of one buffer, so that a chunk that spans both needs no copy. */
   private add(bytes: Uint8Array): void {
     const last = this.pieces.at(-1);
     if (last?.buffer !== bytes.buffer || last.byteOffset + last.length !== bytes.byteOffset) {

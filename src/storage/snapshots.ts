@@ -1,4 +1,4 @@
-/** Writes snapshots durably, and keeps the newest two, or one if the disk fills. */
+/** Writes snapshots durably, and keeps the newest two, or only one if disk space is low. */
 import { asIndex, type Index, type SnapshotMeta } from "../raft/types.ts";
 import type { Disk } from "./disk.ts";
 import {
@@ -9,21 +9,21 @@ import {
 } from "./snapshot-files.ts";
 import { SnapshotEncoder } from "./snapshot-format.ts";
 
-/** A state to write. An empty chunk is a pause. */
+/** The state to write. An empty chunk is a yield point without data. */
 export interface SnapshotSource {
   readonly meta: SnapshotMeta;
   readonly chunks: Iterator<Uint8Array>;
-  /** The time in milliseconds. With it, slices are larger where chunks take little time. */
+  /** A clock in milliseconds. If given, slices grow while chunks are quick to encode. */
   readonly now?: () => number;
 }
 
 /** Limits the chunks of a slice, as even a small one takes time to encode. */
 const SLICE_CHUNKS_MAX = 8;
-/** In the first bytes of a snapshot, slices have half as many chunks: cold code is much slower. */
+/** Until this many bytes are written, slices have half as many chunks, as the JIT is still cold. */
 const WARM_UP_BYTES = 2 * 1024 * 1024;
 /**
- * After the warm-up, a slice goes on for this time, up to this size. Each slice waits for the disk
- * and for the event loop, so with small ones a busy node would write its log faster than this.
+ * After the warm-up, a slice is filled for this long, up to LARGE_SLICE_BYTES. Each slice waits for
+ * the disk and the event loop, so with small slices a busy node's log would outgrow the snapshot.
  */
 const SLICE_MS = 4;
 const LARGE_SLICE_BYTES = 4 * 1024 * 1024;
@@ -58,7 +58,7 @@ export class SnapshotWriter {
   /** Removes the file, and does not call `done`. Has no effect after `done`. */
   abort(): void {
     this.aborted = true;
-    // They keep the state in memory.
+    // Drop the iterator, which keeps the frozen state in memory.
     this.chunks = [].values();
   }
 
@@ -106,7 +106,7 @@ export class SnapshotStore {
   private readonly leaving = new Set<string>();
   private newestFile: SnapshotFile | null;
   private attempts = 0;
-  /** How many are kept. If the newest one is damaged, the one before and the log replace it. */
+  /** How many snapshots are kept. The older one plus the log can replace a damaged newest one. */
   private count: 1 | 2 = 2;
 
   /** `older` has the names of older snapshots, newest first. */

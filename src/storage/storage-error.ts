@@ -6,8 +6,8 @@ export class StorageError extends Error {
 }
 
 /**
- * Data is missing or damaged that may have been acknowledged. The node can recover with the help of
- * the other members: see src/node/repair.ts.
+ * Data that may have been acknowledged is missing or damaged. The node can recover from the other
+ * members: see src/node/repair.ts.
  */
 export class DamageError extends StorageError {
   override readonly name = "DamageError";

@@ -1,8 +1,8 @@
 /**
  * The write-ahead log on disk.
  *
- * There is one append at a time. Writes that arrive meanwhile are in the next one, so under load
- * many writes share one fsync, and a crash leaves at most one unfinished append.
+ * Only one append is in flight at a time. Writes that arrive meanwhile join the next append (group
+ * commit), so under load many writes share one fsync, and a crash leaves at most one torn append.
  */
 import { assert } from "../lib/assert.ts";
 import type { Entry } from "../raft/entry.ts";
@@ -43,7 +43,7 @@ const WRITE_OVERHEAD_BYTES = 128;
 /** The log needs only the position of a snapshot. */
 export interface LogWrite extends Omit<Write, "reset"> {
   readonly reset: Position | null;
-  /** The log must reach its index after this write. Left out: the last record is repeated. */
+  /** Its index must be in the log after this write. If omitted, the last record is repeated. */
   readonly commit?: CommitRecord | null;
 }
 
@@ -214,7 +214,7 @@ export class Wal {
     }
   }
 
-  /** The segment is durable as described. Removes older ones that are not needed any more. */
+  /** Records the segment's new durable size, and removes segments that are no longer needed. */
   private keep(written: Segment, isReset: boolean): void {
     if (this.segments.at(-1)?.sequence === written.sequence) this.segments.pop();
     else if (isReset) for (const { sequence } of this.segments.splice(0)) this.remove(sequence);
