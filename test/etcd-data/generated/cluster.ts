@@ -11,9 +11,10 @@ import { until } from "../../support/until.ts";
 import { ALL, type Clients, clientsOf } from "../members.ts";
 
 export const ROOT_PASSWORD = "pw";
-const CALL_TIMEOUT_MS = 5_000;
-const RETRY_MS = 50;
-const WAIT_MS = 90_000;
+const CALL_TIMEOUT_MS = 2_000;
+/** The pause grows, as each new connection takes CPU time from the members. */
+const RETRY_MS = { min: 50, max: 500 } as const;
+const WAIT_MS = 180_000;
 
 export class Member {
   readonly name: string;
@@ -24,7 +25,7 @@ export class Member {
   peerUrls: readonly string[];
   id = 0n;
   isLearner = false;
-  /** False: it was added, and is not started. */
+  /** False: it was added and is not started, or it was stopped to fall behind. */
   isStarted = false;
   /** The --initial-* flags of its first start, which stay as in a real deployment. */
   initialFlags: string[] = [];
@@ -89,7 +90,7 @@ export class ExitError extends Error {
 
   constructor({ name, output }: Member) {
     super(`${name} has exited: ${output.trim().split("\n").slice(-3).join("\n")}`);
-    this.isRefusal = /cannot convert/.test(output);
+    this.isRefusal = /cannot (convert|replace etcd)/.test(output);
   }
 }
 
@@ -177,7 +178,8 @@ export class Cluster {
   ): Promise<Result> {
     const session = this.#sessions.get(on) ?? new Session(on);
     this.#sessions.set(on, session);
-    for (const deadline = performance.now() + WAIT_MS; ; await sleep(RETRY_MS)) {
+    const deadline = performance.now() + WAIT_MS;
+    for (let attempts = 1; ; await sleep(Math.min(RETRY_MS.max, RETRY_MS.min * attempts++))) {
       try {
         return await session.call(request);
       } catch (error) {
