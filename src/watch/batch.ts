@@ -1,20 +1,20 @@
-/** Batches of events. They are encoded once for all watchers that get them. */
+/** Batches of events, which are encoded once and shared by all watchers that receive them. */
 import { assert, must } from "../lib/assert.ts";
 import { countOf, DeleteRun, type EventRun, revisionOf } from "./delete-run.ts";
 import type { WatchEvent } from "./selection.ts";
 
-/** To encode more would delay heartbeats, however small the events are. */
+/** Encoding more events at once would delay heartbeats, however small the events are. */
 const FRAGMENT_EVENTS_MAX = 2_000;
 
 /** Encodes a fragment. Watchers share the bytes if they use the same function. */
 export type Encoder = (fragment: Fragment) => Uint8Array;
 
-/** The events of a batch that are encoded and written together: at least one. */
+/** A non-empty part of a batch that is encoded and written as a unit. */
 export class Fragment {
   readonly events: readonly WatchEvent[];
   /** Whether the last event is also the last one of its revision. */
   readonly endsRevision: boolean;
-  /** The bytes made so far, by all encoders. */
+  /** The total output of all encoders so far. */
   encodedBytes = 0;
   readonly #encoded = new Map<Encoder, Uint8Array>();
 
@@ -23,7 +23,7 @@ export class Fragment {
     this.endsRevision = endsRevision;
   }
 
-  /** The events as bytes, which must not be changed. */
+  /** Returns the encoded events. The bytes are shared and must not be modified. */
   encoded(encode: Encoder): Uint8Array {
     const known = this.#encoded.get(encode);
     if (known !== undefined) return known;
@@ -34,16 +34,16 @@ export class Fragment {
   }
 }
 
-/** Events in order, at least one. Of each revision, it has all events that are selected. */
+/** A non-empty, ordered list of events. It never splits the selected events of a revision. */
 export class Batch {
   readonly runs: readonly EventRun[];
   /** The number of events. */
   readonly length: number;
   readonly #fragmentBytes: number;
-  /** The last fragment that was asked for, as watchers that share a batch ask at the same time. */
+  /** Caches the last fragment, because watchers that share a batch request it at the same time. */
   #latest: { readonly from: number; readonly fragment: Fragment } | null = null;
 
-  /** A fragment has about `fragmentBytes` and a bounded number of events, but at least one. */
+  /** Each fragment holds about `fragmentBytes`, and between one and FRAGMENT_EVENTS_MAX events. */
   constructor(runs: readonly EventRun[], fragmentBytes: number) {
     this.runs = runs;
     this.length = runs.reduce((sum, run) => sum + countOf(run), 0);
@@ -61,8 +61,8 @@ export class Batch {
   }
 
   /**
-   * The fragment that begins with this event: the first one, or the one after a fragment. Only one
-   * fragment is kept, as a revision can have more bytes than fit into memory.
+   * Returns the fragment that starts at event `from`, which must be a fragment boundary. Only one
+   * fragment is cached, because an encoded revision may not fit in memory.
    */
   fragmentFrom(from: number): Fragment {
     assert(from < this.length, "there is no such fragment");
@@ -70,7 +70,7 @@ export class Batch {
     return this.#latest.fragment;
   }
 
-  /** The events that are newer than `revision`; null: there are none. */
+  /** Returns the events newer than `revision`, or null if there are none. */
   after(revision: number): Batch | null {
     if (revision < this.first) return this;
     const runs = this.runs.filter((run) => revisionOf(run) > revision);
@@ -106,7 +106,7 @@ export class Batch {
   }
 }
 
-/** Cuts events into batches of about `bytesMax`, and only between revisions. */
+/** Splits events into batches of about `bytesMax`, only at revision boundaries. */
 export function batchesOf(runs: readonly EventRun[], bytesMax: number): Batch[] {
   const batches: Batch[] = [];
   let from = 0;
@@ -123,10 +123,10 @@ export function batchesOf(runs: readonly EventRun[], bytesMax: number): Batch[] 
   return batches;
 }
 
-/** About what an encoded event has beside keys and values. */
+/** The approximate overhead of an encoded event, excluding keys and values. */
 const EVENT_BYTES = 128;
 
-/** About how many bytes the encoded event has. */
+/** Estimates the size of the encoded event. */
 export function bytesOfEvent({ version, previous }: WatchEvent): number {
   return (
     EVENT_BYTES +

@@ -1,22 +1,22 @@
-/** Unsynced watchers: they get events from the store's history, a slice at a time. */
+/** Serves unsynced watchers from the store's history, one slice at a time. */
 import { Batch, bytesOfEvent } from "./batch.ts";
 import { DeleteRun, type EventRun } from "./delete-run.ts";
 import { Groups } from "./groups.ts";
 import type { Live, WatchContext } from "./live.ts";
 import type { Group, PartialBatch, Watcher } from "./watcher.ts";
 
-/** The first changes are read in small slices, as code that is not optimised yet is slow. */
+/** The first changes are read in small slices, because the code is slow until V8 optimizes it. */
 const WARM_UP = { changes: 4_000, sliceChanges: 250 };
 
-/** Up to so many watchers skip the changes of other keys. More share the cost of the scan. */
+/** Up to this many watchers each skip the changes of other keys. With more, they share one scan. */
 const SKIPPING_MAX = 32;
 
-/** If a revision has too many events, it is read for so many groups at a time, or for fewer. */
+/** If a revision has too many events, it is read for at most this many groups at a time. */
 const NARROW_GROUPS_MAX = 64;
 
 /** A part of the history. */
 interface Slice {
-  /** It has the changes after `from`, up to and including `to`. */
+  /** The slice covers the revisions after `from`, up to and including `to`. */
   readonly from: number;
   readonly to: number;
   readonly events: ReadonlyMap<Group, readonly EventRun[]>;
@@ -26,7 +26,7 @@ interface Slice {
 interface Turn {
   /** The batches that were sent. Watchers of a group share them. */
   readonly batches: Map<Group, Batch>;
-  /** How many watchers were sent something. */
+  /** The number of watchers that were written to. */
   count: number;
   /** How many bytes were encoded. */
   encoded: number;
@@ -44,7 +44,7 @@ export class CatchUp {
   #position = 0;
   #isTurnOfPartials = false;
   #changesRead = 0;
-  /** For how many groups the next slice is read; null: for all. */
+  /** The maximum number of groups to read the next slice for; null means all. */
   #groupsMax: number | null = null;
 
   constructor(context: WatchContext, live: Live) {
@@ -56,14 +56,17 @@ export class CatchUp {
     return this.#context.unsynced.size > 0;
   }
 
-  /** Partial batches and the history take turns. No watcher may be full, or need compacted data. */
+  /**
+   * Alternates between partial batches and history slices. The caller must first remove watchers
+   * that are full or need compacted history.
+   */
   step(): void {
-    // A partial batch keeps its events in memory, so some groups finish before the next ones begin.
+    // Partial batches hold their events in memory, so while groups are limited, finish those first.
     this.#isTurnOfPartials = !this.#isTurnOfPartials || this.#groupsMax !== null;
     if (!this.#isTurnOfPartials || !this.#sendPartials()) this.#sendSlice();
   }
 
-  /** Sends one fragment to all watchers that need this one next. Returns false if none does. */
+  /** Sends one fragment to every watcher that needs it next. Returns false if none is pending. */
   #sendPartials(): boolean {
     const { unsynced, limits, now } = this.#context;
     let next: PartialBatch | null = null;
@@ -73,7 +76,7 @@ export class CatchUp {
       next ??= partial;
       if (partial === null || partial.batch !== next?.batch || partial.from !== next.from) continue;
       if (!watcher.hasRoom()) continue;
-      // The other watchers come first in the next turn.
+      // Moves the watcher to the back, so that the others go first in the next turn.
       unsynced.delete(watcher);
       unsynced.add(watcher);
       watcher.sendPartial(partial, now());
@@ -83,7 +86,7 @@ export class CatchUp {
     return next !== null;
   }
 
-  /** Moves watchers that are far behind to their next event. */
+  /** Advances the cursors of lagging watchers to their next event. */
   #skipOtherKeys(): void {
     const { unsynced, store, limits } = this.#context;
     if (unsynced.size > SKIPPING_MAX) return;
@@ -110,7 +113,7 @@ export class CatchUp {
     for (const watcher of unsynced) {
       const { cursor, partial } = watcher;
       if (partial !== null || cursor < slice.from || cursor > slice.to) continue;
-      // Watchers whose events are encoded get them now, and the others in the next turn.
+      // Over the encoding budget, only watchers whose events are already encoded are served.
       const isCheap = turn.encoded < limits.sliceBytes || isEncoded(watcher, turn);
       const isRead = some?.has(watcher.group) ?? true;
       if (isRead && turn.count < limits.writesPerTurn && isCheap) this.#send(watcher, slice, turn);
@@ -121,7 +124,7 @@ export class CatchUp {
       this.#groupsMax = null;
   }
 
-  /** The groups for which the history after this revision is read now; null: all. */
+  /** Selects the groups to read the history after `revision` for; null means all. */
   #someGroupsAt(revision: number): ReadonlySet<Group> | null {
     if (this.#groupsMax === null) return null;
     const some = new Set<Group>();
@@ -132,7 +135,7 @@ export class CatchUp {
     return some;
   }
 
-  /** The next cursor of a watcher in the direction of the scan, or else the oldest; null: none. */
+  /** Returns the next cursor ahead of the scan, or else the oldest one; null if there is none. */
   #nextPosition(): number | null {
     let oldest: number | null = null;
     let next: number | null = null;
@@ -144,7 +147,7 @@ export class CatchUp {
     return next ?? oldest;
   }
 
-  /** Null: a revision has too many events for these groups. One group gets any number. */
+  /** Returns null if a revision has too many events for these groups. A lone group has no limit. */
   #read(from: number, some: ReadonlySet<Group> | null): Slice | null {
     const { store, limits } = this.#context;
     const groups = some === null ? this.#context.groups : Groups.of(some);
@@ -165,7 +168,7 @@ export class CatchUp {
       groups.eventsOf(change, store.compactRevision, (group, run) => {
         count += 1;
         if (group.synced.size === group.size) return;
-        // What is more than a message stays in memory until the client has read that.
+        // Events beyond one message stay in memory until the client has read that message.
         bytesMax = Math.min(bytesMax, group.messageBytes);
         bytes += run instanceof DeleteRun ? bytesMax : bytesOfEvent(run);
         const runs = events.get(group);
@@ -176,7 +179,7 @@ export class CatchUp {
     return { from, to: Math.max(from, store.revision), events };
   }
 
-  /** Sends a watcher its events of the slice. After the newest ones, it is synced. */
+  /** Sends a watcher its events from the slice, and marks it synced if it has caught up. */
   #send(watcher: Watcher, slice: Slice, turn: Turn): void {
     const { now, unsynced } = this.#context;
     const { group } = watcher;
@@ -197,12 +200,12 @@ export class CatchUp {
     if (watcher.cursor < this.#live.appliedTo || watcher.isFull || watcher.partial !== null) return;
     unsynced.delete(watcher);
     this.#live.add(watcher);
-    // It may have been sent a progress event.
+    // Becoming synced may have sent a progress event.
     if (unsent === null) turn.count += 1;
   }
 }
 
-/** Whether another watcher got the next events of this one in the same turn. */
+/** Whether this watcher's next events were already encoded for another watcher in this turn. */
 function isEncoded({ group, cursor }: Watcher, { batches }: Turn): boolean {
   const batch = batches.get(group);
   return batch !== undefined && cursor < batch.first;

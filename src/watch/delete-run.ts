@@ -5,7 +5,7 @@ import { FIRST_KEY } from "../kv/mvcc/key.ts";
 import { spanOf } from "../kv/mvcc/query.ts";
 import { eventOf, type Selection, type WatchEvent } from "./selection.ts";
 
-/** Makes its events when they are sent: a million at once would take a second, and much memory. */
+/** Creates its events lazily: a million at once would take a second and a lot of memory. */
 export class DeleteRun {
   readonly revision: number;
   readonly count: number;
@@ -26,7 +26,7 @@ export class DeleteRun {
     this.#skipped = this.count === 0 ? 0 : range.countIn(FIRST_KEY, start);
   }
 
-  /** The events from this index on. */
+  /** Yields the events starting at `index`. */
   *from(index: number): Generator<WatchEvent, void> {
     let left = this.count - index;
     for (const version of this.#range.fromIndex(this.#skipped + index)) {

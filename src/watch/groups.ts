@@ -7,12 +7,12 @@ import { type RangeEntry, RangeIndex } from "./range-index.ts";
 import { eventOf, nameOf, type Selection } from "./selection.ts";
 import { Group } from "./watcher.ts";
 
-/** All groups with watchers. */
+/** Holds every group that has at least one watcher. */
 export class Groups {
   readonly #byName = new Map<string, RangeEntry<Group>>();
   readonly #byRange = new RangeIndex<Group>();
 
-  /** An index of some groups, only for `eventsOf`. */
+  /** Builds a lookup-only index of a subset of groups. */
   static of(groups: Iterable<Group>): Pick<Groups, "eventsOf"> {
     const some = new Groups();
     for (const group of groups) some.#byRange.add(spanOf(group.selection), group);
@@ -23,7 +23,9 @@ export class Groups {
     return this.#byName.size === 0;
   }
 
-  /** Counts a new watcher, and returns its group. */
+  /**
+   * Adds a watcher to the count of its group, which is created if needed, and returns the group.
+   */
   enter(selection: Selection, messageBytes: number): Group {
     const name = groupName({ selection, messageBytes });
     const entry =
@@ -34,7 +36,7 @@ export class Groups {
     return entry.value;
   }
 
-  /** Counts a watcher less. */
+  /** Removes a watcher from the count of its group, and drops the group once it is empty. */
   leave(group: Group): void {
     assert(group.size > 0, "a group without watchers loses one");
     group.size -= 1;

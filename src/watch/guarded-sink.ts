@@ -1,4 +1,4 @@
-/** Keeps an exception in one client's sink from reaching the other watches, or the store. */
+/** Isolates an exception in one client's sink from the other watches and the store. */
 import type { Guard } from "../lib/guard.ts";
 import type { Fragment } from "./batch.ts";
 import type { Sink, WatchFailure } from "./watcher.ts";

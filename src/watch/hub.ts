@@ -1,4 +1,4 @@
-/** All watches of a node. They are served from its own store, as it applies commands. */
+/** Serves all watches of a node from its local store, as commands are applied. */
 import type { KvStore, StoreChange } from "../kv/store.ts";
 import type { Clock } from "../lib/clock.ts";
 import { Meter } from "../lib/recent-counts.ts";
@@ -20,44 +20,44 @@ export interface WatchHubDeps {
 }
 
 export interface WatchOptions {
-  /** The address of the client. A single one cannot have all watches of a node. */
+  /** The client's address. One client may hold only a share of the node's watches. */
   readonly client?: string;
   readonly selection: Selection;
   /** Sends the changes after this revision, which can be in the future. */
   readonly since: number;
   readonly sink: Sink;
-  /** About how many bytes are sent to the sink at once. Left out: `sliceBytes` of WatchLimits. */
+  /** The approximate size of one write to the sink. Default: `WatchLimits.sliceBytes`. */
   readonly messageBytes?: number;
-  /** After so long without an event, a progress event is sent. Left out: as in WatchLimits. */
+  /** The idle time before a progress event is sent. Default: `WatchLimits.progressMs`. */
   readonly progressMs?: number;
-  /** Whether the watch ends when this node may be cut off. Left out: it does. */
+  /** Whether the watch ends when the node has had no leader for too long. Default: true. */
   readonly needsLeader?: boolean;
-  /** As in Watcher. Left out: it always may. */
+  /** See `Watcher.isPermitted`. Default: always permitted. */
   readonly isPermitted?: () => boolean;
-  /** As in Watcher. Left out: never. */
+  /** See `Watcher.endsAt`. Default: never. */
   readonly endsAt?: number;
 }
 
 /** COMPACTED: the changes after `since` are compacted. CLOSED: the node is shutting down. */
 export type WatchRefusal = "COMPACTED" | "TOO_MANY" | "CLOSED";
 
-/** A watch, for its sink. */
+/** The handle by which a sink controls its watch. */
 export interface Watch {
-  /** The sink takes more again. */
+  /** Signals that the sink can accept data again. */
   drained(): void;
-  /** Sends a progress event soon after all events up to now are sent. */
+  /** Requests a progress event, which follows all events up to the current revision. */
   requestProgress(): void;
-  /** The client is gone. */
+  /** Ends the watch without notifying the sink. */
   close(): void;
 }
 
 /**
- * Every watcher gets each selected change once, in order, revision by revision and without a gap,
- * or the watch fails. There are no queues: a slow watcher reads the store's history when its client
- * takes more.
+ * Every watcher receives each selected change exactly once, in revision order and without gaps, or
+ * its watch fails. There are no per-watcher queues: a slow watcher reads from the store's history
+ * once its client drains.
  */
 export class WatchHub {
-  /** The events that were sent, one for each watch that got it. */
+  /** Counts sent events, once for each watch that received them. */
   readonly eventsSent = new Meter();
   readonly #deps: WatchHubDeps;
   readonly #limits: WatchLimits;
@@ -68,10 +68,10 @@ export class WatchHub {
   readonly #live: Live;
   readonly #catchUp: CatchUp;
   readonly #stopListening: () => void;
-  /** When a leader was last known; null: there were no watchers to look for one. */
+  /** When a leader was last known; null while there are no watchers. */
   #ledAt: number | null = null;
   #roundAt = Number.NEGATIVE_INFINITY;
-  /** Users have changed since the rights of the watchers were checked. */
+  /** Whether users or roles changed since the watchers' permissions were last checked. */
   #mustCheckRights = false;
   #isScheduled = false;
   #isTicking = false;
@@ -95,14 +95,14 @@ export class WatchHub {
     return this.#watchers.size;
   }
 
-  /** How many of them have not been sent all events. */
+  /** The number of unsynced watchers. */
   get slowCount(): number {
     return (
       this.#watchers.size - [...this.#watchers].filter(({ state }) => state === "synced").length
     );
   }
 
-  /** Why a watch from `since` on would be refused now; null: it would not. */
+  /** Returns why a watch from `since` would be refused now, or null if it would be accepted. */
   refusal(since: number, client = ""): WatchRefusal | null {
     if (this.#isClosed) return "CLOSED";
     if (this.#isCompacted(since)) return "COMPACTED";
@@ -166,7 +166,7 @@ export class WatchHub {
     this.#schedule();
   }
 
-  /** After an exception in the hub, events may be missing: all clients must watch again. */
+  /** An exception in the hub may have lost events, so it aborts all watches. */
   #guarded(work: () => void): void {
     const isDone = this.#deps.store.guard.contained("watches", () => {
       work();
@@ -187,7 +187,7 @@ export class WatchHub {
     this.#schedule();
   }
 
-  /** Runs before any event is sent, and only once for many changes of users. */
+  /** Ends watches that lost permission. Runs before events are sent, once for many auth changes. */
   #endForbidden(): void {
     this.#mustCheckRights = false;
     for (const watcher of this.#watchers) {
@@ -199,11 +199,13 @@ export class WatchHub {
     const { appliedTo } = this.#live;
     this.#live.reset();
     if (this.#deps.store.revision >= appliedTo) return;
-    // The watchers got changes that do not exist in this state.
+    // The watchers received changes that the restored state does not contain.
     for (const watcher of this.#watchers) this.#fail(watcher, "REVISION_COMPACTED");
   }
 
-  /** Runs a turn when there is work: at once for unsynced watchers, else when a round is due. */
+  /**
+   * Schedules a turn if there is work: at once if it is urgent, or else when the next round is due.
+   */
   #schedule(): void {
     const isUrgent = this.#catchUp.hasWork || this.#mustCheckRights;
     if (this.#isScheduled || !(isUrgent || this.#live.hasWork)) return;
@@ -236,7 +238,7 @@ export class WatchHub {
     return this.#roundAt + pauseMs - this.#deps.clock.now();
   }
 
-  /** Without watchers, no timer runs. */
+  /** The tick timer runs only while there are watchers. */
   #tickLater(): void {
     if (this.#watchers.size === 0) this.#ledAt = null;
     if (this.#isTicking || this.#watchers.size === 0) return;
@@ -248,7 +250,7 @@ export class WatchHub {
     });
   }
 
-  /** Does what is due by time, for a bounded number of watchers. */
+  /** Handles timeouts, progress events and keep-alives, for a bounded number of watchers. */
   #tick(): void {
     const now = this.#deps.clock.now();
     if (this.#deps.hasLeader()) this.#ledAt = now;
@@ -263,7 +265,7 @@ export class WatchHub {
     }
   }
 
-  /** Returns whether the watcher was sent something. */
+  /** Returns whether the watcher was written to or closed. */
   #check(watcher: Watcher, now: number): boolean {
     const { keepAliveMs, stallMs } = this.#limits;
     const { fullSince } = watcher;

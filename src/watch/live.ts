@@ -1,4 +1,4 @@
-/** Synced watchers: they get changes as the store applies them, in batches. */
+/** Serves synced watchers, which receive changes in batches as the store applies them. */
 import { assert } from "../lib/assert.ts";
 import type { KvStore } from "../kv/store.ts";
 import { batchesOf, type Batch } from "./batch.ts";
@@ -6,18 +6,18 @@ import type { Groups } from "./groups.ts";
 import type { WatchLimits } from "./limits.ts";
 import type { Group, Watcher } from "./watcher.ts";
 
-/** What the synced and the unsynced watchers have in common. */
+/** The state shared by the code for synced and unsynced watchers. */
 export interface WatchContext {
   readonly store: KvStore;
   readonly groups: Groups;
   readonly limits: WatchLimits;
-  /** The unsynced watchers whose clients read. Those that are full are taken out when seen. */
+  /** The unsynced watchers that can accept data. Full ones are removed lazily. */
   readonly unsynced: Set<Watcher>;
   readonly now: () => number;
 }
 
 /**
- * The groups hold pending events themselves, so that no compaction can remove them before they are
+ * Each group holds its pending events, so that a compaction cannot remove them before they are
  * sent. If there are too many for one round, the watchers read them from the history instead.
  */
 export class Live {
@@ -40,7 +40,7 @@ export class Live {
     this.#sentTo = this.#appliedTo;
   }
 
-  /** A watcher that has got all events up to this revision can be added. */
+  /** A watcher can be added once it has received all events up to this revision. */
   get appliedTo(): number {
     return this.#appliedTo;
   }
@@ -49,12 +49,12 @@ export class Live {
     return this.isSending || this.#changed.size > 0;
   }
 
-  /** Whether a round takes more steps. */
+  /** Whether a round is in progress. */
   get isSending(): boolean {
     return this.#round !== null;
   }
 
-  /** Takes the changes that the store has applied. */
+  /** Collects the events of newly applied changes. */
   onApplied(): void {
     const { store, groups, limits } = this.#context;
     const changes = groups.isEmpty ? [] : store.changesFrom(this.#appliedTo + 1);
@@ -79,11 +79,11 @@ export class Live {
   }
 
   /**
-   * Returns false, and sends nothing, if the watch starts after a revision in the future, or was
-   * not sent all events that the progress event has to follow.
+   * Returns false, and sends nothing, if the watch starts at a future revision or has not yet
+   * received all events that must precede the progress event.
    */
   sendProgress(watcher: Watcher): boolean {
-    // During a round, some watchers have got more than others.
+    // During a round, some watchers are ahead of others.
     const revision = Math.max(watcher.cursor, this.#sentTo);
     if (revision > this.#appliedTo || revision < (watcher.progressFrom ?? 0)) return false;
     watcher.sendProgress(revision, this.#context.now());
@@ -123,7 +123,7 @@ export class Live {
 
   *#sendAll(changed: ReadonlySet<Group>): Generator<void> {
     const { limits } = this.#context;
-    // Taken from all groups before the first step, as changes can be applied between steps.
+    // Take all pending events before the first step, because changes can be applied between steps.
     const pending = [...changed].map((group) => {
       const batches = batchesOf(group.pending, group.messageBytes);
       group.pending = [];
@@ -132,7 +132,7 @@ export class Live {
     let count = 0;
     let encoded = 0;
     for (const { group, batches } of pending) {
-      // A batch is released once it is sent: the bytes of a whole round may not fit into memory.
+      // Release each batch once it is sent, because a whole encoded round may not fit in memory.
       for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
         for (const watcher of group.synced) {
           encoded += this.#send(watcher, batch);

@@ -1,18 +1,18 @@
-/** An interval tree: finds the ranges that contain a key, without a look at the others. */
+/** An interval tree that finds the ranges containing a key without scanning all ranges. */
 import type { Key } from "../kv/mvcc/key.ts";
 import type { Span } from "../kv/mvcc/query.ts";
 
-/** After all keys, whose characters are bytes. */
+/** Sorts after every key, because the characters of a key are bytes. */
 const BEHIND_ALL = "\u0100" as Key;
 
-/** A node of a treap: in the order of `start` and `id`, and a heap by `priority`. */
+/** A treap node: ordered by `start` and then `id`, and heap-ordered by `priority`. */
 export interface RangeEntry<Value> {
   readonly value: Value;
   readonly start: Key;
   readonly end: Key;
   readonly id: number;
   readonly priority: number;
-  /** The latest end in this subtree. */
+  /** The greatest `end` in this subtree. */
   reach: Key;
   left: Tree<Value>;
   right: Tree<Value>;
@@ -24,7 +24,7 @@ export class RangeIndex<Value> {
   #root: Tree<Value> = null;
   #added = 0;
 
-  /** Returns what `delete` takes. */
+  /** Returns the entry to pass to `delete`. */
   add({ start, end: given }: Span, value: Value): RangeEntry<Value> {
     const id = ++this.#added;
     const end = given ?? BEHIND_ALL;
@@ -60,7 +60,7 @@ export class RangeIndex<Value> {
   }
 }
 
-/** The entries before `at`, and those after it. */
+/** Splits the tree into the entries before `at` and those after it. */
 function split<Value>(tree: Tree<Value>, at: RangeEntry<Value>): [Tree<Value>, Tree<Value>] {
   if (tree === null) return [null, null];
   if (tree === at) return [tree.left, tree.right];
@@ -90,7 +90,7 @@ function linked<Value>(entry: RangeEntry<Value>, left: Tree<Value>, right: Tree<
   return entry;
 }
 
-/** Looks random, and is the same in every run of the simulator. */
+/** A pseudo-random hash, so that priorities are the same in every run of the simulator. */
 function mixed(id: number): number {
   const half = Math.imul(id ^ (id >>> 16), 0x85ebca6b);
   const whole = Math.imul(half ^ (half >>> 13), 0xc2b2ae35);

@@ -10,24 +10,24 @@ export const EVENT_KINDS: readonly EventKind[] = ["put", "delete", "expire"];
 /** Selects changes of the keys in a range. */
 export interface Selection extends KeyRange {
   readonly kinds: ReadonlySet<EventKind>;
-  /** Whether events have the previous value of the key. */
+  /** Whether events include the key's previous value. */
   readonly withPrevious: boolean;
 }
 
 export interface WatchEvent {
   readonly kind: EventKind;
   readonly version: Version;
-  /** Null: the key did not exist, the watcher did not ask, or the value is compacted. */
+  /** Null if the key did not exist, the value was not requested, or it is compacted. */
   readonly previous: LiveVersion | null;
 }
 
-/** Equal selections have the same name. */
+/** Returns a string that is equal for equal selections. */
 export function nameOf({ key, end, kinds, withPrevious }: Selection): string {
   const kindsName = EVENT_KINDS.filter((kind) => kinds.has(kind)).join();
   return JSON.stringify([key, end === undefined ? 0 : end, kindsName, withPrevious]);
 }
 
-/** The event of a change in the selected range; null: the selection excludes its kind. */
+/** Returns the event for a change in the selected range, or null if its kind is filtered out. */
 export function eventOf(
   { kinds, withPrevious }: Selection,
   version: Version,

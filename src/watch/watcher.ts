@@ -1,45 +1,44 @@
-/** One watcher: its connection, its position, and the group with which it shares events. */
+/** The state of one watcher, its sink interface, and the groups in which watchers share events. */
 import type { Meter } from "../lib/recent-counts.ts";
 import type { Batch, Fragment } from "./batch.ts";
 import type { EventRun } from "./delete-run.ts";
 import type { Selection } from "./selection.ts";
 
 /**
- * Why a watch ended. REVISION_COMPACTED: its next changes are compacted. NO_LEADER: this node may
- * be cut off, and would miss changes. PERMISSION_DENIED: the client has lost the right to see them.
- * After the other two, the watch can resume from the last event that was sent, on another node or
- * later.
+ * Why a watch ended. REVISION_COMPACTED: its next changes are compacted. PERMISSION_DENIED: the
+ * client may no longer read the keys. NO_LEADER: this node may be partitioned and missing changes.
+ * After NO_LEADER or SHUTTING_DOWN, the client can resume from its last event, later or on another
+ * node.
  */
 export interface WatchFailure {
   readonly code: "REVISION_COMPACTED" | "NO_LEADER" | "SHUTTING_DOWN" | "PERMISSION_DENIED";
-  /** The oldest revision that can be read here, and the newest. */
+  /** The oldest and the newest revision that this node can serve. */
   readonly oldest: number;
   readonly current: number;
 }
 
 /**
- * The connection to a client. All methods but the last two return whether it takes more. After
- * `false`, nothing is sent until `drained` of the watch is called. `fail` or `abort` is the last
- * call.
+ * The connection to a client. A boolean result says whether the sink can accept more data. After
+ * `false`, nothing is sent until `Watch.drained` is called. No call follows `fail` or `abort`.
  */
 export interface Sink {
   /** Whether there is memory for events now. Called before each fragment. */
   hasRoom(): boolean;
-  /** After a fragment that does not end its revision, the next call brings more of it, or fails. */
+  /** If a fragment does not end its revision, the next call continues that revision or fails. */
   events(fragment: Fragment): boolean;
-  /** All events up to `revision` were sent. */
+  /** Reports that all events up to `revision` were sent. */
   progress(revision: number): boolean;
-  /** Sends a comment, which shows proxies that the connection is in use. */
+  /** Sends a keep-alive, so that proxies do not close an idle connection. */
   keepAlive(): boolean;
   fail(failure: WatchFailure): void;
-  /** The client has read nothing for too long. */
+  /** Drops the connection, after the client has stalled or an exception was thrown. */
   abort(): void;
 }
 
 /** `unsynced`: reads events from the history. `synced`: gets them as changes are applied. */
 export type WatcherState = "unsynced" | "synced" | "closed";
 
-/** The events of a batch that are still to be sent: those from index `from` on. */
+/** The unsent remainder of a batch, starting at event `from`. */
 export interface PartialBatch {
   readonly batch: Batch;
   readonly from: number;
@@ -67,24 +66,24 @@ export class Watcher {
   state: WatcherState = "unsynced";
   /** All events up to this revision were sent, except those in `partial`. */
   cursor: number;
-  /** Sent before anything else. Null: the last batch was sent completely. */
+  /** The remainder of the last batch, if any. It is sent before anything else. */
   partial: PartialBatch | null = null;
-  /** Since when the client does not read; null: it does. */
+  /** When the sink last became full; null while it accepts data. */
   fullSince: number | null = null;
-  /** Other clients use the memory for unread events. */
+  /** Whether the watcher is paused because other clients use up the memory for unread events. */
   isHeldBack = false;
   /**
-   * A progress event is due when all events up to this revision were sent. Null: none is. The first
-   * one confirms the watch.
+   * A progress event is due once all events up to this revision are sent; null if none is due. The
+   * first progress event confirms the watch.
    */
   progressFrom: number | null = 0;
-  /** After so long without an event, a progress event is sent. */
+  /** The idle time before a progress event is sent. */
   readonly progressMs: number;
-  /** Whether the watch ends when this node has known no leader for long. */
+  /** Whether the watch ends when the node has had no leader for too long. */
   readonly needsLeader: boolean;
-  /** Whether the client may still see these keys. It is asked when users have changed. */
+  /** Whether the client may still read these keys. Called after users or roles change. */
   readonly isPermitted: () => boolean;
-  /** The cluster time at which the client loses that right, as its token ends. */
+  /** The cluster time at which the client's token expires, which ends the watch. */
   readonly endsAt: number;
   /** When the last event was sent. */
   sentAt: number;
@@ -127,8 +126,8 @@ export class Watcher {
   }
 
   /**
-   * Sends the next fragment of a batch. Returns how many bytes had to be encoded, as this takes
-   * most of the time: 0 if another watcher got the same fragment before.
+   * Sends the next fragment of a batch. Returns the number of newly encoded bytes, which dominate
+   * the cost. That is 0 if the fragment was already encoded for another watcher.
    */
   sendPartial({ batch, from }: PartialBatch, now: number): number {
     const fragment = batch.fragmentFrom(from);
@@ -141,7 +140,7 @@ export class Watcher {
     return fragment.encodedBytes - before;
   }
 
-  /** Says that all events up to `revision` were sent. */
+  /** Reports that all events up to `revision` were sent. */
   sendProgress(revision: number, now: number): void {
     this.progressFrom = null;
     this.#sent(this.sink.progress(revision), now);
@@ -153,15 +152,15 @@ export class Watcher {
   }
 }
 
-/** All watchers with the same selection and messages. They share the encoded bytes of events. */
+/** The watchers with the same selection and message size, which share encoded events. */
 export class Group {
   readonly selection: Selection;
-  /** About how many bytes of events a watcher is sent at once. */
+  /** The approximate size of one write to a watcher. */
   readonly messageBytes: number;
   readonly synced = new Set<Watcher>();
-  /** Events that the synced watchers have not got yet. */
+  /** Events not yet sent to the synced watchers. */
   pending: EventRun[] = [];
-  /** How many watchers there are, synced and unsynced. */
+  /** The number of watchers, both synced and unsynced. */
   size = 0;
 
   constructor(selection: Selection, messageBytes: number) {

@@ -1,10 +1,10 @@
-/** The definition of linearizability, tried out in every order: for a few operations. */
+/** A reference linearizability check that tries every order. Only feasible for small histories. */
 import { groupsOf } from "./groups.ts";
 import type { AnyOperation } from "./history.ts";
 import { carryOut, emptyStore, type StoreState } from "./store.ts";
 import type { Task } from "./task.ts";
 
-/** Whether some order explains every answer and keeps to time, for each group of keys. */
+/** Whether each group of keys has an order that explains every response and respects real time. */
 export function isLinearizable(operations: readonly AnyOperation[]): boolean {
   const groups = groupsOf(operations, { ignoreRevisions: false });
   return groups.every(({ names, tasks }) => explore(tasks, emptyStore(names.length)));

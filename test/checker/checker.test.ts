@@ -1,4 +1,4 @@
-/** The checker, against histories whose truth is known and against the bare definition. */
+/** Tests the checker on single-key histories with known verdicts. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
@@ -8,7 +8,7 @@ import type { Operation } from "./history.ts";
 import { checkHistory } from "./linearizable.ts";
 import { checkWitness } from "./witness.ts";
 
-/** One operation, short: `op([call, return], "put", { value }, out)`. */
+/** Shorthand for an operation: `op([call, return], "put", { in, out })`. */
 function op(
   time: readonly [number, number | null],
   kind: Operation["op"],
@@ -28,20 +28,24 @@ function get(time: readonly [number, number], value: string | null, version: num
   return op(time, "get", { in: {}, out: { version, value } });
 }
 
-describe("well-known histories", () => {
+describe("single-key histories", () => {
   test.each([
-    ["nothing at all", [], "ok"],
-    ["a read of what was written", [put([0, 1], "a", 1), get([2, 3], "a", 1)], "ok"],
-    ["a read of what was not", [put([0, 1], "a", 1), get([2, 3], "b", 1)], "illegal"],
-    ["a read that misses a finished write", [put([0, 1], "a", 1), get([2, 3], null, 0)], "illegal"],
-    ["one that misses a write under way", [put([0, 5], "a", 1), get([2, 3], null, 0)], "ok"],
+    ["an empty history", [], "ok"],
+    ["a read of a written value", [put([0, 1], "a", 1), get([2, 3], "a", 1)], "ok"],
     [
-      "a read of a deposed leader",
+      "a read of a value that was never written",
+      [put([0, 1], "a", 1), get([2, 3], "b", 1)],
+      "illegal",
+    ],
+    ["a read that misses a finished write", [put([0, 1], "a", 1), get([2, 3], null, 0)], "illegal"],
+    ["a read that misses a concurrent write", [put([0, 5], "a", 1), get([2, 3], null, 0)], "ok"],
+    [
+      "a stale read from a deposed leader",
       [put([0, 1], "a", 1), put([2, 3], "b", 2), get([4, 5], "b", 2), get([6, 7], "a", 1)],
       "illegal",
     ],
     [
-      "new, then old, while the write is under way",
+      "a read of the new state, then the old, during a write",
       [put([0, 9], "a", 1), get([1, 2], "a", 1), get([3, 4], null, 0)],
       "illegal",
     ],
@@ -58,13 +62,17 @@ describe("well-known histories", () => {
     ],
     ["an unknown write that is read later", [put([0, null], "a", 1), get([50, 51], "a", 1)], "ok"],
     [
-      "an unknown write that comes and goes",
+      "an unknown write that is read and then disappears",
       [put([0, null], "a", 1), get([10, 11], "a", 1), get([20, 21], null, 0)],
       "illegal",
     ],
-    ["an unknown write that was never done", [put([0, null], "a", 1), get([9, 10], null, 0)], "ok"],
     [
-      "two winners of one condition",
+      "an unknown write that was never applied",
+      [put([0, null], "a", 1), get([9, 10], null, 0)],
+      "ok",
+    ],
+    [
+      "two successful creates of one key",
       [
         op([0, 9], "put", { in: { value: "a", ifVersion: 0 }, out: { version: 1 } }),
         op([0, 9], "put", { in: { value: "b", ifVersion: 0 }, out: { version: 1 } }),
@@ -72,7 +80,7 @@ describe("well-known histories", () => {
       "illegal",
     ],
     [
-      "a refusal by a version that never was",
+      "a refusal that reports a version that never existed",
       [
         put([0, 1], "a", 1),
         op([2, 3], "put", {
@@ -83,22 +91,22 @@ describe("well-known histories", () => {
       ],
       "illegal",
     ],
-  ] as const)("%s", (_name, operations, verdict) => {
+  ] as const)("verdict for %s", (_name, operations, verdict) => {
     expect(checkHistory(operations).verdict).toBe(verdict);
     expect(isLinearizable(operations)).toBe(verdict === "ok");
   });
 });
 
-describe("by revisions", () => {
+describe("the revision-based check", () => {
   const told = (time: readonly [number, number], value: string, at: readonly [number, number]) =>
     op(time, "put", { in: { value }, out: { version: at[0], revision: at[1] } });
 
-  test("one revision for two writes", () => {
+  test("rejects two writes with the same revision", () => {
     const b = { ...told([0, 1], "b", [1, 2]), key: "k1" };
     expect(checkWitness([told([0, 1], "a", [1, 2]), b])?.what).toMatch(/both told revision 2/);
   });
 
-  test("two keys that are each well, and not together", () => {
+  test("rejects keys that are linearizable separately but not together", () => {
     const later = { ...told([10, 11], "b", [1, 2]), key: "k1" };
     const history = [told([0, 1], "a", [1, 3]), later];
     expect(checkHistory(history).verdict).toBe("ok");
@@ -107,7 +115,7 @@ describe("by revisions", () => {
     );
   });
 
-  test("a version that needs a write which nobody made", () => {
+  test("rejects a version gap unless a write of unknown outcome can fill it", () => {
     const history = [told([0, 1], "a", [1, 2]), told([2, 3], "b", [3, 4])];
     expect(checkWitness(history)?.what).toMatch(/was at version 1 of revision 2 .* but put with/);
     const unknown = op([2, null], "put", { in: { value: "c" } });
@@ -115,7 +123,7 @@ describe("by revisions", () => {
   });
 });
 
-test("thousands of operations of ten clients on a hundred keys", () => {
+test("accepts a valid history with thousands of operations", () => {
   const shape = {
     operations: sized(4_000, 20_000),
     clients: 10,
@@ -128,7 +136,7 @@ test("thousands of operations of ten clients on a hundred keys", () => {
   expect(checkHistory(history, { ignoreRevisions: true }).verdict).toBe("ok");
 });
 
-test("too many possibilities are no verdict, and hide no other key's failure", () => {
+test("an exhausted search returns unknown, and does not hide a violation on another key", () => {
   const unknown = Array.from({ length: 40 }, (_, at) => put([at, null], `v${at}`, 0));
   const hard = [...unknown, get([100, 101], "never", 30)];
   expect(checkHistory(hard, { stepsMax: 200_000 })).toEqual({ verdict: "unknown", keys: ["k0"] });
@@ -136,7 +144,7 @@ test("too many possibilities are no verdict, and hide no other key's failure", (
   expect(checkHistory([...hard, wrong], { stepsMax: 200_000 }).verdict).toBe("illegal");
 });
 
-test("keys that need few steps leave the others theirs, however many they are", () => {
+test("easy keys use only the search steps that they need", () => {
   const easy = Array.from({ length: 100 }, (_, at) => ({ ...put([0, 1], "v", 1), key: `k${at}` }));
   expect(checkHistory(easy, { stepsMax: 5_000 }).verdict).toBe("ok");
 });

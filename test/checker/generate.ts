@@ -1,4 +1,4 @@
-/** Histories whose truth is known: clients of a store that is linearizable by construction. */
+/** Generates valid histories by running random requests on a sequential reference store. */
 import type { Prng } from "../support/prng.ts";
 import type { AnyOperation } from "./history.ts";
 import { TrueStore } from "./true-store.ts";
@@ -7,19 +7,19 @@ import { drawWish, type Wish } from "./wishes.ts";
 export interface Shape {
   readonly operations: number;
   readonly clients: number;
-  /** Keys that transactions and ranges may join, and how many there are in each of these. */
+  /** The number of key groups, and of keys in each. A multi-key operation stays in one group. */
   readonly groups: number;
   readonly keys: number;
-  /** Of all operations, in percent: those on several keys. */
+  /** The percentage of operations that use several keys. */
   readonly joinedPercent: number;
-  /** Of all writes, in percent. */
+  /** The percentage of writes whose outcome is unknown. */
   readonly unknownPercent: number;
 }
 
-/** Leases end no earlier than so long after the call of the put, and not much later. */
+/** The shortest and longest time from the call of a put to the expiry of its lease. */
 const LEASE_MIN = 15;
 const LEASE_MAX = 60;
-/** What has no answer may take effect long after its client has gone on under another name. */
+/** How long after its client gave up a write of unknown outcome may still take effect. */
 const LATE_MAX = 100;
 const FRACTIONS = 1_000_000;
 
@@ -27,9 +27,9 @@ interface Draft {
   readonly asked: Pick<AnyOperation, "client" | "call" | "return">;
   readonly wish: Wish;
   readonly effect: number;
-  /** Nobody is told. */
+  /** The client gets no response. */
   readonly isUnknown: boolean;
-  /** It was never done. */
+  /** The operation never takes effect. */
   readonly isLost: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** Tests of the checker with generated histories, both true and falsified. */
+/** Tests the checker on generated histories, both valid and mutated. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { sized } from "../support/sized.ts";
@@ -30,10 +30,10 @@ const LARGE = {
 };
 const ALL_LIES = { ...LIES, ...JOINED_LIES };
 
-/** The share of all small and true histories that this run checks. */
+/** The fraction of the generated histories that this test tier checks. */
 const SHARE = sized(0.04, 1);
 
-test("the search agrees with the definition on small histories, true ones and lies", () => {
+test("the search agrees with brute force on small valid and mutated histories", () => {
   const random = new Prng("small");
   const lies = Object.values(ALL_LIES);
   const count = { ok: 0, illegal: 0 };
@@ -50,7 +50,7 @@ test("the search agrees with the definition on small histories, true ones and li
   expect(count.illegal).toBeGreaterThan(2_500 * SHARE);
 });
 
-test("true histories pass, with and without revisions", () => {
+test("valid histories pass, with and without revisions", () => {
   const random = new Prng("true");
   for (let round = 0; round < 60 * SHARE; round++) {
     const history = generate(random, LARGE);
@@ -61,7 +61,7 @@ test("true histories pass, with and without revisions", () => {
 });
 
 describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
-  test("is found", () => {
+  test("is detected", () => {
     const random = new Prng(name);
     const found = { lies: 0, bySearch: 0, byWitness: 0 };
     for (let round = 0; round < sized(10, 150); round++) {
@@ -72,17 +72,17 @@ describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
       const isWitnessed = checkWitness(history) !== null;
       if (isFound) found.bySearch++;
       if (isWitnessed) found.byWitness++;
-      // What the search finds by key, the witness finds as well: it knows more.
+      // The witness has more information, so it must detect whatever the search detects.
       if (isFound && !isWitnessed) throw new Error(`unseen, in round ${round}`);
     }
     expect(found.lies).toBeGreaterThan(sized(2, 40));
-    // A lie may happen to be possible: an answer from before, of a key that nobody touched since.
+    // A mutated history can still be valid, such as an old response for a key that has not changed.
     expect(found.byWitness).toBeGreaterThanOrEqual(found.lies * 0.9);
     expect(found.bySearch).toBeGreaterThan(found.lies * 0.3);
   });
 });
 
-test("a failing history becomes small, and a page", () => {
+test("a failing history is shrunk and rendered as an HTML timeline", () => {
   const random = new Prng("page");
   const lie = LIES["a value from nowhere is read"];
   const history = lie?.(generate(random, LARGE), random) ?? [];

@@ -1,19 +1,19 @@
-/** Which operations must be looked at together: those on keys that some operation has joined. */
+/** Partitions a history into groups of keys that can be checked independently. */
 import type { AnyOperation } from "./history.ts";
 import { Keys } from "./keys.ts";
 import { keysOf, type Task, tasksOf } from "./task.ts";
 
-/** Some keys, and all tasks on them, by the time of their calls. */
+/** A set of keys and all tasks on them, sorted by call time. */
 export interface Group {
-  /** The names of its keys, in order. */
+  /** The keys, sorted. */
   readonly names: readonly string[];
   readonly tasks: readonly Task[];
 }
 
 /**
- * Splits a history into groups that share no key, each as small as can be: a history is
- * linearizable if each of them is (Herlihy and Wing). Reads of the past are left out: whoever looks
- * at a group knows only its newest state.
+ * Splits a history into the smallest groups that share no key. A history is linearizable if every
+ * group is (Herlihy and Wing). Historical reads are omitted, because the search tracks only the
+ * latest state.
  */
 export function groupsOf(
   operations: readonly AnyOperation[],
@@ -27,7 +27,7 @@ export function groupsOf(
     for (const other of others) union.join(first ?? 0, other);
     return { first, operation: task.operation };
   });
-  // What touches no key at all tells nothing.
+  // An operation that touches no key constrains nothing.
   const touching = members.filter(({ first }) => first !== undefined);
   const byRoot = Map.groupBy(touching, ({ first }) => union.rootOf(first ?? 0));
   const namesByRoot = Map.groupBy(keys.names, (_, at) => union.rootOf(at));
@@ -40,8 +40,8 @@ export function groupsOf(
 }
 
 /**
- * Which way a transaction went that nobody was told of may depend on revisions that nobody knows:
- * then it may have gone either way.
+ * If a transaction has no response and compares revisions, which may be unknown, it can have taken
+ * either branch. Returns one task for each possible branch.
  */
 function eitherWay(task: Task): Task[] {
   const isOpen = task.compares.some(({ target }) => {
@@ -51,7 +51,7 @@ function eitherWay(task: Task): Task[] {
   return [true, false].map((succeeded) => ({ ...task, succeeded }));
 }
 
-/** Sets that are joined. */
+/** A disjoint-set forest. */
 class Union {
   private readonly parents: number[];
 
@@ -66,7 +66,7 @@ class Union {
   rootOf(at: number): number {
     let root = at;
     for (let up = this.parents[root]; up !== undefined && up !== root; up = this.parents[root]) {
-      // Half of the way is gone once only.
+      // Shortens the path for later lookups.
       this.parents[root] = this.parents[up] ?? up;
       root = up;
     }

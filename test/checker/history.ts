@@ -1,13 +1,13 @@
-/** Histories: what clients did, when, and what they were told. README.md has the format. */
+/** The types of a history: client operations with their times and responses. See README.md. */
 
 /**
- * What every operation has. `call` and `return` are moments of one monotonic clock, in any unit,
- * taken right before the request was sent and right after the answer came; `return` is null where
- * the outcome is unknown, as it may then take effect at any later time.
+ * The fields of every operation. `call` and `return` are read from one monotonic clock, in any
+ * unit, just before the request and just after the response. `return` is null if the outcome is
+ * unknown, because the operation may then take effect at any later time.
  *
- * `ok`: done, as `out` says. `refused`: a condition did not hold, so nothing was changed, and `out`
- * tells the version that the key had instead. `failed`: certainly nothing was or will be changed.
- * `unknown`: a write that may have been done, or may be done later.
+ * `ok`: applied, with the result in `out`. `refused`: a condition failed, and `out` has the key's
+ * actual version. `failed`: never takes effect. `unknown`: a write that may take effect at any
+ * time.
  */
 interface Asked {
   readonly client: string;
@@ -21,33 +21,33 @@ export interface Operation extends Asked {
   readonly key: string;
   readonly op: "get" | "put" | "delete" | "increment";
   readonly in: {
-    /** Of a put. */
+    /** The value of a put. */
     readonly value?: string | undefined;
-    /** The write is wanted only at this version of the key; 0: the key must not exist. */
+    /** The key's version that the write requires; 0 means that the key must not exist. */
     readonly ifVersion?: number | undefined;
-    /** Of a put: the name of the lease that the key goes with. Left out: none. */
+    /** The lease that a put attaches to the key, if any. */
     readonly lease?: string | undefined;
-    /** Of an increment, which keeps the lease. */
+    /** The amount of an increment. An increment keeps the key's lease. */
     readonly by?: number | undefined;
   };
   readonly out?: Out | undefined;
 }
 
-/** What an answer says. Revisions may be left out; a checker can do without them. */
+/** The response to a single-key operation. Revisions are optional. */
 export interface Out {
-  /** Of the key after the operation; 0: it is not there. */
+  /** The key's version after the operation; 0 if the key does not exist. */
   readonly version: number;
-  /** Of the change that was made, or of the last change of the key that was read. */
+  /** The revision of the write or, for a read, of the key's last change. */
   readonly revision?: number | undefined;
-  /** Of the whole store at the moment of a read. */
+  /** The store's revision at the time of a read. */
   readonly storeRevision?: number | undefined;
-  /** What a get has read, or an increment has made; null: the key is not there. */
+  /** The value that a get read or an increment produced; null if the key does not exist. */
   readonly value?: string | null | undefined;
   /** How many keys a delete has removed: 0 or 1. */
   readonly deleted?: number | undefined;
 }
 
-/** What a transaction does, in this order: each step sees what those before it have done. */
+/** One step of a transaction. Each step sees the effects of the earlier ones. */
 export type TxnStep =
   | { readonly op: "get" | "delete"; readonly key: string }
   | {
@@ -59,16 +59,16 @@ export type TxnStep =
   | { readonly op: "increment"; readonly key: string; readonly by: number }
   | { readonly op: "deletePrefix"; readonly prefix: string };
 
-/** Of a key that is not there all numbers are 0, and no compare of its value holds. */
+/** For a missing key, all numbers are 0 and every value compare fails. */
 export interface Compare {
   readonly key: string;
   readonly target: "version" | "createRevision" | "modRevision" | "value";
   readonly relation: "=" | "!=" | "<" | ">";
-  /** A text for `value`, else a number. */
+  /** A string if the target is `value`, otherwise a number. */
   readonly to: number | string;
 }
 
-/** If all compares hold, `success` is done, else `failure`: all of it under one revision. */
+/** Runs `success` if all compares hold, and `failure` otherwise, at a single revision. */
 export interface TxnOperation extends Asked {
   readonly op: "txn";
   readonly in: {
@@ -79,15 +79,15 @@ export interface TxnOperation extends Asked {
   readonly out?:
     | {
         readonly succeeded: boolean;
-        /** Of the store afterwards. */
+        /** The store's revision after the transaction. */
         readonly revision?: number | undefined;
-        /** Of the steps that were done, in their order. */
+        /** One result for each executed step, in order. */
         readonly results: readonly StepOut[];
       }
     | undefined;
 }
 
-/** As in Out. A delete tells only `deleted`, the others all but that. */
+/** The result of a transaction step; see `Out`. A delete sets only `deleted`. */
 export interface StepOut {
   readonly version?: number | undefined;
   readonly revision?: number | undefined;
@@ -95,7 +95,7 @@ export interface StepOut {
   readonly deleted?: number | undefined;
 }
 
-/** A key that was listed. */
+/** A key in a range response. */
 export interface Item {
   readonly key: string;
   readonly version: number;
@@ -103,22 +103,22 @@ export interface Item {
   readonly value: string;
 }
 
-/** Many keys, read at one revision: those with a prefix, or those that are named. */
+/** Reads several keys at one revision, selected by prefix or by name. */
 export interface RangeOperation extends Asked {
   readonly op: "range";
   readonly in: {
     readonly prefix?: string | undefined;
     readonly keys?: readonly string[] | undefined;
-    /** The first so many, in bytewise order. Left out: all. */
+    /** The maximum number of keys to return, in bytewise order. Default: unlimited. */
     readonly limit?: number | undefined;
-    /** The revision that was asked for. Left out: the newest. */
+    /** The revision to read at. Default: the latest. */
     readonly at?: number | undefined;
   };
   readonly out?:
     | {
-        /** Those that were there. */
+        /** The keys that were found. */
         readonly items: readonly Item[];
-        /** How many were there, whatever the limit. */
+        /** The number of matching keys, ignoring the limit. */
         readonly count?: number | undefined;
         readonly storeRevision?: number | undefined;
       }
@@ -126,8 +126,8 @@ export interface RangeOperation extends Asked {
 }
 
 /**
- * The end of a lease, which deletes its keys. No client asks for it, and nobody is told: its
- * outcome is unknown, and it is called at the first moment at which the store may do it.
+ * The expiry of a lease, which deletes its keys. No client observes it, so its outcome is unknown,
+ * and its call time is the earliest time at which the lease may expire.
  */
 export interface ExpireOperation extends Asked {
   readonly op: "expire";
@@ -137,7 +137,7 @@ export interface ExpireOperation extends Asked {
 
 export type AnyOperation = Operation | TxnOperation | RangeOperation | ExpireOperation;
 
-/** The line of an operation, with its end. */
+/** Encodes an operation as a JSON line, including the newline. */
 export function lineOf(operation: AnyOperation): string {
   return `${JSON.stringify(operation)}\n`;
 }

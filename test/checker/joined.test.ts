@@ -1,4 +1,4 @@
-/** Histories of several keys, transactions and leases, judged by both checks. */
+/** Tests both checks on histories with multi-key operations, transactions and leases. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -22,13 +22,13 @@ function item(key: string, version: number, revision: number): Item {
   return { key, version, revision, value: `${key}${version}` };
 }
 
-/** Lists all keys as they were at this revision, or asks for the past. */
+/** A range over all keys; a historical one if `at` is given. */
 function list(time: Time, storeRevision: number, items: readonly Item[], at?: number) {
   const input = { prefix: "k", at };
   return { ...asked(time), op: "range", in: input, out: { items, storeRevision } } as const;
 }
 
-/** Puts a first or next version of each key, if the compares hold. */
+/** A transaction that puts the given version of each key. */
 function puts(time: Time, revision: number, versions: Readonly<Record<string, number>>) {
   const success = Object.entries(versions).map(([key, version]) => {
     return { op: "put", key, value: `${key}${version}` } as const;
@@ -58,7 +58,7 @@ const expire = {
   in: { lease: "l" },
 } as const;
 
-describe("well-known histories", () => {
+describe("multi-key histories", () => {
   const compared = (to: number, succeeded: boolean): AnyOperation => ({
     ...asked([2, 3]),
     op: "txn",
@@ -70,7 +70,7 @@ describe("well-known histories", () => {
     out: { succeeded, revision: succeeded ? 3 : 2, results: succeeded ? [{ deleted: 2 }] : [] },
   });
 
-  /** As it is told to who asks again: without what was read. */
+  /** A replayed idempotent response, which omits the results of reads. */
   const again = (version: number): AnyOperation => ({
     ...asked([2, 3]),
     op: "txn",
@@ -87,58 +87,74 @@ describe("well-known histories", () => {
 
   test.each<[string, AnyOperation[], "ok" | "illegal"]>([
     [
-      "an answer given again, after one nobody was told of",
+      "a replayed response whose version an unknown write explains",
       [puts([0, null], 2, { ka: 1 }), again(2)],
       "ok",
     ],
-    ["an answer given again, after too few", [puts([0, null], 2, { ka: 1 }), again(3)], "illegal"],
     [
-      "both halves of a transaction",
+      "a replayed response with too high a version",
+      [puts([0, null], 2, { ka: 1 }), again(3)],
+      "illegal",
+    ],
+    [
+      "a range that sees a whole transaction",
       [both, list([2, 3], 2, [item("ka", 1, 2), item("kb", 1, 2)])],
       "ok",
     ],
-    ["one half of it", [both, list([2, 3], 2, [item("ka", 1, 2)])], "illegal"],
-    ["none of it, while it is under way", [{ ...both, return: 9 }, list([2, 3], 1, [])], "ok"],
     [
-      "one that nobody was told of, and one half of it",
+      "a range that sees half a transaction",
+      [both, list([2, 3], 2, [item("ka", 1, 2)])],
+      "illegal",
+    ],
+    [
+      "a range that misses a concurrent transaction",
+      [{ ...both, return: 9 }, list([2, 3], 1, [])],
+      "ok",
+    ],
+    [
+      "a range that sees half a transaction of unknown outcome",
       [puts([0, null], 2, { ka: 1, kb: 1 }), list([2, 3], 2, [item("ka", 1, 2)])],
       "illegal",
     ],
     [
-      "one that nobody was told of, and all of it",
+      "a range that sees a whole transaction of unknown outcome",
       [puts([0, null], 2, { ka: 1, kb: 1 }), list([2, 3], 2, [item("ka", 1, 2), item("kb", 1, 2)])],
       "ok",
     ],
-    ["a prefix that is deleted on condition", [both, compared(2, true)], "ok"],
-    ["the condition did not hold, by the answer", [both, compared(2, false)], "illegal"],
-    ["the condition held, by the answer", [both, compared(1, true)], "illegal"],
+    ["a conditional prefix delete", [both, compared(2, true)], "ok"],
+    ["a true compare reported as false", [both, compared(2, false)], "illegal"],
+    ["a false compare reported as true", [both, compared(1, true)], "illegal"],
     [
-      "a prefix that is not",
+      "a key that survives a prefix delete",
       [both, compared(2, true), list([4, 5], 3, [item("kb", 1, 2)])],
       "illegal",
     ],
     [
-      "a key that is there until its lease ends",
+      "a key that exists before its lease expires",
       [put([0, 1], 2, "l"), expire, list([90, 95], 2, [item("ka", 1, 2)])],
       "ok",
     ],
-    ["a key that is gone when it may", [put([0, 1], 2, "l"), expire, list([90, 101], 3, [])], "ok"],
     [
-      "a key that is gone before it may",
+      "a key that disappears after its TTL",
+      [put([0, 1], 2, "l"), expire, list([90, 101], 3, [])],
+      "ok",
+    ],
+    [
+      "a key that disappears before its TTL",
       [put([0, 1], 2, "l"), expire, list([90, 99], 3, [])],
       "illegal",
     ],
     [
-      "a key that has no lease, and is gone",
+      "a key that disappears without a lease",
       [put([0, 1], 2), expire, list([150, 151], 3, [])],
       "illegal",
     ],
-  ])("%s", (_name, operations, verdict) => {
+  ])("verdict for %s", (_name, operations, verdict) => {
     expect(checkHistory(operations).verdict).toBe(verdict);
     expect(checkWitness(operations) === null ? "ok" : "illegal").toBe(verdict);
   });
 
-  test("a list of the past, which only the witness judges", () => {
+  test("only the witness checks historical ranges", () => {
     const later = puts([2, 3], 3, { ka: 2 });
     const [then, now] = [item("ka", 1, 2), item("ka", 2, 3)];
     const other = item("kb", 1, 2);
@@ -149,7 +165,7 @@ describe("well-known histories", () => {
   });
 });
 
-test("keys that an operation joins are searched together, without revisions too", () => {
+test("keys linked by a transaction are searched together, even without revisions", () => {
   const torn = [
     puts([0, 1], 2, { ka: 1, kb: 1 }),
     puts([0, 9], 3, { ka: 2, kb: 2 }),
@@ -160,7 +176,7 @@ test("keys that an operation joins are searched together, without revisions too"
   if (verdict.verdict === "illegal") expect(verdict.failure.key).toBe("ka, kb");
 });
 
-test("a group that is too large is left to the witness, and only if that can judge it", () => {
+test("an oversized group is left to the witness only if revisions are available", () => {
   const shape = { operations: 6_000, clients: 4, groups: 1, keys: 2 };
   const history = generate(new Prng("wide"), { ...shape, joinedPercent: 30, unknownPercent: 0 });
   expect(checkHistory(history)).toEqual({ verdict: "ok", leftToWitness: ["g0/k0, g0/k1, g0/n"] });
@@ -168,8 +184,8 @@ test("a group that is too large is left to the witness, and only if that can jud
   expect(checkHistory(history, { ignoreRevisions: true, stepsMax: 1_000 }).verdict).toBe("unknown");
 });
 
-describe("a file", () => {
-  test("is read as it was written", () => {
+describe("a history file", () => {
+  test("round-trips", () => {
     const shape = { operations: 300, clients: 4, groups: 2, keys: 2 };
     const history = generate(new Prng("file"), { ...shape, joinedPercent: 50, unknownPercent: 10 });
     const folder = mkdtempSync(join(tmpdir(), "quorate-history-"));
@@ -194,14 +210,14 @@ describe("a file", () => {
         in: { ...both.in, compare: [{ key: "ka", target: "value", relation: "=", to: 1 }] },
       },
     ],
-  ])("is refused: %s", (problem, fields) => {
+  ])("is rejected when invalid: %s", (problem, fields) => {
     const read = () => parseLine(JSON.stringify(fields), "file:1");
     expect(read).toThrow(HistoryError);
     expect(read).toThrow(problem);
   });
 });
 
-test("operations on several keys are told in a few words", () => {
+test("multi-key operations get short timeline labels", () => {
   expect(inWords(both)).toBe(
     'put ka ka1, put kb kb1 → [{"version":1,"revision":2},{"version":1,"revision":2}]',
   );

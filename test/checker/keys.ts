@@ -1,4 +1,4 @@
-/** The keys of a history, numbered in bytewise order, and which of them go together. */
+/** Numbers the keys of a history in bytewise order, and looks them up by prefix or lease. */
 import { must } from "../../src/lib/assert.ts";
 import type { AnyOperation, TxnStep } from "./history.ts";
 
@@ -8,10 +8,10 @@ export class Keys {
   private readonly numbers: ReadonlyMap<string, number>;
   private readonly isLeasedBy: readonly boolean[];
   private readonly prefixes = new Map<string, readonly number[]>();
-  /** By the name of a lease: the keys that were ever to go with it. */
+  /** For each lease, the keys that any put tried to attach to it. */
   private readonly leased: ReadonlyMap<string, ReadonlySet<string>>;
 
-  /** All that the operations name, or only `names` of them. */
+  /** Indexes `names` if given, and otherwise every key that the operations mention. */
   constructor(operations: readonly AnyOperation[], names?: readonly string[]) {
     this.names = inOrder(names ?? [...new Set(operations.flatMap(namesIn))]);
     this.numbers = new Map(this.names.map((name, at) => [name, at]));
@@ -24,12 +24,12 @@ export class Keys {
     return must(this.numbers.get(name), "a key that the history names");
   }
 
-  /** In order, each once. */
+  /** Returns the keys' numbers, sorted and without duplicates. */
   numbersOf(names: readonly string[]): readonly number[] {
     return [...new Set(names)].map((name) => this.numberOf(name)).sort((a, b) => a - b);
   }
 
-  /** In order. */
+  /** Returns the numbers of the keys with this prefix, sorted. */
   under(prefix: string): readonly number[] {
     const known = this.prefixes.get(prefix);
     if (known !== undefined) return known;
@@ -38,7 +38,7 @@ export class Keys {
     return found;
   }
 
-  /** Whether the key was ever to go with a lease. */
+  /** Whether any put tried to attach the key to a lease. */
   isLeased(at: number): boolean {
     return this.isLeasedBy[at] ?? false;
   }
@@ -68,7 +68,7 @@ function namesIn(operation: AnyOperation): string[] {
   }
 }
 
-/** Two that share bytes need not share code units. */
+/** Sorts by UTF-8 bytes, whose order differs from that of UTF-16 code units. */
 function inOrder(names: readonly string[]): readonly string[] {
   const bytes = names.map((name) => ({ name, bytes: Buffer.from(name, "utf8") }));
   return bytes.sort((a, b) => a.bytes.compare(b.bytes)).map(({ name }) => name);

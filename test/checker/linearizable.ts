@@ -1,44 +1,41 @@
-/** Whether a history is linearizable, by groups of keys, with or without a look at revisions. */
+/** Checks a history for linearizability by searching each group of keys. */
 import { type Group, groupsOf } from "./groups.ts";
 import type { AnyOperation } from "./history.ts";
 import { Search } from "./search.ts";
 import type { Task } from "./task.ts";
 
 export interface CheckOptions {
-  /** Judge by values and versions alone, as if no answer had told a revision. */
+  /** Uses only values and versions, as if no response had a revision. */
   readonly ignoreRevisions?: boolean;
-  /** Steps of the search, over all keys: about a million a second. */
+  /** The search budget for all keys together. A million steps take about a second. */
   readonly stepsMax?: number;
 }
 
-/**
- * `unknown` says nothing for the system that was tested: the search was given up. Whoever asks must
- * not take it for a pass.
- */
+/** `unknown` means that the search ran out of budget. Callers must not treat it as a pass. */
 export type Verdict =
   | {
       readonly verdict: "ok";
-      /** Groups of keys that were not searched, as only the check by witness can judge them. */
+      /** Groups that were too large to search, and that only the witness checks. */
       readonly leftToWitness?: readonly string[];
     }
   | { readonly verdict: "illegal"; readonly failure: Failure }
   | { readonly verdict: "unknown"; readonly keys: readonly string[] };
 
-/** Where a history cannot be explained. */
+/** The part of a history that has no valid order. */
 export interface Failure {
-  /** The key or, where operations have joined several, all of them. */
+  /** The key, or the comma-separated keys of a group. */
   readonly key: string;
-  /** All operations on them that tell anything, by the time of their calls. */
+  /** All relevant operations on these keys, sorted by call time. */
   readonly operations: readonly AnyOperation[];
-  /** The longest order that explains what is in it. */
+  /** The longest valid order that the search found. */
   readonly placed: readonly AnyOperation[];
 }
 
 const STEPS_MAX = 20_000_000;
 const FIRST_STEPS = 2_000;
-/** Sets of placed operations in memory: some 100 bytes each. */
+/** The limit on memoized states, which take about 100 bytes each. */
 const REMEMBERED_MAX = 4_000_000;
-/** In one group of several keys. What is remembered of each step grows with them. */
+/** The most operations to search in a multi-key group. Memory per step grows with this count. */
 const JOINED_MAX = 5_000;
 
 interface Searched {
@@ -48,8 +45,8 @@ interface Searched {
 }
 
 /**
- * Checks every group by itself, which is enough (Herlihy and Wing). Each gets a few steps in turn
- * and more the next time, so one that is hard does not hide one that is wrong.
+ * Checks each group separately, which suffices (Herlihy and Wing). Groups take turns with growing
+ * step budgets, so that a hard group does not hide a violation in another.
  */
 export function checkHistory(
   operations: readonly AnyOperation[],
@@ -91,7 +88,7 @@ function searchAll(all: readonly Searched[], stepsMax: number): Verdict {
   return { verdict: "ok" };
 }
 
-/** Too large, and all that it was told can be placed by revisions. */
+/** Whether the group is too large to search, and revisions order all of its responses. */
 function isForWitness({ names, tasks }: Group): boolean {
   return names.length > 1 && tasks.length > JOINED_MAX && tasks.every(hasPlace);
 }

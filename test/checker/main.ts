@@ -1,6 +1,7 @@
 /**
- * Checks a history from a file: `npm run check-history -- FILE [--html PAGE] [--ignore-revisions]
- * [--seconds N]`. Exits with 0: linearizable, 1: not, 2: no verdict, or no history.
+ * Checks a history file: `npm run check-history -- FILE [--html PAGE] [--ignore-revisions]
+ * [--seconds N]`. Exits with 0 if it is linearizable, 1 if it is not, and 2 if there is no verdict
+ * or the file is invalid.
  */
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -16,9 +17,9 @@ const EXIT = { ok: 0, illegal: 1, unknown: 2 } as const;
 interface Report {
   readonly verdict: keyof typeof EXIT;
   readonly operations: number;
-  /** Which checks have looked at all of it, and what only one of them has. */
+  /** Which checks ran, and which groups the search skipped. */
   readonly covered: string;
-  /** What is wrong, or undecided. */
+  /** Describes the violation, or why there is no verdict. */
   readonly what?: string;
   readonly involved?: readonly AnyOperation[];
 }
@@ -81,14 +82,14 @@ function coverage(result: Verdict, ignoreRevisions: boolean): string {
   return `witness, and search${without}`;
 }
 
-/** The first operations that could not be placed. */
+/** The first operations that the search could not linearize. */
 function stuck({ operations, placed }: Failure): readonly AnyOperation[] {
   const explained = new Set(placed);
   const left = operations.filter((each) => !explained.has(each) && each.outcome !== "unknown");
   return left.slice(0, 3);
 }
 
-/** Sentences for a person, JSON for a pipe. */
+/** Prints text to a terminal, or JSON to a pipe. */
 function tell(report: Report): void {
   if (!process.stdout.isTTY) {
     process.stdout.write(`${JSON.stringify(report)}\n`);

@@ -1,14 +1,14 @@
-/** The truth about one key: a value with a version, put, counted, deleted and compared. */
+/** The sequential specification of a single key: put, increment and compare. */
 import type { StepOut } from "./history.ts";
 
-/** What a key is. Version 0 means that it is not there. */
+/** The state of a key. Version 0 means that the key does not exist. */
 export interface KeyState {
   readonly value: string | null;
   readonly version: number;
-  /** Of its last change, and of the one that made it; null: not known. */
+  /** The key's modification and creation revisions; null if unknown. */
   readonly revision: number | null;
   readonly created: number | null;
-  /** The lease that it goes with. */
+  /** The attached lease. */
   readonly lease: string | null;
 }
 
@@ -20,20 +20,20 @@ export const ABSENT: KeyState = {
   lease: null,
 };
 
-/** What is compared, whichever key it is of. */
+/** A compare without its key. */
 export interface Comparison {
   readonly target: "version" | "createRevision" | "modRevision" | "value";
   readonly relation: "=" | "!=" | "<" | ">";
   readonly to: number | string;
 }
 
-/** A change of a key, which the answer tells of, under a revision that may be unknown. */
+/** A write's reported result and its revision. Either is null if unknown. */
 export interface Change {
   readonly told: StepOut | null;
   readonly revision: number | null;
 }
 
-/** The state as the answer says it is, and with the revision that it tells; or null. */
+/** Returns the state with any revision that the result adds, or null if the two conflict. */
 export function agreed(state: KeyState, told: StepOut): KeyState | null {
   if (told.version !== undefined && told.version !== state.version) return null;
   if (told.value !== undefined && told.value !== state.value) return null;
@@ -42,7 +42,7 @@ export function agreed(state: KeyState, told: StepOut): KeyState | null {
   return state.revision === told.revision ? state : null;
 }
 
-/** Null: a put cannot make of this key what was told. */
+/** Returns the state after a put, or null if it conflicts with the reported result. */
 export function afterPut(
   state: KeyState,
   { value, lease }: Pick<KeyState, "value" | "lease">,
@@ -55,7 +55,7 @@ export function afterPut(
   return { value, version, revision, created, lease };
 }
 
-/** Null: the key does not hold a number, or not the one that leads to what was told. */
+/** Returns null if the key does not hold an integer, or the sum conflicts with the result. */
 export function afterIncrement(state: KeyState, by: number, change: Change): KeyState | null {
   const text = state.version === 0 ? "0" : (state.value ?? "");
   if (!/^(0|-?[1-9]\d*)$/.test(text)) return null;
@@ -65,7 +65,7 @@ export function afterIncrement(state: KeyState, by: number, change: Change): Key
   return afterPut(state, { value, lease: state.lease }, change);
 }
 
-/** Null: that depends on a revision that is not known. */
+/** Evaluates a compare. Returns null if that needs an unknown revision. */
 export function holds(state: KeyState, { target, relation, to }: Comparison): boolean | null {
   if (target === "value") return state.version > 0 && relates(state.value ?? "", relation, to);
   if (target === "version") return relates(state.version, relation, to);
@@ -87,7 +87,7 @@ function relates(a: number | string, relation: Comparison["relation"], b: number
   }
 }
 
-/** Equal where two states can be told apart by nothing that follows. */
+/** A string that is equal for equivalent states. */
 export function identity({ value, version, revision, created, lease }: KeyState): string {
   return `${version} ${revision} ${created} ${lease} ${value?.length} ${value}`;
 }

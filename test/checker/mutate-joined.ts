@@ -1,4 +1,4 @@
-/** Lies about several keys at once: ranges that miss something, transactions done by halves. */
+/** Mutations of multi-key responses, such as incomplete ranges and partial transactions. */
 import type { AnyOperation, RangeOperation, StepOut, TxnOperation } from "./history.ts";
 import { change, type Lie, pick } from "./mutate.ts";
 
@@ -87,7 +87,7 @@ function isTxnDone(each: AnyOperation): each is TxnOperation {
   return each.op === "txn" && each.out?.succeeded === true;
 }
 
-/** One transaction that increments has told something else of its increments. */
+/** Changes the increment results of one random transaction. */
 function withIncrements(
   operations: Parameters<Lie>[0],
   random: Parameters<Lie>[1],

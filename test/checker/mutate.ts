@@ -1,8 +1,8 @@
-/** Lies about single keys: what a broken store might have answered instead. */
+/** Mutations of single-key responses that imitate a faulty store. */
 import type { Prng } from "../support/prng.ts";
 import type { AnyOperation, Operation, Out } from "./history.ts";
 
-/** Null where the history has no place for such a lie. */
+/** Returns the mutated history, or null if no operation fits the mutation. */
 export type Lie = (
   operations: readonly AnyOperation[],
   random: Prng,
@@ -94,7 +94,7 @@ export const LIES: Readonly<Record<string, Lie>> = {
   },
 };
 
-/** One of those, if there are any. */
+/** Picks a random matching operation, or returns null if there is none. */
 export function pick<Kind extends AnyOperation>(
   operations: readonly AnyOperation[],
   random: Prng,

@@ -1,45 +1,45 @@
 /**
- * What a key may be, as far as answers have told: usually one thing. Where revisions are missing
- * between two answers, writes of unknown outcome may have been done, each once.
+ * Tracks the states that a key can be in, given the responses so far. Usually there is only one. A
+ * gap in the revisions adds more, because each write of unknown outcome may have been applied once.
  */
 import type { StepOut } from "./history.ts";
 import { ABSENT, agreed, holds, identity, type KeyState } from "./model.ts";
 import { afterStep } from "./store.ts";
 import type { ComparisonAt, Step, Task } from "./task.ts";
 
-/** A state, and the unseen writes that must have been done for it. */
+/** A state, and the unseen writes that lead to it. */
 interface Possibility {
   readonly state: KeyState;
   readonly used: readonly Task[];
 }
 
-/** More are too many to tell one from another: then the key may be anything. */
+/** Beyond this many states, tracking stops and any state is accepted. */
 const POSSIBILITIES_MAX = 32;
 const UNTOLD = { told: null, revision: null };
 
-/** One key of the store. */
+/** The possible states of one key. */
 export class PossibleKey {
-  /** Null: it may be anything. */
+  /** Null means that any state is possible. */
   private all: readonly Possibility[] | null = [{ state: ABSENT, used: [] }];
 
-  /** Whether it may be, and may not be, there. */
+  /** Whether the key possibly exists, and whether it certainly does. */
   get presence(): { readonly possible: boolean; readonly certain: boolean } {
     if (this.all === null) return { possible: true, certain: false };
     const present = this.all.filter(({ state }) => state.version > 0).length;
     return { possible: present > 0, certain: present === this.all.length };
   }
 
-  /** Whether there is only one thing that it can be. */
+  /** Whether exactly one state is possible. */
   get isCertain(): boolean {
     return this.all?.length === 1;
   }
 
-  /** What it is, if that is certain, or one of the things that it may be; null: anything. */
+  /** One of the possible states, or null if any state is possible. */
   get example(): KeyState | null {
     return this.all?.[0]?.state ?? null;
   }
 
-  /** At most `count` of these writes may have been done in the meantime. */
+  /** Adds the states that result from applying up to `count` of these writes. */
   let(writes: readonly UnseenWrite[], count: number): void {
     let newest = this.all ?? [];
     for (let n = 0; n < count && newest.length > 0; n++) {
@@ -55,7 +55,7 @@ export class PossibleKey {
     }
   }
 
-  /** What it may be after one more write; no more than it takes to be too many. */
+  /** Returns the states after one more write. Stops as soon as they exceed the limit. */
   private afterOneOf(
     writes: readonly UnseenWrite[],
     before: readonly Possibility[],
@@ -73,7 +73,7 @@ export class PossibleKey {
     return after;
   }
 
-  /** Whether it is, without doubt, what was told, unchanged since its revision. */
+  /** Whether every possible state matches the result, including its revision. */
   isSurely(told: StepOut): boolean {
     if (this.all === null) return false;
     return this.all.every(({ state }) => {
@@ -83,14 +83,14 @@ export class PossibleKey {
     });
   }
 
-  /** Whether there is something that it may be for which `learn` does not return null. */
+  /** Whether `learn` accepts at least one possible state. */
   may(learn: (state: KeyState) => KeyState | null): boolean {
     return this.all === null || this.all.some(({ state }) => learn(state) !== null);
   }
 
   /**
-   * Keeps what it may still be after `learn`, which returns null for what it is not. False: there
-   * is nothing left, so that nothing is changed.
+   * Maps each state through `learn`, and drops those for which it returns null. If no state would
+   * remain, changes nothing and returns false.
    */
   narrow(learn: (state: KeyState) => KeyState | null): boolean {
     if (this.all === null) return true;
@@ -102,20 +102,20 @@ export class PossibleKey {
     return left.length > 0;
   }
 
-  /** What is told of a key that may be anything is what it is, if it goes with no lease. */
+  /** If any state is possible, adopts the reported result as the only state. */
   believe({ value, version, revision }: StepOut, lease: string | null): void {
     if (this.all !== null || version === undefined || value === undefined) return;
     const state = { value, version, revision: revision ?? null, created: null, lease };
     this.become(version === 0 ? ABSENT : state);
   }
 
-  /** It is this now, whatever it was. */
+  /** Replaces all possible states with this one. */
   become(state: KeyState): void {
     this.all = [{ state, used: [] }];
   }
 }
 
-/** The first of each kind. */
+/** Removes duplicates, and keeps the first of each. */
 function distinct(all: readonly Possibility[]): Possibility[] {
   if (all.length < 2) return [...all];
   const seen = new Set<string>();
@@ -126,10 +126,10 @@ function distinct(all: readonly Possibility[]): Possibility[] {
   });
 }
 
-/** What a write of which nobody was told may do to one key. */
+/** The possible effect on one key of a write without a response. */
 export interface UnseenWrite {
   readonly task: Task;
-  /** Those of this key; the others may go either way. */
+  /** The compares on this key. Those on other keys may hold or fail. */
   readonly compares: readonly ComparisonAt[];
   readonly isDecided: boolean;
   readonly success: readonly Step[];
@@ -149,7 +149,7 @@ export function unseenOn(task: Task, at: number): UnseenWrite {
   };
 }
 
-/** What it may make of the key, as far as it changes it. */
+/** Returns the changed states that the write can produce. */
 function effectsOf(write: UnseenWrite, before: KeyState): KeyState[] {
   let mayHold = true;
   let mayFail = !write.isDecided;

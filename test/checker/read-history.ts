@@ -1,4 +1,4 @@
-/** Reads histories from files, and refuses what is none. */
+/** Reads and validates history files. */
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 import type { AnyOperation } from "./history.ts";
@@ -95,12 +95,12 @@ const operationSchema = z.discriminatedUnion("op", [
   expireSchema,
 ]);
 
-/** A history that cannot be read: the message says where, and what is wrong. */
+/** An unreadable or invalid history. The message gives the location and the reason. */
 export class HistoryError extends Error {
   override readonly name = "HistoryError";
 }
 
-/** Reads a file of JSON lines. Throws HistoryError where it is not a history. */
+/** Reads a file of JSON lines. Throws HistoryError if it is invalid. */
 export function readHistory(path: string): AnyOperation[] {
   let text: string;
   try {
@@ -112,7 +112,7 @@ export function readHistory(path: string): AnyOperation[] {
   return lines.flatMap((line, at) => (line === "" ? [] : [parseLine(line, `${path}:${at + 1}`)]));
 }
 
-/** One line. Throws HistoryError that begins with `where`. */
+/** Parses one line. The message of a HistoryError starts with `where`. */
 export function parseLine(line: string, where: string): AnyOperation {
   let fields: unknown;
   try {
@@ -130,7 +130,7 @@ export function parseLine(line: string, where: string): AnyOperation {
   return parsed.data;
 }
 
-/** What is wrong with any operation by itself, or null. */
+/** Validates the fields common to all operations. Returns the problem, or null. */
 function inconsistency({ op, call, return: end, outcome, out }: AnyOperation): string | null {
   if ((outcome === "ok" || outcome === "refused") !== (out !== undefined)) {
     return "out belongs to ok and refused, and to nothing else";
@@ -140,7 +140,7 @@ function inconsistency({ op, call, return: end, outcome, out }: AnyOperation): s
   return end !== null && end < call ? "it ends before it begins" : null;
 }
 
-/** What is wrong with one of its kind, or null. */
+/** Validates the fields specific to the operation's type. Returns the problem, or null. */
 function inconsistencyOf(operation: AnyOperation): string | null {
   const { op, outcome } = operation;
   if (op === "expire") return null;

@@ -1,4 +1,4 @@
-/** All tasks in the order of their revisions, carried out on all keys: do the answers agree? */
+/** Replays all tasks in revision order, and checks each response against the resulting state. */
 import { must } from "../../src/lib/assert.ts";
 import type { StepOut } from "./history.ts";
 import type { Keys } from "./keys.ts";
@@ -7,36 +7,36 @@ import { PossibleKey, type UnseenWrite, unseenOn } from "./possible.ts";
 import { afterStep } from "./store.ts";
 import { keysOf, type Step, type Task } from "./task.ts";
 
-/** A write of unknown outcome that some read has shown to be done is told of like any other. */
+/** A write of unknown outcome whose value was read counts as a known write here. */
 export interface ReplayDeps {
   readonly keys: Keys;
-  /** Which change has which revision. */
+  /** The write that created each revision. */
   readonly owners: ReadonlyMap<number, Task>;
-  /** Writes of which nobody knows when, or whether, they were done. */
+  /** Writes that may or may not have been applied, at an unknown revision. */
   readonly unseen: readonly Task[];
 }
 
-/** A task whose turn it is. */
+/** The next task to replay. */
 interface Turn {
   readonly task: Task;
-  /** It, or a state that it has read. */
+  /** The revision that the task wrote or read. */
   readonly revision: number;
 }
 
-/** What a key looked like, and how many revisions without an owner there were until then. */
+/** A key's possible states, and the number of unattributed revisions at its last access. */
 interface Looked {
   readonly key: PossibleKey;
   gaps: number;
-  /** The change that was made last, if it is known. */
+  /** The key's last write, if known. */
   by: Task | null;
 }
 
-/** Tasks are to be taken by revision; at one revision its change first, and then reads. */
+/** Tasks must be replayed in revision order, with each revision's write before its reads. */
 export class Replay {
   private readonly deps: ReplayDeps;
   private readonly looked: (Looked | undefined)[] = [];
   private readonly unseenBy = new Map<number, UnseenWrite[]>();
-  /** Revisions of which it is not known what was written. */
+  /** The revisions of transactions whose branch is unknown. */
   private readonly eitherWay = new Set<number>();
   private owned = 0;
   private lastOwned = 0;
@@ -52,7 +52,7 @@ export class Replay {
     }
   }
 
-  /** Null: the task agrees with all before it. Or what is wrong, in one sentence. */
+  /** Replays a task. Returns the contradiction with earlier tasks, or null if there is none. */
   take({ task, revision }: Turn): { readonly what: string; readonly by: Task | null } | null {
     if (task.revision !== null && task.revision > this.lastOwned) {
       this.owned += 1;
@@ -70,7 +70,9 @@ export class Replay {
     return null;
   }
 
-  /** Both of its lists write what was read: its compares tell which it was, or it was either. */
+  /**
+   * Replays a transaction of unknown branch. Its compares select the branch, if they are certain.
+   */
   private takeEitherWay(turn: Turn): ReturnType<Replay["take"]> {
     const { task, revision } = turn;
     const judged = task.compares.map((compare) => {
@@ -85,14 +87,14 @@ export class Replay {
     return null;
   }
 
-  /** The key as it was when it was last looked at. */
+  /** Returns the key's states as of its last access. */
   private last(at: number): Looked {
     const looked = this.looked[at] ?? { key: new PossibleKey(), gaps: 0, by: null };
     this.looked[at] = looked;
     return looked;
   }
 
-  /** The key with all that may have been done unseen until this turn. */
+  /** Returns the key's states, including the effects of unseen writes up to this revision. */
   private look({ task, revision }: Turn, at: number): Looked {
     const looked = this.last(at);
     const gaps = revision - this.owned;
@@ -106,7 +108,7 @@ export class Replay {
     return looked;
   }
 
-  /** The same, if it is certain that nothing was done to the key unseen. */
+  /** Advances a key to this revision when no unseen write can have changed it. */
   private unchanged({ revision }: Turn, looked: Looked): Looked {
     looked.gaps = Math.max(looked.gaps, revision - this.owned);
     return looked;
@@ -131,7 +133,7 @@ export class Replay {
     return { what, by: null };
   }
 
-  /** A single compare that did not hold tells what its key is not. False: it did hold. */
+  /** Narrows a key's states by a lone compare that failed. Returns false if it must have held. */
   private narrowSingle(turn: Turn): boolean {
     const [compare, ...others] = turn.task.compares;
     if (compare === undefined || others.length > 0) return true;
@@ -163,7 +165,7 @@ export class Replay {
     }
     const { key, by } = this.look(turn, at);
     const before = key.example;
-    // Whoever's revision is known would have left it there.
+    // A known write would have recorded its revision in the key's state.
     const isKnown = (of: number) => this.deps.owners.has(of) && !this.eitherWay.has(of);
     const mayBeUnseen = told.revision === undefined || !isKnown(told.revision);
     const isKept = key.narrow((state) => {
@@ -183,7 +185,7 @@ export class Replay {
     const { revision } = turn.task;
     const learn = (state: KeyState) => afterStep(state, step, { told, revision });
     const last = this.last(step.at);
-    // What is told of a put is all that it is afterwards, so that it need not be asked what was.
+    // If the response fits the key's only state, unseen writes need not be considered.
     const isAsExpected = told?.version !== undefined && last.key.isCertain && last.key.may(learn);
     const looked = isAsExpected ? this.unchanged(turn, last) : this.look(turn, step.at);
     const { key, by } = looked;
@@ -229,7 +231,7 @@ export class Replay {
     return misCounted(turn, this.count(turn, step.keys), step.count, "counted");
   }
 
-  /** How many of these keys are certainly there, and how many perhaps. */
+  /** Counts the keys that certainly exist, and those that possibly do. */
   private count(turn: Turn, keys: readonly number[]) {
     const present = keys.map((at) => this.look(turn, at).key.presence);
     const certain = present.filter((each) => each.certain).length;

@@ -1,14 +1,14 @@
 /**
- * The search for an order of the operations on some keys that explains all answers (Wing and Gong,
- * with Lowe's memory of what was tried). It can be stopped after some steps and be gone on with.
+ * A resumable backtracking search for an order of operations that explains all responses (Wing and
+ * Gong, with Lowe's memoization).
  */
 import { carryOut, emptyStore, storeIdentity, type StoreState } from "./store.ts";
 import type { Task } from "./task.ts";
 
-/** A call or the return that belongs to it, in a list ordered by time. */
+/** A call or a return, in a linked list sorted by time. */
 interface Event {
   readonly id: number;
-  /** Of a call: its return. Of a return: null. */
+  /** For a call, its return event. For a return, null. */
   match: Event | null;
   prev: Event | null;
   next: Event | null;
@@ -19,13 +19,13 @@ interface Placed {
   readonly before: StoreState;
 }
 
-/** One operation more was placed, or the last one was taken back, or the search is over. */
+/** Each step tries to linearize one more operation, or backtracks. */
 export class Search {
-  /** The most operations that could be placed in some order, by their number. */
+  /** The task indexes of the longest valid order so far. */
   longest: number[] = [];
-  /** How many states and sets of placed operations are remembered. */
+  /** The number of memoized pairs of a state and a set of linearized operations. */
   remembered = 0;
-  /** How many were taken. */
+  /** The number of steps taken. */
   steps = 0;
   private readonly tasks: readonly Task[];
   private readonly head: Event = { id: -1, match: null, prev: null, next: null };
@@ -34,10 +34,10 @@ export class Search {
   private readonly seen = new Map<string, Uint32Array[]>();
   private state: StoreState;
   private at: Event | null;
-  /** Operations that must be placed; those of unknown outcome need not be. */
+  /** The number of operations left to linearize. Those of unknown outcome are optional. */
   private open: number;
 
-  /** All tasks on so many keys. */
+  /** `keys` is the number of keys that the tasks use. */
   constructor(tasks: readonly Task[], keys: number) {
     this.tasks = tasks;
     this.state = emptyStore(keys);
@@ -47,7 +47,7 @@ export class Search {
     this.at = this.head.next;
   }
 
-  /** Takes so many steps, at most. `more`: that was not enough. */
+  /** Runs up to `steps` steps. Returns `more` if the search has not finished. */
   run(steps: number): "ok" | "illegal" | "more" {
     for (const end = this.steps + steps; this.steps < end; this.steps++) {
       if (this.open === 0) return "ok";
@@ -74,7 +74,7 @@ export class Search {
     this.at = this.head.next;
   }
 
-  /** A return was reached, so its operation should have been placed: the last choice was wrong. */
+  /** Undoes the last choice, after reaching the return of an operation that is not linearized. */
   private takeBack(): boolean {
     const last = this.placed.pop();
     if (last === undefined) return false;
@@ -88,7 +88,7 @@ export class Search {
     return true;
   }
 
-  /** Whether this set of operations has not led to this state before. Then it is remembered. */
+  /** Memoizes the linearized set and its state. Returns false if the pair was already visited. */
   private isNew(id: number, state: StoreState): boolean {
     this.flip(id);
     const name = `${this.hash()} ${storeIdentity(state)}`;
@@ -115,7 +115,9 @@ export class Search {
     return hash;
   }
 
-  /** By time; at one moment calls come first, as what touches is concurrent. */
+  /**
+   * Links the events by time. Calls sort first at equal times, so such operations are concurrent.
+   */
   private link(): void {
     const moments = this.tasks.flatMap(({ operation }, id) => {
       const end: Event = { id, match: null, prev: null, next: null };
@@ -141,7 +143,7 @@ function unlink(event: Event): void {
   if (event.next !== null) event.next.prev = event.prev;
 }
 
-/** Events come back in the opposite order of their going, so their neighbours are there. */
+/** Events are relinked in reverse order of removal, so their neighbors are already in the list. */
 function relink(event: Event): void {
   if (event.prev !== null) event.prev.next = event;
   if (event.next !== null) event.next.prev = event;

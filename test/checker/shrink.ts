@@ -1,12 +1,12 @@
-/** Makes a failing history small: operations are left out as long as it still fails. */
+/** Minimizes a failing history by removing operations while it still fails. */
 import type { AnyOperation } from "./history.ts";
 
-/** How often `fails` is asked, at most: each may take as long as the check of the whole. */
+/** The limit on calls of `fails`, each of which can cost a full check. */
 const QUESTIONS_MAX = 2_000;
 
 /**
- * The operations that are needed for the failure, in their order. Leaving out a write that was read
- * makes a history fail for another reason, so `fails` must look for the same kind of failure.
+ * Returns the operations that the failure needs, in order. Removing a write that was read causes a
+ * different failure, so `fails` must test for the original kind.
  */
 export function shrink(
   operations: readonly AnyOperation[],

@@ -1,4 +1,4 @@
-/** The truth about keys that are used together: a sequential store, one task after another. */
+/** The sequential specification of a group of keys, which applies one task at a time. */
 import {
   ABSENT,
   afterIncrement,
@@ -12,20 +12,19 @@ import {
 import type { ComparisonAt, Step, Task } from "./task.ts";
 
 export interface StoreState {
-  /** By their numbers. */
+  /** Indexed by key number. */
   readonly keys: readonly KeyState[];
-  /** The newest that was told so far. */
+  /** The highest revision reported so far. */
   readonly revision: number;
 }
 
-/** Before anything was written. */
 export function emptyStore(keys: number): StoreState {
   return { keys: Array<KeyState>(keys).fill(ABSENT), revision: 0 };
 }
 
 /**
- * The store after the task, if it may take effect on one like this with the answer that was given;
- * null if it may not. Revisions are compared where both sides know one.
+ * Returns the state after the task, or null if the task's response is impossible in this state.
+ * Revisions are compared only if both are known.
  */
 export function carryOut(state: StoreState, task: Task): StoreState | null {
   const { revision, storeRevision } = task;
@@ -33,26 +32,26 @@ export function carryOut(state: StoreState, task: Task): StoreState | null {
   if (storeRevision !== null && storeRevision < state.revision) return null;
   const decided = judge(task.compares, state.keys);
   const succeeded = task.succeeded ?? decided;
-  // Where a revision decides that is not known, the answer tells how; without one, either may be.
+  // If the compares need an unknown revision, the response decides which branch ran.
   if (succeeded === null || (decided !== null && decided !== succeeded)) return null;
   const keys = [...state.keys];
   for (const step of succeeded ? task.success : task.failure) {
     if (!carryOutStep(keys, step, revision)) return null;
   }
-  // What nobody was told of, and changes nothing, need not be done.
+  // A task of unknown outcome that changes nothing need not be linearized.
   const isIdle = keys.every((key, at) => key === state.keys[at]);
   if (isIdle && task.operation.outcome === "unknown") return null;
   return { keys, revision: Math.max(state.revision, revision ?? 0, storeRevision ?? 0) };
 }
 
-/** Equal where two states can be told apart by nothing that follows. */
+/** A string that is equal for equivalent states. */
 export function storeIdentity({ keys, revision }: StoreState): string {
   return keys.length === 1
     ? `${revision} ${identity(keys[0] ?? ABSENT)}`
     : `${revision} ${keys.map(identity).join("\n")}`;
 }
 
-/** Null: that depends on a revision that is not known. */
+/** Whether all compares hold. Returns null if that depends on an unknown revision. */
 function judge(compares: readonly ComparisonAt[], keys: readonly KeyState[]): boolean | null {
   let result: boolean | null = true;
   for (const compare of compares) {
@@ -63,7 +62,7 @@ function judge(compares: readonly ComparisonAt[], keys: readonly KeyState[]): bo
   return result;
 }
 
-/** Changes `keys`. False: the answer cannot be. */
+/** Applies a step to `keys` in place. Returns false if its reported result is impossible. */
 function carryOutStep(keys: KeyState[], step: Step, revision: number | null): boolean {
   if (step.kind === "delete") return remove(keys, step);
   if (step.kind === "range") return agreesWithRange(keys, step);
@@ -78,7 +77,7 @@ function carryOutStep(keys: KeyState[], step: Step, revision: number | null): bo
   return true;
 }
 
-/** What a step on one key makes of it; null: it cannot be, with what was told. */
+/** Returns a key's state after a step, or null if the reported result is impossible. */
 export function afterStep(
   before: KeyState,
   step: Extract<Step, { readonly kind: "get" | "put" | "increment" }>,

@@ -1,12 +1,12 @@
 /**
- * Operations in one form: compares, a list of steps where they hold, and one where they do not, on
- * keys by their numbers. A get is a list of one step, and a put on condition compares a version.
+ * Normalizes every operation to a task: a transaction with compares and two branches, on numbered
+ * keys. A get becomes a single step, and a conditional put becomes a version compare.
  */
 import type { AnyOperation, Operation, StepOut, TxnOperation, TxnStep } from "./history.ts";
 import { Keys } from "./keys.ts";
 import type { Comparison } from "./model.ts";
 
-/** A step, with what was told of it; null: nothing. */
+/** A step with its reported result, which is null if there was none. */
 export type Step =
   | { readonly kind: "get"; readonly at: number; readonly told: StepOut | null }
   | {
@@ -39,21 +39,21 @@ export interface Task {
   readonly compares: readonly ComparisonAt[];
   readonly success: readonly Step[];
   readonly failure: readonly Step[];
-  /** Which list was done; null: nobody was told. The other one is empty then. */
+  /** Which branch ran, in which case the other is empty; null if there was no response. */
   readonly succeeded: boolean | null;
-  /** It was told that it has changed something. */
+  /** Whether the response reports a change. */
   readonly writes: boolean;
-  /** Of the change; null: it made none, or it was not told. */
+  /** The revision of the change; null if there was none or it is unknown. */
   readonly revision: number | null;
-  /** The revision whose state it tells of; null: it wrote, or that is not known. */
+  /** The revision that was read; null for a write, or if it is unknown. */
   readonly readAt: number | null;
-  /** Of the store when that was read, if it was told. */
+  /** The store's revision at the time of the read, if reported. */
   readonly storeRevision: number | null;
 }
 
 /**
- * The tasks of a history, without those that tell nothing: what surely was not done, and reads
- * without an answer. `ignoreRevisions` leaves out all that was told of them.
+ * Converts a history to tasks, without failed operations and reads that got no response.
+ * `ignoreRevisions` removes all revisions from the responses.
  */
 export function tasksOf(
   operations: readonly AnyOperation[],
@@ -69,7 +69,7 @@ export function tasksOf(
   });
 }
 
-/** The keys that a task reads or changes, in no order, perhaps several times. */
+/** The keys that a task reads or writes, unsorted and possibly with duplicates. */
 export function keysOf({ compares, success, failure }: Task): number[] {
   const steps = [...success, ...failure].flatMap((step) =>
     "keys" in step ? [...step.keys] : [step.at],
@@ -104,7 +104,7 @@ function taskOf(operation: AnyOperation, keys: Keys): Task {
   }
 }
 
-/** What is known of an operation that nobody was told of. */
+/** The default fields of a task without a response. */
 function untold(operation: AnyOperation): Task {
   return {
     operation,
@@ -197,7 +197,7 @@ function stepOf(step: TxnStep, keys: Keys, told: StepOut | null): Step {
   }
 }
 
-/** An answer that is given again does not repeat what was read. */
+/** A replayed idempotent response omits the results of reads. */
 function tellsOf(told: StepOut | null): boolean {
   return told?.version !== undefined || told?.value !== undefined;
 }

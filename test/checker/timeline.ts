@@ -1,14 +1,14 @@
-/** A failing history as a page: who did what when, and what nobody can explain. */
+/** Renders a failing history as an HTML timeline that marks the unexplained operations. */
 import type { Failure } from "./linearizable.ts";
 import type { AnyOperation, Operation, TxnOperation, TxnStep } from "./history.ts";
 
 const WIDTH = 1_600;
 const LANE = 26;
 const LEFT = 110;
-/** A page with more would say less: the window ends with what could not be placed. */
+/** The most operations to draw, centered on the first one that could not be linearized. */
 const OPERATIONS_MAX = 400;
 
-/** A page of its own, with nothing from elsewhere in it. */
+/** Returns a self-contained HTML page. */
 export function timeline({ key, operations, placed }: Failure): string {
   const shown = windowOf(operations, placed);
   const order = new Map(placed.map((operation, at) => [operation, at + 1]));
@@ -66,7 +66,7 @@ function bar(
   );
 }
 
-/** In a few characters: `put b if 3 → 4`. */
+/** Returns a short label, such as `put b if 3 → 4`. */
 export function describe(operation: AnyOperation): string {
   switch (operation.op) {
     case "txn":

@@ -1,4 +1,6 @@
-/** A store that does one thing after another. It shares no code with the checker's own model. */
+/**
+ * A sequential store that generates valid responses. It shares no code with the checker's model.
+ */
 import type { Compare, Item, Operation, Out, StepOut, TxnStep } from "./history.ts";
 import type { Wish } from "./wishes.ts";
 
@@ -10,7 +12,6 @@ interface Kept {
   readonly lease: string | undefined;
 }
 
-/** What an operation came to, as its client is told. */
 export type Answer =
   | { readonly outcome: "ok"; readonly out: unknown }
   | { readonly outcome: "refused"; readonly out: Out };
@@ -58,7 +59,7 @@ export class TrueStore {
     return { outcome: "ok", out: { ...told, version, ...changed, storeRevision: this.revision } };
   }
 
-  /** All of them under one revision, if they change anything. */
+  /** Applies the steps at a single revision, which advances only if they change something. */
   private change(steps: readonly TxnStep[]): StepOut[] {
     const revision = this.revision + 1;
     const results = steps.map((step) => this.carryOutStep(step, revision));

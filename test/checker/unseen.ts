@@ -1,8 +1,8 @@
-/** Finds out of which write of unknown outcome a value comes that somebody has read. */
+/** Attributes values that were read to the writes of unknown outcome that produced them. */
 import type { AnyOperation, StepOut } from "./history.ts";
 import type { Step, Task } from "./task.ts";
 
-/** A change that was read, of a key. */
+/** A version of a key that a read observed. */
 interface Seen {
   readonly at: number;
   readonly revision: number;
@@ -10,24 +10,24 @@ interface Seen {
   readonly reader: Task;
 }
 
-/** Writes that turned out to be done, with their revisions, and those that nobody has seen. */
+/** The writes that reads proved applied, with their revisions, and the remaining unseen writes. */
 export interface Placed {
   readonly found: readonly Task[];
   readonly left: readonly Task[];
 }
 
-/** Nobody can have written what was read. */
+/** A read of a value that no write can have produced. */
 interface NoWriter {
-  /** One sentence. */
+  /** A one-sentence description. */
   readonly what: string;
-  /** Who has read it. */
+  /** The read. */
   readonly operations: readonly AnyOperation[];
 }
 
 /**
- * What was read under a revision that no answer has told of was written by one of `unseen`: one
- * that writes that value, and then has this revision, which goes to `owners`; or one that can have
- * written the key, where the value does not tell.
+ * A revision that was read, but that no write reported, must come from a write in `unseen`. If one
+ * of them writes the value that was read, it gets that revision and is added to `owners`. If the
+ * value identifies no write, it suffices that one of them could have written the key.
  */
 export function placeUnseen(
   tasks: readonly Task[],
@@ -65,7 +65,7 @@ function isInTime({ operation }: Task, reader: Task): boolean {
   return operation.call <= (reader.operation.return ?? Number.POSITIVE_INFINITY);
 }
 
-/** By key and value, and by which of its lists each writes it. */
+/** Indexes puts by key and value, together with the branch that contains each. */
 function writersOf(unseen: readonly Task[]) {
   const writers = new Map<string, { readonly task: Task; readonly succeeded: boolean }[]>();
   for (const task of unseen) {
@@ -82,7 +82,7 @@ function writersOf(unseen: readonly Task[]) {
   return writers;
 }
 
-/** A put whose value was not told, or an increment, which tells nothing of who counted. */
+/** Whether the task has an increment of the key, or a put when the read reported no value. */
 function mayHaveMade({ success, failure }: Task, at: number, { value }: StepOut): boolean {
   return [...success, ...failure].some((step) => {
     if (step.kind === "increment") return step.at === at;
@@ -90,7 +90,7 @@ function mayHaveMade({ success, failure }: Task, at: number, { value }: StepOut)
   });
 }
 
-/** The last changes of keys that an answer tells of. */
+/** The key versions that a response reports. */
 function changesSeenBy(reader: Task): Seen[] {
   const steps = [...reader.success, ...reader.failure];
   return steps

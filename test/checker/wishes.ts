@@ -1,4 +1,4 @@
-/** What the clients of generated histories ask for. */
+/** Random requests for generated histories. */
 import type { Prng } from "../support/prng.ts";
 import type {
   Compare,
@@ -20,10 +20,10 @@ interface WishShape {
   readonly joinedPercent: number;
 }
 
-/** Of keys that hold numbers, and are not put. */
+/** The name of each group's counter key, which is incremented but never put. */
 const COUNTER = "n";
 
-/** `at` is a number of its own for each, so that values are unique. */
+/** `at` must differ for each request, so that values are unique. */
 export function drawWish(random: Prng, shape: WishShape, at: number): Wish {
   const group = `g${random.below(shape.groups)}/`;
   const key = () => `${group}k${random.below(shape.keys)}`;
@@ -69,7 +69,7 @@ function joined(random: Prng, names: Names): Wish {
   return txn(random, names);
 }
 
-/** Puts two keys at most, counts and reads; if the compares do not hold, it reads. */
+/** On success, puts up to two keys, may increment, and reads. On failure, reads and deletes. */
 function txn(random: Prng, { group, key, at }: Names): Wish {
   const lease = random.chance(20) ? { lease: `l${at}` } : {};
   const [first, second] = [key(), key()];

@@ -1,8 +1,8 @@
 /**
- * The check by witness: every answer names the revision of the store that it belongs to, so the
- * order of all operations is known and only has to be verified. All keys together, in the time that
- * sorting takes. It proves strict serializability if it passes, as long as answers tell revisions;
- * the search (linearizable.ts) is the check that does not trust them.
+ * The witness check. Each response carries a revision, so the order of all operations is known and
+ * only needs to be verified. The check covers all keys together in O(n log n) time, and proves
+ * strict serializability if all responses have revisions. The search in linearizable.ts does not
+ * rely on revisions.
  */
 import type { AnyOperation } from "./history.ts";
 import { Keys } from "./keys.ts";
@@ -10,20 +10,20 @@ import { Replay } from "./replay.ts";
 import { type Task, tasksOf } from "./task.ts";
 import { placeUnseen } from "./unseen.ts";
 
-/** Two answers that cannot both be true, or one that cannot be at all. */
+/** Two responses that conflict, or one that is impossible. */
 export interface Contradiction {
-  /** One sentence. */
+  /** A one-sentence description. */
   readonly what: string;
   readonly operations: readonly AnyOperation[];
 }
 
-/** An operation and its place among all: a change stands at its revision, a read just behind. */
+/** An operation's position in the total order: a write is at its revision, a read just after. */
 interface Place {
   readonly at: number;
   readonly operation: AnyOperation;
 }
 
-/** Null: all answers agree with one order, and that order with time. */
+/** Returns null if all responses agree with the revision order, and that order with real time. */
 export function checkWitness(operations: readonly AnyOperation[]): Contradiction | null {
   const keys = new Keys(operations);
   const tasks = tasksOf(operations, keys);
@@ -45,7 +45,7 @@ export function checkWitness(operations: readonly AnyOperation[]): Contradiction
   return checkTime(told);
 }
 
-/** By revision. A revision belongs to one change. */
+/** Maps each revision to its write. Two writes with the same revision are a contradiction. */
 function ownersOf(tasks: readonly Task[]): Map<number, Task> | Contradiction {
   const owners = new Map<number, Task>();
   for (const task of tasks) {
@@ -60,12 +60,12 @@ function ownersOf(tasks: readonly Task[]): Map<number, Task> | Contradiction {
   return owners;
 }
 
-/** Whether it was told of no place that it must have, and may have changed something. */
+/** Whether the task wrote or, lacking a response, may have written. */
 function mayWrite({ succeeded, writes }: Task): boolean {
   return succeeded === null || writes;
 }
 
-/** In the order of revisions: at each the change first, then those that have read it. */
+/** Sorts tasks by revision, with each revision's write before its reads. */
 function turnsOf(tasks: readonly Task[]): { readonly task: Task; readonly revision: number }[] {
   const turns = tasks.flatMap((task) => {
     const revision = task.revision ?? task.readAt;
@@ -75,7 +75,7 @@ function turnsOf(tasks: readonly Task[]): { readonly task: Task; readonly revisi
   return turns.sort((a, b) => a.revision - b.revision || order(a) - order(b));
 }
 
-/** Nothing may come before what had ended when it began. */
+/** No operation may be ordered before one that returned before it was called. */
 function checkTime(tasks: readonly Task[]): Contradiction | null {
   const places: Place[] = tasks.flatMap(({ operation, revision, storeRevision }) => {
     if (revision !== null) return [{ at: revision, operation }];
@@ -100,7 +100,7 @@ function checkTime(tasks: readonly Task[]): Contradiction | null {
   return null;
 }
 
-/** Of all operations so far, the one that was called last. */
+/** Returns the operation with the latest call time so far. */
 function latestCall(latest: Place | null, group: readonly Place[]): Place | null {
   return group.reduce((last: Place | null, place) => {
     return last === null || place.operation.call > last.operation.call ? place : last;

@@ -1,4 +1,4 @@
-/** MIT 6.5840, lab 3B: agreement on commands, and what it costs. */
+/** MIT 6.5840, lab 3B: log replication, and its cost in messages and bytes. */
 import { must } from "../../src/lib/assert.ts";
 import { expect, test } from "vitest";
 import type { SimNode } from "../sim/sim-node.ts";
@@ -7,10 +7,10 @@ import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
 const TWO_ELECTIONS_MS = 2 * ELECTION_TIMEOUT_MS;
 const HALF_ELECTION_MS = ELECTION_TIMEOUT_MS / 2;
-/** As many as each leader of the lab is given that no one else hears of. */
+/** The number of uncommitted entries that each isolated leader gets, as in the lab. */
 const BAD_ENTRIES = 50;
 
-/** Hands the command to a node that leads; returns the number it will have if it is committed. */
+/** Submits a command to a leader. Returns the command's number if it is committed next. */
 function submitTo(cluster: Cluster, leader: SimNode): number {
   const taken = cluster.submit(leader, cluster.text());
   expect(taken).toHaveProperty("index");
@@ -96,7 +96,7 @@ test("FailNoAgree", () => {
   const text = cluster.text();
   cluster.submit(cluster.checkOneLeader(), text);
   cluster.one(5);
-  // The command of before may be lost or not.
+  // The command submitted without a quorum may or may not have survived.
   expect([2, 3]).toContain(cluster.applied.indexOf(text) + 1);
 });
 
@@ -105,7 +105,7 @@ test("ConcurrentStarts", () => {
   const leader = cluster.checkOneLeader();
   const told: string[] = [];
   const texts = Array.from({ length: 5 }, () => cluster.text());
-  // All in one turn, on one try: nothing changes the term meanwhile.
+  // All commands are submitted in one turn, so the term cannot change between them.
   for (const text of texts) {
     cluster.submitAndWait(leader, text, ({ kind }) => told.push(kind));
   }
@@ -166,7 +166,7 @@ test.each(sized(["a"], ["a", "b", "c", "d"]))("Backup (%s)", (seed) => {
   const startedAt = cluster.events.now;
   const number = cluster.one(5);
   expect(number).toBe(1 + 2 * BAD_ENTRIES + 1);
-  // Repair goes by terms, not by entries: it takes a few rounds, not fifty.
+  // Log repair skips whole terms, so it takes a few round trips instead of fifty.
   expect(cluster.events.now - startedAt).toBeLessThan(HALF_ELECTION_MS);
 });
 

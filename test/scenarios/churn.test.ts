@@ -1,4 +1,4 @@
-/** MIT 6.5840, lab 3C: clients go on while nodes are cut off, crash and come back all the time. */
+/** MIT 6.5840, lab 3C: clients keep writing while nodes disconnect, crash and restart. */
 import { expect, test } from "vitest";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
@@ -7,7 +7,7 @@ const ROUNDS = 20;
 const ROUND_MS = ELECTION_TIMEOUT_MS * 0.7;
 const PATIENCE_MS = 400;
 
-/** Submits one command after the other; returns what it was told is done, and how to end it. */
+/** Submits commands in a loop. Returns the acknowledged values, and a function that stops it. */
 function startClient(cluster: Cluster, pauseMs: number) {
   const values: string[] = [];
   let isOver = false;

@@ -1,4 +1,4 @@
-/** Clients of the store in a simulated cluster, and the history of what they were told. */
+/** Key-value clients for a simulated cluster, which record their history. */
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
@@ -8,14 +8,13 @@ import type { Operation, Out } from "../checker/history.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 import type { Cluster, Told } from "./harness.ts";
 
-/** How long a client waits before it turns to another node. */
+/** How long a client waits before it tries another node. */
 const TIMEOUT_MS = 1_000;
 const RETRY_MS = 20;
-/** Clients work in bursts: these overlap as much as constant work does, and cost far less. */
+/** Clients work in bursts, which overlap as much as constant load does and cost far less. */
 const REST_PERCENT = 10;
 const REST_MS = 200;
 
-/** What clients do. */
 export interface Load {
   readonly clients: number;
   readonly keys: number;
@@ -38,7 +37,7 @@ export class Clients {
     this.load = load;
   }
 
-  /** All clients work for so long, and then end what they have begun. */
+  /** Runs all clients for `ms`, then waits for their requests in flight. */
   work(ms: number): void {
     this.isOver = false;
     this.rounds += 1;
@@ -51,7 +50,7 @@ export class Clients {
     this.cluster.until(() => this.active === 0, 2 * TIMEOUT_MS);
   }
 
-  /** Writes the key at this node, on condition of its version unless that is null. */
+  /** Writes the key through the client's node, conditionally unless `ifVersion` is null. */
   put(client: Client, key: string, ifVersion: number | null, done: (answer: Answer) => void): void {
     const value = `${client.name}:${this.nextValue++}`;
     const conditions: Condition[] =
@@ -70,7 +69,7 @@ export class Clients {
     });
   }
 
-  /** A linearizable read at this node. */
+  /** Runs a linearizable read on the client's node. */
   get(client: Client, key: string, done: (answer: Answer) => void): void {
     const node = this.cluster.node(client.node);
     const failed: Answer = { outcome: "failed" };
@@ -106,7 +105,7 @@ export class Clients {
     begin(finish);
   }
 
-  /** One half reads, the other half writes on condition of what the client has last seen. */
+  /** Half of the requests are reads. Most writes are conditional on the last version seen. */
   private next(client: Client): void {
     if (this.isOver) {
       this.active -= 1;
@@ -127,7 +126,7 @@ export class Clients {
   }
 }
 
-/** A client, the node it turns to, and the version that it has last seen. */
+/** A client's name, its current node, and the last version that it saw. */
 export interface Client {
   readonly name: string;
   readonly node: number;

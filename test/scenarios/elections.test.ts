@@ -1,4 +1,4 @@
-/** MIT 6.5840, lab 3A: leaders, and how many of them. */
+/** MIT 6.5840, lab 3A: leader election. */
 import { expect, test } from "vitest";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
@@ -29,7 +29,7 @@ test.each(SEEDS)("ReElection (%s)", (seed) => {
   expect(cluster.checkOneLeader()).toBe(second);
   expect(cluster.checkTerms()).toBe(term);
 
-  // Of three, one alone is no quorum: even those that are cut off cease to say that they lead.
+  // No node has a quorum, so even the disconnected leader must step down.
   const third = cluster.others(first, second);
   cluster.disconnect(second, ...third);
   cluster.run(TWO_ELECTIONS_MS);
@@ -45,7 +45,7 @@ test.each(SEEDS)("ManyElections (%s)", (seed) => {
   const cluster = new Cluster({ seed, nodes: 7 });
   cluster.checkOneLeader();
   for (let round = 1; round < 10; round++) {
-    // A node may be drawn twice, as in the lab.
+    // The same node may be picked twice, as in the lab.
     const cut = [0, 1, 2].map(() => cluster.random.pick(cluster.nodes));
     cluster.disconnect(...cut);
     cluster.checkOneLeader();

@@ -1,11 +1,11 @@
-/** The schedule of the paper's Figure 8, which drawn crashes hardly ever hit. */
+/** The exact schedule of Figure 8 in the Raft paper, which random crashes rarely produce. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
-/** Lets these nodes hear each other and nobody else, until one of them has just been elected. */
+/** Partitions these nodes from the rest, and runs until one of them is elected. */
 function electAmong(cluster: Cluster, group: readonly SimNode[]): SimNode {
   cluster.partition(group);
   const leader = () => cluster.leaders().find((node) => group.includes(node));
@@ -13,7 +13,7 @@ function electAmong(cluster: Cluster, group: readonly SimNode[]): SimNode {
   return must(leader(), "a leader");
 }
 
-/** How much of its log the leader knows to be at `peer`. */
+/** The leader's match index for `peer`. */
 function matched(leader: SimNode, peer: NodeId): number {
   const { role } = coreOf(leader);
   return role.kind === "leader" ? (role.progress.get(peer)?.matchIndex ?? 0) : 0;
@@ -22,7 +22,7 @@ function matched(leader: SimNode, peer: NodeId): number {
 test("Figure8Exact", () => {
   const cluster = new Cluster({ seed: "a", nodes: 5, appendEntriesMax: 1 });
   cluster.one(5);
-  // (a) The first leader brings an entry to one other node.
+  // (a) The first leader replicates an entry to one follower.
   const first = cluster.checkOneLeader();
   const [second, ...rest] = cluster.others(first) as [SimNode, SimNode, SimNode, SimNode];
   cluster.partition([first, second]);
@@ -31,14 +31,14 @@ test("Figure8Exact", () => {
   const { lastIndex } = coreOf(first).log;
   expect(cluster.until(() => coreOf(second).log.lastIndex === lastIndex, 100)).toBe(true);
 
-  // (b) The others elect one of them, whose own entry at the same place reaches nobody.
+  // (b) The others elect a rival, whose own entry at that index is not replicated.
   cluster.crash(first);
   const rival = electAmong(cluster, rest);
   cluster.partition();
   cluster.run(ELECTION_TIMEOUT_MS);
   expect(coreOf(rival).log.lastIndex).toBe(lastIndex);
 
-  // (c) The first or second leads again, and brings the old entry to a third node: a majority.
+  // (c) The first or second node is elected, and replicates the old entry to a majority.
   const others = rest.filter((node) => node !== rival) as [SimNode, SimNode];
   const [third] = others;
   cluster.restart(first);
@@ -50,7 +50,7 @@ test("Figure8Exact", () => {
   cluster.partition();
   cluster.run(ELECTION_TIMEOUT_MS);
 
-  // (d) The rival may still win and put its own in that place: so it must not count as committed.
+  // (d) The rival can still win and overwrite the entry, so it must not count as committed.
   expect(electAmong(cluster, [rival, ...others])).toBe(rival);
   cluster.run(ELECTION_TIMEOUT_MS);
   cluster.partition(cluster.nodes);

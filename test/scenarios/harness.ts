@@ -1,11 +1,11 @@
 /**
- * A simulated cluster with the words of the MIT 6.5840 labs: connect, crash, `one`, `nCommitted`.
- * Nodes, log, recovery and store are the real ones; time is simulated. After every event the
- * simulator's checker looks at the node, so two leaders of a term, two entries committed at one
- * index, or a state that differs end the scenario at once.
+ * A simulated cluster with the API of the MIT 6.5840 labs: connect, crash, `one`, `nCommitted`. It
+ * runs the real nodes, log, recovery and store on simulated time. The simulator's checker runs
+ * after every event, so a scenario fails at once on two leaders in a term, two entries committed at
+ * one index, or diverging state.
  *
- * The labs number the commands, and have no other entries; here every term begins with an entry of
- * its own. So a command is known by its number among the commands, not by its index.
+ * In the labs, the log holds only commands. Here each term starts with an extra entry, so commands
+ * are identified by their ordinal number instead of their log index.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
@@ -22,12 +22,12 @@ import { EventQueue } from "../sim/events.ts";
 import { coreOf, SimNode } from "../sim/sim-node.ts";
 import { ScenarioNetwork } from "./network.ts";
 
-/** The labs' election timeout: how long their tests wait for what an election decides. */
+/** The labs' election timeout: how long their tests wait for an election to finish. */
 export const ELECTION_TIMEOUT_MS = 1_000;
 const AGREEMENT_MS = 10_000;
 const ATTEMPT_MS = 2_000;
 const LEADER_POLLS = 10;
-/** Longer than a node gathers writes. */
+/** Longer than a node's delay for batching writes. */
 const SUBMIT_MS = 10;
 const SMALL_SEGMENT_BYTES = 500;
 const TRACE_LINES = 60;
@@ -51,14 +51,13 @@ const OPTIONS = {
   snapshotChunkBytes: 10_000,
 };
 
-/** What a scenario begins with. */
 export interface ClusterOptions {
   readonly seed: string;
   readonly nodes: number;
   readonly unreliable?: boolean;
-  /** A snapshot after so many entries; without it, none. */
+  /** The number of entries between snapshots. Default: no snapshots. */
   readonly snapshotEntries?: number;
-  /** How many entries go in one message; without it, as many as there are. */
+  /** The maximum number of entries in one append message. Default: 100. */
   readonly appendEntriesMax?: number;
 }
 
@@ -70,7 +69,7 @@ export class Cluster {
   private readonly checker: Checker;
   private readonly connected = new Set<SimNode>();
   private readonly running = new Set<SimNode>();
-  /** What the cluster has applied: the command's text by index, or null where it is no command. */
+  /** The text of each applied entry, by index; null if the entry is not a put. */
   private readonly ledger: (string | null)[] = [];
   /** The indexes of the commands, in order. */
   private readonly commands: number[] = [];
@@ -85,7 +84,7 @@ export class Cluster {
       nodes,
       appendEntriesMax,
       snapshotEntries: snapshotEntries ?? OPTIONS.snapshotEntries,
-      // Logs are cut off file by file, so short logs need small files.
+      // The log is truncated by whole segments, so a short log needs small segments.
       segmentBytesMax:
         snapshotEntries === undefined ? OPTIONS.segmentBytesMax : SMALL_SEGMENT_BYTES,
     };
@@ -105,7 +104,7 @@ export class Cluster {
     for (const node of this.nodes) this.start(node);
   }
 
-  /** The last lines of what happened. */
+  /** The last lines of the event trace. */
   get trace(): string {
     return this.lines.join("\n");
   }
@@ -114,12 +113,12 @@ export class Cluster {
     return must(this.nodes[i % this.nodes.length], "a node");
   }
 
-  /** Lets so much time pass. */
+  /** Advances simulated time by `ms`. */
   run(ms: number): void {
     this.until(() => false, ms);
   }
 
-  /** Lets time pass until the condition holds, but no more than `ms`. Tells whether it does. */
+  /** Runs until the condition holds, for at most `ms`. Returns whether it holds. */
   until(holds: () => boolean, ms: number): boolean {
     let over = false;
     this.events.after(ms, () => {
@@ -134,7 +133,7 @@ export class Cluster {
     return this.connected.has(node);
   }
 
-  /** Nothing goes from the node or to it any more. */
+  /** Drops all messages to and from these nodes. */
   disconnect(...nodes: readonly SimNode[]): void {
     for (const node of nodes) this.connected.delete(node);
     this.cut();
@@ -145,19 +144,19 @@ export class Cluster {
     this.cut();
   }
 
-  /** Only nodes in the same group hear each other; those in none hear nobody. */
+  /** Only nodes in the same group can communicate. Nodes in no group are isolated. */
   partition(...groups: readonly (readonly SimNode[])[]): void {
     const groupOf = (node: SimNode) => groups.findIndex((group) => group.includes(node));
     this.cut((a, b) => groupOf(a) === -1 || groupOf(a) !== groupOf(b));
   }
 
-  /** The machine loses power, and with it what is not on disk. */
+  /** Simulates a power cut, which loses unsynced data. */
   crash(node: SimNode): void {
     if (this.running.delete(node)) node.stop("power");
     this.disconnect(node);
   }
 
-  /** Starts the node after a crash; returns when it has read its disk. */
+  /** Crashes the node if it is running, starts it, and waits until it has read its disk. */
   restart(node: SimNode): void {
     this.crash(node);
     this.start(node);
@@ -171,12 +170,12 @@ export class Cluster {
     return this.running.has(node);
   }
 
-  /** A text that no other command has. */
+  /** Returns a unique command text, padded to `bytes`. */
   text(bytes = 0): string {
     return `${this.nextText++}`.padEnd(bytes, ".");
   }
 
-  /** Hands the command to this node. Null: it does not answer. */
+  /** Submits the command to this node. Returns null if the node does not respond. */
   submit(node: SimNode, text: string): Position | Refusal | null {
     let result: Position | Refusal | null = null;
     node.run(node.generation, () =>
@@ -188,12 +187,12 @@ export class Cluster {
     return result;
   }
 
-  /** Hands the command to this node and tells once what becomes of it, if it is ever known. */
+  /** Submits the command to this node, and calls `done` if its outcome becomes known. */
   submitAndWait(node: SimNode, text: string, done: (outcome: Told) => void): void {
     this.propose(node, put(text), done);
   }
 
-  /** Hands any command of the store to this node, the same way. */
+  /** Like `submitAndWait`, but for any encoded command. */
   propose(node: SimNode, data: Uint8Array, done: (outcome: Told) => void): void {
     node.run(node.generation, () => {
       const { life } = node;
@@ -205,13 +204,13 @@ export class Cluster {
     });
   }
 
-  /** How many nodes that run have applied the command with this number. */
+  /** The number of running nodes that have applied the command with this number. */
   nCommitted(number: number): number {
     const index = this.commands[number - 1];
     return index === undefined ? 0 : this.appliers(index);
   }
 
-  /** How many commands are applied somewhere. */
+  /** The number of commands that at least one node has applied. */
   get commandCount(): number {
     return this.commands.length;
   }
@@ -222,8 +221,9 @@ export class Cluster {
   }
 
   /**
-   * Has one command applied by so many nodes, and returns its number. Within ten seconds; a leader
-   * gets two. Without `retry`, the first leader that takes the command must succeed.
+   * Submits a command, waits until `expected` nodes have applied it, and returns its number. Allows
+   * ten seconds in total and two per attempt. Without `retry`, the first accepted attempt must
+   * succeed.
    */
   one(expected: number, { retry = true, text = this.text() } = {}): number {
     const deadline = this.events.now + AGREEMENT_MS;
@@ -241,7 +241,7 @@ export class Cluster {
     throw new Error(`no agreement on ${text} within 10 s\n${this.trace}`);
   }
 
-  /** The one connected leader of the newest term that has one; it appears within ten polls. */
+  /** Polls up to ten times for a connected leader, and returns the one with the highest term. */
   checkOneLeader(): SimNode {
     for (let poll = 0; poll < LEADER_POLLS; poll++) {
       this.run(this.random.between(450, 550));
@@ -255,12 +255,12 @@ export class Cluster {
     throw new Error(`no leader\n${this.trace}`);
   }
 
-  /** All nodes that run and say that they lead, whether connected or not. */
+  /** All running nodes in the leader role, including disconnected ones. */
   leaders(): readonly SimNode[] {
     return this.nodes.filter((node) => node.isUp && coreOf(node).role.kind === "leader");
   }
 
-  /** The term that all connected nodes are in. */
+  /** Asserts that all connected nodes are in the same term, and returns it. */
   checkTerms(): number {
     const up = this.nodes.filter((node) => node.isUp && this.isConnected(node));
     const terms = new Set(up.map((node) => coreOf(node).term));
@@ -278,13 +278,13 @@ export class Cluster {
     return Math.max(...up.map((node) => coreOf(node).log.bytes));
   }
 
-  /** Forgets the history of the store, as a server does by itself after a while. */
+  /** Compacts the store's history, as a server does periodically. */
   compact(): void {
     this.compactLater();
     this.run(SUBMIT_MS);
   }
 
-  /** The same, without waiting. */
+  /** Like `compact`, but does not wait. */
   compactLater(): void {
     for (const leader of this.leaders()) {
       const { revision } = must(leader.life, "it leads").store;
@@ -322,13 +322,13 @@ export class Cluster {
     this.network.partition(links);
   }
 
-  /** Whatever is applied anywhere first is what everybody must apply there. */
+  /** Asserts that every node applies the same entry at each index. */
   private observe(node: SimNode): void {
     this.checker.check(node);
     const { log } = coreOf(node);
     const { generation } = node;
     const known = this.seen.get(node.id);
-    // What a node has at its start comes from its snapshot.
+    // After a restart, the node's applied index comes from its snapshot.
     const before = known?.generation === generation ? known.applied : log.applied;
     assert(before <= this.ledger.length, () => `${node.id} begins with what nobody has applied`);
     for (let index = Math.max(before, log.base.index) + 1; index <= log.applied; index++) {
@@ -343,7 +343,7 @@ export class Cluster {
   }
 }
 
-/** What a client is told. */
+/** The outcome of a submitted command. */
 export type Told = Outcome<KvResult> | { readonly kind: "refused" };
 
 const KEY = keyOf(bytesOf("k"));

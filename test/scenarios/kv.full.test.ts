@@ -1,4 +1,4 @@
-/** MIT 6.5840, labs 2 and 4: the store over Raft, judged by what its clients were told. */
+/** MIT 6.5840, labs 2 and 4: the replicated key-value store, checked by its clients' histories. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { SimNode } from "../sim/sim-node.ts";
@@ -10,12 +10,12 @@ import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
 const ROUNDS = 3;
 const ROUND_MS = 1_000;
-/** Long enough for several elections, in halves that change all the time. */
+/** Long enough for several elections while the partitions keep changing. */
 const PARTITIONED_ROUND_MS = 5_000;
 const COMPACT_EVERY_MS = 20;
 const LOG_BYTES_MAX = 8 * 1_000;
 const SNAPSHOT_BYTES_MAX = 500;
-/** Three operations in each heartbeat of 100 ms. */
+/** The labs require three operations per heartbeat interval of 100 ms. */
 const PUT_MS_MAX = 33.3;
 
 interface Variant {
@@ -70,7 +70,7 @@ const VARIANTS: readonly Variant[] = [
   },
 ];
 
-/** Draws two halves anew, every 1 to 1.2 s, until told to end. */
+/** Splits the nodes at random every 1 to 1.2 s. Returns a function that stops and heals. */
 function startPartitions(cluster: Cluster): () => void {
   const { random, events, nodes } = cluster;
   let isOver = false;
@@ -88,7 +88,7 @@ function startPartitions(cluster: Cluster): () => void {
   };
 }
 
-/** Forgets the past all the time, as a server does by itself, so that snapshots stay small. */
+/** Compacts periodically, as a server does, so that snapshots stay small. */
 function startCompaction(cluster: Cluster): void {
   const again = (): void => {
     cluster.compactLater();
@@ -126,7 +126,7 @@ test.each(VARIANTS)("$name", (variant) => {
   if (variant.snapshots === true) expect(cluster.logBytes()).toBeLessThanOrEqual(LOG_BYTES_MAX);
 });
 
-test("KV Speed: 1000 puts, one after the other, take at most 33.3 ms each", () => {
+test("KV Speed: 1000 sequential puts average at most 33.3 ms of simulated time", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   const node = cluster.nodes.indexOf(cluster.checkOneLeader());
   const clients = new Clients(cluster, { clients: 0, keys: 1 });
@@ -141,7 +141,7 @@ test("KV Speed: 1000 puts, one after the other, take at most 33.3 ms each", () =
   expect((cluster.events.now - startedAt) / 1_000).toBeLessThanOrEqual(PUT_MS_MAX);
 });
 
-test("KV Race: ten clients, the version at the end is the number of puts that took place", () => {
+test("KV Race: with ten clients, the final version matches the number of applied puts", () => {
   for (const unreliable of [false, true]) {
     const cluster = new Cluster({ seed: `race ${unreliable}`, nodes: 5, unreliable });
     cluster.checkOneLeader();
@@ -207,7 +207,7 @@ test("KV SnapshotRPC", () => {
   expect(must(late.life, "it runs").store.get(keyFor("k"))?.version).toBe(53);
 });
 
-test("KV SnapshotSize: of one tiny key, at most 500 bytes", () => {
+test("KV SnapshotSize: a snapshot of one small key is at most 500 bytes", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3, snapshotEntries: 10 });
   for (let i = 0; i < 200; i++) {
     cluster.one(3);

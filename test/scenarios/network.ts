@@ -1,4 +1,4 @@
-/** The simulated network with the faults of the MIT labs, and with counters of what it carries. */
+/** A simulated network with the faults of the MIT labs, and traffic counters. */
 import type { Prng } from "../support/prng.ts";
 import type { Transport } from "../../src/node/ports.ts";
 import type { Message } from "../../src/raft/message.ts";
@@ -7,10 +7,10 @@ import type { EventQueue } from "../sim/events.ts";
 import { SimNetwork, type Source } from "../sim/network.ts";
 import type { SimOptions } from "../sim/options.ts";
 
-/** What was sent so far. The labs count calls: of ours, a request is one, and its answer none. */
+/** The traffic so far. The labs count RPCs, so `requests` excludes responses. */
 export interface Traffic {
   readonly requests: number;
-  /** Of all messages, as they are encoded on the wire. */
+  /** The encoded size of all messages. */
   readonly bytes: number;
   readonly snapshots: number;
 }
@@ -19,13 +19,13 @@ type Mutable<T> = { -readonly [Name in keyof T]: T[Name] };
 
 const LOSS_PERCENT = 10;
 const UNRELIABLE_DELAY_MS = 26;
-/** At once, and so in order. */
+/** Without a delay, messages also arrive in order. */
 const RELIABLE_DELAY_MS = 0;
 const REORDERED_OF_THREE = 2;
 const REORDERED_MS = { least: 200, most: 2_200 };
 
 export class ScenarioNetwork extends SimNetwork {
-  /** Two thirds of the answers come 200 ms to 2.2 s late. */
+  /** Whether two thirds of the responses are delayed by 200 to 2,200 ms. */
   longReordering = false;
   private readonly queue: EventQueue;
   private readonly chances: Prng;
@@ -43,7 +43,7 @@ export class ScenarioNetwork extends SimNetwork {
     this.setReliable(true);
   }
 
-  /** Unreliable: messages take 0 to 26 ms, and one in ten is lost, requests and answers alike. */
+  /** An unreliable network delays all messages by up to 26 ms, and loses one in ten. */
   setReliable(reliable: boolean): void {
     this.faults.delayMaxMs = reliable ? RELIABLE_DELAY_MS : UNRELIABLE_DELAY_MS;
     this.faults.lossPercent = reliable ? 0 : LOSS_PERCENT;

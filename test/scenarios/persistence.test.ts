@@ -1,4 +1,4 @@
-/** MIT 6.5840, lab 3C: what nodes know after a crash, also over a bad network. */
+/** MIT 6.5840, lab 3C: persistence across crashes, also on an unreliable network. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { SimNode } from "../sim/sim-node.ts";
@@ -7,7 +7,7 @@ import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 
 const SEEDS = sized(["a"], ["a", "b", "c"]);
 const ROUNDS = 1_000;
-/** So often a leader must have been cut off for the rounds to mean anything. */
+/** The test is meaningful only if a leader was disconnected at least this often. */
 const CUTS_MIN = 4;
 const KEPT_ALIVE = 3;
 
@@ -16,7 +16,7 @@ function restartAll(cluster: Cluster, nodes: readonly SimNode[]): void {
   for (const node of nodes) cluster.restart(node);
 }
 
-/** Gives every node that runs a command of its own; returns one that took it, if any did. */
+/** Submits a different command to every running node. Returns a node that accepted one, if any. */
 function submitEverywhere(cluster: Cluster): SimNode | null {
   let leader: SimNode | null = null;
   for (const node of cluster.nodes) {
@@ -27,7 +27,7 @@ function submitEverywhere(cluster: Cluster): SimNode | null {
   return leader;
 }
 
-/** Mostly too short for a commit, sometimes long enough for an election to begin. */
+/** Usually too short for a commit, but sometimes long enough for an election to start. */
 function runAWhile(cluster: Cluster): void {
   const { random } = cluster;
   cluster.run(random.chance(10) ? random.below(ELECTION_TIMEOUT_MS / 2) : random.below(13));
@@ -47,7 +47,7 @@ test.each(SEEDS)("Persist1 (%s)", (seed) => {
   cluster.crash(second);
   cluster.one(2);
   cluster.restart(second);
-  // It has caught up before more is agreed on.
+  // The restarted node must catch up before the next command.
   expect(cluster.until(() => cluster.nCommitted(4) === 3, ELECTION_TIMEOUT_MS)).toBe(true);
 
   const follower = must(cluster.others(cluster.checkOneLeader())[0], "a follower");
@@ -98,7 +98,7 @@ test.each(SEEDS)("Persist3 (%s)", (seed) => {
 });
 
 test.each(SEEDS)("Figure8 (%s)", (seed) => {
-  // Entries of older terms reach others before the one that begins the leader's own.
+  // With one entry per message, entries of older terms replicate before the leader's first entry.
   const cluster = new Cluster({ seed, nodes: 5, appendEntriesMax: 1 });
   cluster.one(1);
   let crashes = 0;
@@ -148,7 +148,7 @@ test.each(SEEDS)("Figure8Unreliable (%s)", (seed) => {
   const cluster = new Cluster({ seed, nodes: 5, unreliable: true, appendEntriesMax: 1 });
   cluster.one(1);
   let cuts = 0;
-  // Most of the time too few are connected for there to be a leader, so a few seeds need more.
+  // There is often no connected quorum, so some seeds need extra rounds.
   for (let round = 0; round < ROUNDS || (cuts < CUTS_MIN && round < 3 * ROUNDS); round++) {
     if (round === 200) cluster.network.longReordering = true;
     const leader = submitEverywhere(cluster);
@@ -163,6 +163,6 @@ test.each(SEEDS)("Figure8Unreliable (%s)", (seed) => {
   }
   expect(cuts).toBeGreaterThanOrEqual(CUTS_MIN);
   cluster.connect(...cluster.nodes);
-  // The network stays bad, as in the lab.
+  // The network stays unreliable, as in the lab.
   cluster.one(5);
 });

@@ -1,4 +1,4 @@
-/** MIT 6.5840, lab 4A: commands through the log into the store, and what their callers are told. */
+/** MIT 6.5840, lab 4A: the replicated state machine, and the outcomes that it returns. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { SimNode } from "../sim/sim-node.ts";
@@ -8,7 +8,7 @@ import { Cluster, ELECTION_TIMEOUT_MS, type Told } from "./harness.ts";
 const COUNTER = keyFor("k");
 const RETURN_MS = 1_000;
 
-/** How often the one key was written, which is its version: a counter that everybody keeps. */
+/** Every command writes the same key, so that key's version serves as a replicated counter. */
 function countAt(node: SimNode): number {
   return must(node.life, "it runs").store.get(COUNTER)?.version ?? 0;
 }
@@ -25,7 +25,7 @@ function submitMany(cluster: Cluster, node: SimNode, count: number): Told[] {
   return told;
 }
 
-/** The counts that the callers were told. */
+/** The counter values that the applied commands returned. */
 function counted(told: readonly Told[]): number[] {
   return told.flatMap((each) =>
     each.kind === "applied" ? [each.result.current?.version ?? 0] : [],
@@ -73,7 +73,7 @@ test("RSM Partition", () => {
   cluster.one(2);
   cluster.connect(leader);
   cluster.one(3);
-  // Who waits is told that it is lost when another command has taken the place, and not earlier.
+  // A command is reported lost only once another entry has taken its index.
   for (let i = 0; i < 100; i++) cluster.one(3);
   expect(cluster.until(() => told.length === 100, RETURN_MS)).toBe(true);
   expect(told.filter(({ kind }) => kind !== "lost" && kind !== "refused")).toEqual([]);

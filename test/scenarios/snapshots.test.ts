@@ -1,4 +1,4 @@
-/** MIT 6.5840, lab 3D: short logs, and nodes that catch up by a snapshot. */
+/** MIT 6.5840, lab 3D: log compaction, and catching up from a snapshot. */
 import { expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { must } from "../../src/lib/assert.ts";
@@ -8,10 +8,10 @@ import { Cluster } from "./harness.ts";
 
 const SNAPSHOT_ENTRIES = 10;
 const ROUNDS = 30;
-/** Of the log that a node keeps. */
+/** The largest log that a node may keep. */
 const LOG_BYTES_MAX = 2_000;
 
-/** What happens to one node in each round. */
+/** A scenario, with the fault that one node suffers in each round. */
 interface Kind {
   readonly name: string;
   readonly unreliable: boolean;
@@ -87,7 +87,7 @@ test("SnapshotInit", () => {
   const cluster = newCluster("a");
   for (let i = 0; i < SNAPSHOT_ENTRIES + 2; i++) cluster.one(3);
   restartAll(cluster);
-  // Writes the log anew, behind the snapshot.
+  // Appends to the log after the snapshot.
   const between = cluster.one(3);
   restartAll(cluster);
   expect(cluster.one(3)).toBe(between + 1);
@@ -95,8 +95,8 @@ test("SnapshotInit", () => {
   expect(nodes.map((node) => node.life?.raft.core.snapshot !== null)).toEqual([true, true, true]);
 });
 
-// Else the leader offers it forever, if all that told it of the arrival was lost (S5).
-test("a node that has all of a snapshot already says so when it is offered again", () => {
+// Otherwise the leader would resend it forever if the acknowledgements were lost (S5).
+test("a follower that already has a snapshot acknowledges all of it when it is sent again", () => {
   const cluster = newCluster("a");
   for (let i = 0; i < SNAPSHOT_ENTRIES + 2; i++) cluster.one(3);
   const leader = cluster.checkOneLeader();

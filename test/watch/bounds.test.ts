@@ -1,4 +1,4 @@
-/** How much is encoded, held and read at a time, whatever the keys and values are (K8). */
+/** The hub bounds how much it encodes, holds and reads at a time, for any keys and values (K8). */
 import { describe, expect, test, vi } from "vitest";
 import { encodeEvents } from "../../src/http/routes/sse.ts";
 import { prefixRange } from "../../src/kv/mvcc/query.ts";
@@ -9,12 +9,11 @@ import { memoryInUse } from "../support/memory-in-use.ts";
 import { type Asked, Client, World } from "./world.ts";
 
 const SOME_MS = 1_000;
-/** Of a large value. */
 const VALUE_BYTES = 1024 * 1024;
-/** The worst of all values: each byte becomes six of JSON. */
+/** The worst case for JSON, which escapes each of these bytes as six. */
 const CONTROL = "\u0001".repeat(VALUE_BYTES);
 
-/** Counts what it is told, and keeps only the last of it. */
+/** A client that records fragment sizes, and keeps only the start of the last fragment. */
 class Scale extends Client {
   readonly sizes: number[] = [];
   count = 0;
@@ -29,8 +28,8 @@ class Scale extends Client {
   }
 }
 
-describe("changes", () => {
-  test("a revision that is longer than a text can be is told event by event", () => {
+describe("event delivery", () => {
+  test("a revision larger than the maximum string length is sent one event at a time", () => {
     const world = new World();
     const names = Array.from({ length: 90 }, (_, at) => `key-${at}`);
     for (const name of names) world.put(name, CONTROL);
@@ -48,11 +47,11 @@ describe("changes", () => {
     expect(client.last.toString()).toMatch(new RegExp(`^id: ${revision + 1}\nevent: delete\n`));
   });
 
-  test("what was told is forgotten while others are still to be told", () => {
+  test("sent fragments are freed while other watchers are still waiting", () => {
     const world = new World();
     const name = "w".repeat(12);
     const watchers = Array.from(name, () => new Scale());
-    // Each has a selection of its own, so that none shares what it is told with another.
+    // Each watcher has its own selection, so none shares encoded events with another.
     for (const [at, client] of watchers.entries()) {
       world.openFor(client, { selection: prefixRange(key(name.slice(0, at + 1))) });
     }
@@ -65,7 +64,7 @@ describe("changes", () => {
     expect(memoryInUse() - before).toBeLessThan(3 * 6 * VALUE_BYTES);
   });
 
-  test("a range of very many keys is told in parts, of which only the last has the id", () => {
+  test("a large range delete is sent in bounded fragments", () => {
     const world = new World();
     const total = 20_000;
     for (let at = 0; at < total; at++) world.put(`m/${at}`, "v");
@@ -78,7 +77,7 @@ describe("changes", () => {
     const range = { key: key("m/"), end: key("m0"), returnPrevious: false };
     const success = [{ type: "delete" as const, ...range }];
     apply(world.store, { type: "txn", compares: [], success, failure: [] });
-    // However large the messages may be, to encode more events would take too long.
+    // The number of events in a fragment is limited even if the message size allows more.
     world.openFor(late, { since: revision, messageBytes: 3 * VALUE_BYTES });
     for (let turns = 0; turns < 1_000 && late.count + live.count < 2 * total; turns++) {
       world.clock.pass(watchLimits.roundMs);
@@ -91,7 +90,7 @@ describe("changes", () => {
     }
   });
 
-  test("the size of a part includes what small events have beside their keys", () => {
+  test("the fragment size limit counts the overhead of each event", () => {
     const sliceBytes = 8 * 1024;
     const world = new World({ sliceBytes });
     for (let at = 0; at < 1_000; at++) world.put(`${at}`, "v");
@@ -128,7 +127,7 @@ describe("changes", () => {
     },
   );
 
-  test("who wants larger messages gets more events at once", () => {
+  test("a larger message size batches more events into each write", () => {
     const world = new World();
     for (let at = 0; at < 8; at++) world.put("large", "v".repeat(VALUE_BYTES / 5));
     const selection = { withPrevious: false };
@@ -142,7 +141,7 @@ describe("changes", () => {
     expect(counts).toEqual([8, 3]);
   });
 
-  test("a slow one goes on in the middle of a revision, of which only the last has the id", () => {
+  test("a slow watcher continues mid-revision, and only a revision's last event has an id", () => {
     const world = new World({ sliceBytes: 20 });
     const asked = world.open();
     const late = world.open({}, 1);
@@ -164,7 +163,7 @@ describe("changes", () => {
     expect(puts(asked).map(({ id }) => id)).toEqual([...Array(29).fill(null), 2, 3]);
   });
 
-  test("those who get the same parts share their bytes, also from the history", () => {
+  test("watchers that catch up from the history share encoded fragments", () => {
     const world = new World({ sliceBytes: 20 });
     world.transact(Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" })));
     const [one, other] = [world.open({}, 1), world.open({}, 1)];
@@ -194,7 +193,7 @@ describe("changes", () => {
     expect(told()).toBe(20);
   });
 
-  test("NO_LEADER comes between whole events, also in the middle of a revision", () => {
+  test("NO_LEADER is sent at an event boundary, even in the middle of a revision", () => {
     const world = new World({ sliceBytes: 20 });
     const asked = world.open();
     world.clock.pass(SOME_MS);
@@ -205,7 +204,7 @@ describe("changes", () => {
     world.clock.pass(12_000);
     const { messages } = asked.client.reader;
     expect(messages.at(-1)?.data).toMatchObject({ code: "NO_LEADER" });
-    // It was in the middle: nothing to resume from but what came before.
+    // The last event has no id, so the client resumes from the previous revision.
     expect(messages.at(-2)).toMatchObject({ id: null, event: "put" });
     expect(world.problems(asked)).toEqual([]);
     asked.client.drain(5);
@@ -215,10 +214,10 @@ describe("changes", () => {
   });
 });
 
-test("a large revision under many overlapping ranges is collected for a few at a time", () => {
+test("a large revision under many overlapping ranges is read a few groups at a time", () => {
   const world = new World({ eventsMax: 500 });
   const ranges = Array.from({ length: 100 }, (_, at) => ({ key: key("a"), end: key(`z${at}`) }));
-  // The kind is looked up once for each event that is made.
+  // `kinds.has` is called once for each event that is created.
   const kinds = new Set(["put"]);
   const watches = ranges.map((range) => world.open({ ...range, kinds }));
   world.clock.pass(SOME_MS);
@@ -239,7 +238,7 @@ test("a large revision under many overlapping ranges is collected for a few at a
   expect(watches.flatMap((each) => world.problems(each, world.store.revision))).toEqual([]);
 });
 
-test("only a few of many overlapping ranges are in the middle of a large revision", () => {
+test("only a few overlapping ranges hold a partly sent revision at any time", () => {
   const world = new World({ eventsMax: 500 });
   const clients = Array.from({ length: 100 }, () => new Scale());
   for (const [at, client] of clients.entries()) {
@@ -255,7 +254,7 @@ test("only a few of many overlapping ranges are in the middle of a large revisio
   expect(clients.filter(({ count }) => count === 100)).toHaveLength(100);
 });
 
-test("many changes of users check the rights of a watch once, before its next event", () => {
+test("several auth changes cause one permission check, before the next event", () => {
   const world = new World();
   apply(world.store, { type: "format", format: 2 });
   const isPermitted = vi.fn(() => false);

@@ -1,4 +1,4 @@
-/** The changes of a store, as watches should tell them. Keys and values must be ASCII. */
+/** Converts a stored version to the change that a watch should report. ASCII data only. */
 import { byteString } from "../../src/lib/bytes.ts";
 import { isLive, keyValueOf, type Version } from "../../src/kv/mvcc/version.ts";
 import type { Change, Told } from "./validate.ts";

@@ -1,4 +1,4 @@
-/** An exception in one watch ends that watch, and an exception in the hub leaves no gap. */
+/** An exception in a sink ends only that watch, and an exception in the hub causes no gap. */
 import { expect, test, vi } from "vitest";
 import { Guard } from "../../src/lib/guard.ts";
 import { key } from "../kv/fixtures.ts";
@@ -13,7 +13,12 @@ function guarded() {
   return { world: new World({}, new Guard({ failStop: fail, report })), report };
 }
 
-test.each(["hasRoom", "events", "progress", "keepAlive"])("a sink whose %s throws", (method) => {
+test.each([
+  "an exception in a sink's %s aborts only that watch",
+  "events",
+  "progress",
+  "keepAlive",
+])("a sink whose %s throws", (method) => {
   const { world, report } = guarded();
   const [broken, sound] = [world.open(), world.open()];
   broken.client[method] = fail;

@@ -1,4 +1,4 @@
-/** The hub of watches: what it tells whom, when, and what it never does (K1 to K8). */
+/** Tests the watch hub's event delivery, progress events, failures and fairness (K1 to K8). */
 import { describe, expect, test } from "vitest";
 import { apply, key } from "../kv/fixtures.ts";
 import { prefixRange } from "../../src/kv/mvcc/query.ts";
@@ -24,8 +24,8 @@ function full(client: Client): void {
   client.room = 1;
 }
 
-describe("what is told", () => {
-  test("only what came after, in order, with an id at the end of each revision", () => {
+describe("events", () => {
+  test("changes after the start revision arrive in order, with an id ending each revision", () => {
     const world = new World();
     world.put("a", "old");
     const asked = world.open();
@@ -39,7 +39,7 @@ describe("what is told", () => {
     expect(world.problems(asked, 4)).toEqual([]);
   });
 
-  test("that a lease was over is another kind of event than a delete", () => {
+  test("a lease expiry sends expire events, not deletes", () => {
     const world = new World();
     const asked = world.open();
     world.expire(["b", "a"], 7);
@@ -48,7 +48,7 @@ describe("what is told", () => {
     expect(world.problems(asked, 4)).toEqual([]);
   });
 
-  test("of any range, which may be one that no key is in", () => {
+  test("bounded, open-ended and empty ranges select the right keys", () => {
     const world = new World();
     const ranges = [
       { key: key("a/2"), end: key("b/2") },
@@ -64,7 +64,7 @@ describe("what is told", () => {
     expect(world.hub.count).toBe(0);
   });
 
-  test("by key, by prefix and by kind, and the id is on the last that is told", () => {
+  test("filters by key, prefix and kind put the id on a revision's last selected event", () => {
     const world = new World();
     const one = world.open({ key: key("a/x"), withPrevious: false });
     const folder = world.open(prefixRange(key("a/")));
@@ -97,8 +97,8 @@ describe("what is told", () => {
   });
 });
 
-describe("progress", () => {
-  test("comes right after connecting, and when nothing was told for a while", () => {
+describe("progress events", () => {
+  test("are sent after connecting and after an idle interval", () => {
     const world = new World();
     world.put("a", "1");
     const asked = world.open({ key: key("other") });
@@ -113,7 +113,7 @@ describe("progress", () => {
     expect(asked.client.reader.comments).toBe(2);
   });
 
-  test("a node without a leader ends its watches soon, but not in an election (K9)", () => {
+  test("survive an election, but end with NO_LEADER after the timeout (K9)", () => {
     const world = new World();
     world.isLed = false;
     const asked = world.open();
@@ -126,7 +126,7 @@ describe("progress", () => {
     world.clock.pass(1_500);
     expect(asked.client.failure).toMatchObject({ code: "NO_LEADER" });
     expect(world.hub.count).toBe(0);
-    // The next ones have as long.
+    // A new watch gets the full timeout again.
     const next = world.open();
     world.clock.pass(9_000);
     expect(next.client.failure).toBeNull();
@@ -135,7 +135,7 @@ describe("progress", () => {
     expect(next.client.failure).toBeNull();
   });
 
-  test("is told when it is asked for, behind all events before it", () => {
+  test("are sent on request, after all earlier events", () => {
     const world = new World({ progressMs: 1_000_000 });
     const asked = world.open();
     world.clock.pass(SOME_MS);
@@ -157,7 +157,7 @@ describe("progress", () => {
     expect(world.problems(asked, 4)).toEqual([]);
   });
 
-  test("is told behind events that were applied, but not sent, when it was asked for", () => {
+  test("follow events that were applied but not yet sent at the time of the request", () => {
     const world = new World({ progressMs: 1_000_000 });
     const asked = world.open();
     world.clock.pass(SOME_MS);
@@ -170,7 +170,7 @@ describe("progress", () => {
     expect(world.problems(asked, 3)).toEqual([]);
   });
 
-  test("comes as often as the watch wants it, and without a leader where it wants that", () => {
+  test("use the watch's own interval, and continue without a leader if it allows that", () => {
     const world = new World({ progressMs: 10_000 });
     const client = new Client();
     const options = { progressMs: 1_000, needsLeader: false };
@@ -184,7 +184,7 @@ describe("progress", () => {
     expect(client.failure).toBeNull();
   });
 
-  test("is never ahead of what a slow client was told (K1)", () => {
+  test("never run ahead of the events sent to a slow client (K1)", () => {
     const world = new World({ progressMs: 5, tickMs: 1 });
     const asked = world.open();
     world.clock.pass(10);
@@ -201,7 +201,7 @@ describe("progress", () => {
     expect(bookmarksOf(asked).at(-1)).toBe(world.store.revision);
   });
 
-  test("a watch of the future is told nothing before it (K5)", () => {
+  test("are withheld until the store reaches a future start revision (K5)", () => {
     const world = new World();
     const asked = world.open({}, 4);
     for (const value of ["2", "3"]) world.put("k", value);
@@ -214,8 +214,8 @@ describe("progress", () => {
   });
 });
 
-describe("the end", () => {
-  test("what is compacted cannot be watched, and the compaction revision itself can (K4)", () => {
+describe("ending a watch", () => {
+  test("a watch can start at the compaction revision, but not before it (K4)", () => {
     const world = new World();
     world.put("k", "2");
     world.put("k", "3");
@@ -225,11 +225,11 @@ describe("the end", () => {
     const asked = world.open({}, 3);
     world.clock.pass(SOME_MS);
     expect(eventsOf(asked)).toEqual(["4 delete k"]);
-    // What was before is compacted, though it may still be in memory.
+    // The previous value is compacted, although it may still be in memory.
     expect(asked.client.reader.messages[0]?.data).toEqual({ key: "k", mod_revision: 4 });
   });
 
-  test("a compaction right after a change takes nothing from who is in step (K4)", () => {
+  test("a synced watcher loses no events to an immediate compaction (K4)", () => {
     const world = new World();
     const asked = world.open();
     world.clock.pass(SOME_MS);
@@ -242,7 +242,7 @@ describe("the end", () => {
     expect(world.problems(asked, world.store.revision)).toEqual([]);
   });
 
-  test("a slow one goes on from the history, and fails when that is compacted (K8)", () => {
+  test("a slow watcher fails once the history that it needs is compacted (K8)", () => {
     const world = new World();
     const slow = world.open();
     world.clock.pass(SOME_MS);
@@ -258,7 +258,7 @@ describe("the end", () => {
     expect(world.hub.count).toBe(0);
   });
 
-  test("comes with the loss of the right to see the keys, before their next change", () => {
+  test("a watch that loses read permission fails before its next event", () => {
     const world = new World();
     let mayRead = true;
     const asked = world.openFor(new Client(), { isPermitted: () => mayRead });
@@ -272,7 +272,7 @@ describe("the end", () => {
     expect(eventsOf(asked)).toEqual(["null error PERMISSION_DENIED"]);
   });
 
-  test("comes with the end of the token that has opened it", () => {
+  test("a watch fails when its token expires", () => {
     const world = new World();
     const asked = world.openFor(new Client(), { endsAt: 5_000 });
     if (typeof asked === "string") throw new Error(`refused: ${asked}`);
@@ -284,7 +284,7 @@ describe("the end", () => {
     expect(asked.client.failure).toMatchObject({ code: "PERMISSION_DENIED" });
   });
 
-  test("one for whom others leave no room is not closed for that, nor told a part (K8)", () => {
+  test("a watcher paused by memory pressure gets no data and does not time out (K8)", () => {
     const world = new World({ stallMs: 1_000, progressMs: 1_000_000, sliceBytes: 100 });
     const waiting = world.open();
     waiting.client.setRoom(false);
@@ -298,7 +298,7 @@ describe("the end", () => {
     expect(waiting.client.chunks.length).toBeGreaterThan(1);
   });
 
-  test("one that takes nothing is closed after a while (K8)", () => {
+  test("a client that stops reading is disconnected after the stall timeout (K8)", () => {
     const world = new World();
     const { client } = world.open();
     full(client);
@@ -309,7 +309,7 @@ describe("the end", () => {
     expect(world.hub.count).toBe(0);
   });
 
-  test("there are only so many, and one that is closed makes room", () => {
+  test("the number of watches is limited, and closing one frees a slot", () => {
     const world = new World({ watchersMax: 3 });
     const { client } = world.open();
     world.open();
@@ -318,7 +318,7 @@ describe("the end", () => {
     world.open();
   });
 
-  test("closing the hub tells all, and takes no more", () => {
+  test("closing the hub fails all watches and refuses new ones", () => {
     const world = new World();
     const asked = world.open();
     world.hub.close();
@@ -326,7 +326,7 @@ describe("the end", () => {
     expect(world.tryOpen({}, 1)).toBe("CLOSED");
   });
 
-  test("after a snapshot: on from where it was, or a failure where that is gone (K2)", () => {
+  test("a watch survives a snapshot restore, unless its history is compacted (K2)", () => {
     const world = new World();
     const asked = world.open();
     world.put("a", "1");
@@ -345,7 +345,7 @@ describe("the end", () => {
     expect(asked.client.failure).toMatchObject({ code: "REVISION_COMPACTED" });
   });
 
-  test("after a bump nobody waits for a revision that will never come", () => {
+  test("a revision bump fails all watches, including those of a future revision", () => {
     const world = new World();
     const asked = [world.open(), world.open({}, world.store.revision + 100)];
     world.clock.pass(SOME_MS);
@@ -360,8 +360,8 @@ describe("the end", () => {
   });
 });
 
-describe("many", () => {
-  test("watchers of other keys cost a change nothing", () => {
+describe("many watchers", () => {
+  test("a watcher gets all its events beside 2,000 watchers of other keys", () => {
     const world = new World();
     for (let i = 0; i < 2_000; i++) world.open({ key: key(`other-${i}`) });
     world.clock.pass(SOME_MS);
@@ -371,7 +371,7 @@ describe("many", () => {
     expect(world.problems(asked, world.store.revision)).toEqual([]);
   });
 
-  test("one turn tells a bounded number of them, and the rest have theirs in the next", () => {
+  test("each turn serves a bounded number of watchers", () => {
     const world = new World({ writesPerTurn: 10 });
     const all = Array.from({ length: 35 }, () => world.open());
     world.clock.pass(SOME_MS);
@@ -384,7 +384,7 @@ describe("many", () => {
     expect(counts).toEqual([10, 20, 30, 35]);
   });
 
-  test("who comes back late is told from the history in slices, and holds up nobody", () => {
+  test("lagging and current watchers get every event during a sliced catch-up", () => {
     const world = new World({ sliceChanges: 10 });
     for (let i = 0; i < 500; i++) world.put(`k${i % 7}`, `${i}`);
     const late = [0, 100, 490].map((since) => world.open({}, since));
@@ -398,7 +398,7 @@ describe("many", () => {
     }
   });
 
-  test("the first slices are small, and later ones overtake 600 changes in each turn", () => {
+  test("catch-up starts with small slices, then outpaces 600 changes per turn", () => {
     const world = new World();
     const turn = () => {
       for (let i = 0; i < 600; i++) world.put(i % 100 === 0 ? "k" : "other", "v");

@@ -1,4 +1,4 @@
-/** The interval tree of watches finds what a search through all ranges finds, with less work. */
+/** The interval tree finds the same ranges as a linear scan, with less work. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { RangeIndex } from "../../src/watch/range-index.ts";
@@ -8,7 +8,7 @@ import { workOf } from "../support/work-done.ts";
 const someKey = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), maxLength: 3 }).map(key);
 const span = fc.record({ start: someKey, end: fc.option(someKey) });
 
-test("it finds the ranges that overlap, while ranges come and go", () => {
+test("finds all overlapping ranges as ranges are added and deleted", () => {
   const steps = fc.array(fc.tuple(fc.oneof(span, span, fc.nat()), someKey, someKey), {
     size: "medium",
   });
@@ -31,7 +31,7 @@ test("it finds the ranges that overlap, while ranges come and go", () => {
   );
 });
 
-test("ranges that were added in order cost a search little work", () => {
+test("lookups stay cheap after ranges are inserted in sorted order", () => {
   const index = new RangeIndex();
   for (let at = 10_000; at < 20_000; at++)
     index.add({ start: key(`${at}`), end: key(`${at}~`) }, at);

@@ -1,4 +1,4 @@
-/** Random writes, watches and slow clients: nobody misses an event, or gets one twice. */
+/** Under random writes, watches and slow clients, no event is lost or duplicated. */
 import { expect, test } from "vitest";
 import { key } from "../kv/fixtures.ts";
 import { prefixRange } from "../../src/kv/mvcc/query.ts";
@@ -6,7 +6,7 @@ import type { EventKind } from "../../src/watch/selection.ts";
 import { sized } from "../support/sized.ts";
 import { type Asked, everything, prng, World } from "./world.ts";
 
-/** Whatever happens, in any order. */
+/** Runs random actions against a hub and its clients. */
 class Storm {
   readonly world;
   readonly asked: Asked[] = [];
@@ -15,7 +15,7 @@ class Storm {
   readonly #random;
 
   constructor(seed: number) {
-    // With the smaller one, revisions of several changes are told in several parts.
+    // The smaller size splits revisions with several changes into several fragments.
     const sliceBytes = seed % 2 === 0 ? 200 : 10;
     const limits = { roundMs: 5, sliceChanges: 7, sliceBytes, writesPerTurn: 5, eventsMax: 40 };
     this.world = new World(limits);
@@ -38,7 +38,7 @@ class Storm {
     else world.clock.pass(random.below(8));
   }
 
-  /** All read to the end. */
+  /** Lets all clients read every remaining event. */
   settle(): void {
     for (let round = 0; round < 3; round++) {
       for (const { client } of this.asked) {
@@ -49,7 +49,7 @@ class Storm {
     }
   }
 
-  /** All that is wrong, with anybody. */
+  /** Validates the streams of all open and closed watches. */
   problems(): readonly string[] {
     const { world } = this;
     return [
@@ -101,7 +101,7 @@ class Storm {
     }
   }
 
-  /** The connection is lost, and the client comes back with the last id that it has. */
+  /** Drops a connection, and resumes the watch from its last event id. */
   #resume(): void {
     const asked = this.asked.pop();
     if (asked === undefined) return;
@@ -114,7 +114,7 @@ class Storm {
 }
 
 test.each(Array.from({ length: sized(8, 30) }, (_, seed) => seed))(
-  "ordered, unique, atomic, gap-free, resumable and bookmarkable, whatever happens (seed %i)",
+  "all watch guarantees hold under a random workload (seed %i)",
   (seed) => {
     const storm = new Storm(seed);
     for (let i = 0; i < 2_000; i++) storm.step();

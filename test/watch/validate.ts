@@ -1,10 +1,7 @@
-/**
- * Whether the streams of a watch tell the truth: K1 to K6, and the guarantees of section 5 of the
- * HTTP API. It knows what really happened, and finds whatever was told otherwise.
- */
+/** Validates a watch's stream against the store's actual history (invariants K1 to K6). */
 import type { EventKind } from "../../src/watch/selection.ts";
 
-/** A key, as an event tells it. */
+/** A key and its value, as they appear in an event. */
 export interface Told {
   readonly key: string;
   readonly value: string;
@@ -14,12 +11,12 @@ export interface Told {
   readonly create_revision: number;
 }
 
-/** What really happened to a key. Changes of one revision follow one another. */
+/** An actual change of a key. In a history, the changes of one revision are adjacent. */
 export interface Change {
   readonly kind: EventKind;
   readonly revision: number;
   readonly key: string;
-  /** What it became; null: it was deleted. */
+  /** The new state; null if the key was deleted. */
   readonly now: Told | null;
   readonly before: Told | null;
 }
@@ -31,21 +28,21 @@ export interface Message {
   readonly data: Readonly<Record<string, unknown>>;
 }
 
-/** What was asked for, and all that came. */
+/** A watch's parameters, and all messages that it received. */
 export interface Stream {
-  /** Only what came after this revision was asked for. */
+  /** The watch covers the changes after this revision. */
   readonly since: number;
   readonly selects: (key: string) => boolean;
   readonly kinds: ReadonlySet<EventKind>;
   readonly withPrevious: boolean;
   readonly messages: readonly Message[];
-  /** It was not cut off, and everything until here must have been told. Left out: it was cut. */
+  /** All events up to this revision must be present. Omitted if the stream was interrupted. */
   readonly completeTo?: number;
 }
 
 /**
- * All that is wrong with a stream: one line each. `prev` may only be missing at or below
- * `compacted`, the highest revision that was ever compacted at.
+ * Returns one message for each violation in the stream. `prev` may be missing only at or below
+ * `compacted`, the highest compaction revision.
  */
 export function problemsOf(
   stream: Stream,
@@ -88,7 +85,7 @@ export function problemsOf(
   return problems;
 }
 
-/** Where to resume: the last id; null: there was none. */
+/** Returns the last event id, from which a client resumes, or null if there is none. */
 export function resumeAt(messages: readonly Message[]): number | null {
   return messages.findLast(({ id }) => id !== null)?.id ?? null;
 }
@@ -126,7 +123,7 @@ function sorted(data: unknown): string {
   return JSON.stringify(Object.entries(data ?? {}).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Reads Server-Sent Events as they come, in any pieces. Comments and `retry` are kept apart. */
+/** Parses Server-Sent Events incrementally. Comments and `retry` are recorded separately. */
 export class SseReader {
   readonly messages: Message[] = [];
   comments = 0;

@@ -1,4 +1,4 @@
-/** A store whose every change is written down, clients that are as slow as they like, and time. */
+/** Fixtures for watch tests: a hub whose store records every change, fake clients and a clock. */
 import type { Millis } from "../../src/lib/clock.ts";
 import { Prng } from "../support/prng.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
@@ -17,7 +17,7 @@ import type { Sink, WatchFailure } from "../../src/watch/watcher.ts";
 import { apply, chunksOf, compact, del, key, put, restore } from "../kv/fixtures.ts";
 import { type Change, problemsOf, SseReader, type Told } from "./validate.ts";
 
-/** Time that goes on when a test says so. */
+/** A clock that advances only when the test calls `pass`. */
 export class ManualClock {
   #now = 0;
   #deferred: (() => void)[] = [];
@@ -39,7 +39,7 @@ export class ManualClock {
     this.#deferred.push(run);
   }
 
-  /** One turn of the event loop. Returns whether there was anything to do. */
+  /** Runs one turn of the event loop. Returns whether any callback ran. */
   turn(): boolean {
     const deferred = this.#deferred;
     this.#deferred = [];
@@ -47,7 +47,7 @@ export class ManualClock {
     return deferred.length > 0;
   }
 
-  /** Lets time pass, with all the turns that there are to do. */
+  /** Advances time, and runs all due timers and deferred callbacks. */
   pass(ms: number): void {
     for (const until = this.#now + ms; this.#now < until; this.#now += 1) {
       const due = this.#timers.filter(({ at }) => at <= this.#now);
@@ -58,19 +58,19 @@ export class ManualClock {
   }
 }
 
-/** A client of a watch, over a connection that may be slow. */
+/** A fake watch client that can simulate back pressure. */
 export class Client implements Sink {
   readonly reader = new SseReader();
-  /** How many writes until it takes no more. */
+  /** The number of writes that the client accepts before it is full. */
   room = Number.POSITIVE_INFINITY;
-  /** What it says when it is asked whether it takes more. */
+  /** The result of `hasRoom`. */
   hasRoomNow = true;
-  /** What it was written after it had said that it takes no more. */
+  /** The number of writes received while the client was full. */
   overruns = 0;
   failure: WatchFailure | null = null;
   isAborted = false;
   watch: Watch | null = null;
-  /** The very bytes of the events, to see what is shared. */
+  /** The received buffers, not copied, so that tests can check whether they are shared. */
   readonly chunks: Uint8Array[] = [];
 
   hasRoom(): boolean {
@@ -101,14 +101,14 @@ export class Client implements Sink {
     this.isAborted = true;
   }
 
-  /** Takes so many writes more. */
+  /** Accepts `room` more writes. */
   drain(room: number): void {
     const wasFull = this.room <= 0;
     this.room = room;
     if (wasFull) this.watch?.drained();
   }
 
-  /** Others have taken so much, or so little, that there is room. */
+  /** Simulates the start or end of memory pressure from other clients. */
   setRoom(hasRoom: boolean): void {
     const wasHeld = !this.hasRoomNow;
     this.hasRoomNow = hasRoom;
@@ -123,14 +123,14 @@ export class Client implements Sink {
   }
 }
 
-/** How a client watches. */
+/** An opened watch: its client and its parameters. */
 export interface Asked {
   readonly client: Client;
   readonly selection: Selection;
   readonly since: number;
 }
 
-/** Which watch to open. */
+/** The options for opening a watch. */
 interface Opening
   extends Pick<
     WatchOptions,
@@ -145,14 +145,14 @@ export class World {
   readonly history: Change[] = [];
   readonly store: KvStore;
   readonly hub: WatchHub;
-  /** Whether the node hears of a leader. */
+  /** Whether the node knows a leader. */
   isLed = true;
-  /** The highest revision that was compacted at. */
+  /** The highest compaction revision. */
   compacted = 0;
   readonly #keys = new Map<string, Told>();
 
   constructor(limits: Partial<WatchLimits> = {}, guard = UNGUARDED) {
-    // Ranges are deleted as one change of the history, however few keys they have.
+    // The threshold of 0 stores every range delete as one change, however few keys it has.
     this.store = new KvStore(0, guard);
     const { store, clock } = this;
     this.hub = new WatchHub({ store, clock, hasLeader: () => this.isLed, limits });
@@ -166,7 +166,7 @@ export class World {
     this.#run(del(name), [{ name, value: null }]);
   }
 
-  /** Several puts, and deletes where the value is null, of different keys at one revision. */
+  /** Writes distinct keys at one revision. A null value deletes the key. */
   transact(changes: readonly { readonly name: string; readonly value: string | null }[]): void {
     const success = changes.map(({ name, value }): Operation => {
       const about = { key: key(name), returnPrevious: false };
@@ -176,7 +176,7 @@ export class World {
     this.#run({ type: "txn", compares: [], success, failure: [] }, changes);
   }
 
-  /** A lease, with these keys on it, that is over at once. */
+  /** Grants a lease, attaches these keys, and expires it. */
   expire(names: readonly string[], id: number): void {
     apply(this.store, { type: "grant", id, ttlMs: 1_000 });
     for (const name of names) {
@@ -188,7 +188,7 @@ export class World {
     this.#run({ type: "expire", ids: [id] }, expired, "expire");
   }
 
-  /** A command that changes nothing, so much later. */
+  /** Advances cluster time with a command that changes no keys. */
   idle(ms = 0): void {
     this.store.apply(CLOCK, this.store.clusterTime + ms);
   }
@@ -198,7 +198,7 @@ export class World {
     this.compacted = this.store.compactRevision;
   }
 
-  /** The state is replaced by one that is `run` further, as by a snapshot of a leader. */
+  /** Simulates installing a leader's snapshot: restores a copy of the store that `run` modified. */
   restoreAfter(run: (other: World) => void): void {
     const other = new World();
     restore(other.store, chunksOf(this.store));
@@ -228,7 +228,7 @@ export class World {
     return this.openFor(client, { selection, since });
   }
 
-  /** As `tryOpen`, for a client of another kind. */
+  /** Like `tryOpen`, but with a given client. */
   openFor(
     client: Client,
     { selection = {}, since = this.store.revision, ...more }: Partial<Opening>,
@@ -242,7 +242,7 @@ export class World {
     return { client, selection: full, since };
   }
 
-  /** All that is wrong with what a client was told; `completeTo`: it must know that much. */
+  /** Validates a client's stream, which must be complete up to `completeTo` if that is given. */
   problems({ client, selection, since }: Asked, completeTo?: number): readonly string[] {
     const { kinds, withPrevious } = selection;
     const selects = (name: string) => isIn(key(name), selection);
@@ -285,7 +285,7 @@ export class World {
 
 const CLOCK = encodeCommand({ type: "clock" });
 
-/** All keys, all kinds, and what they were before. */
+/** Selects all keys and event kinds, with previous values. */
 export function everything(): Selection {
   return { ...prefixRange(key("")), kinds: new Set(EVENT_KINDS), withPrevious: true };
 }
