@@ -1,15 +1,15 @@
-/** What all nodes must agree on once nothing happens any more. */
+/** Checks that all nodes converge on the same state once the load has stopped. */
 import { request } from "undici";
 import { until } from "../support/until.ts";
 
-/** A node, wherever it runs. */
+/** A node's name and address. It may run as a process or in a container. */
 export interface Served {
   readonly name: string;
-  /** Where it serves clients. */
+  /** The client URL. */
   readonly url: string;
 }
 
-/** How far a node is. */
+/** A node's term, revision and log indexes. */
 export interface Standing {
   readonly term: number;
   readonly revision: number;
@@ -19,7 +19,7 @@ export interface Standing {
 
 const QUIET_MS = 30_000;
 
-/** Waits until all nodes have applied the same, and nothing is under way. Returns where that is. */
+/** Waits until all nodes have applied the same, complete log. Returns their common status. */
 export async function quiet(nodes: readonly Served[]): Promise<Standing> {
   return until(
     "all nodes have applied the same log",
@@ -34,7 +34,7 @@ export async function quiet(nodes: readonly Served[]): Promise<Standing> {
   );
 }
 
-/** Reads the keys from the memory of every node. Returns where nodes differ, in words. */
+/** Reads the keys from every node with stale reads, and describes any differences. */
 export async function differences(
   nodes: readonly Served[],
   keys: readonly string[],

@@ -1,16 +1,16 @@
-/** A cluster made for chaos: real processes, proxies between them, and disks of their own. */
+/** The cluster of a chaos run: real processes, with peer proxies and a volume for each node. */
 import { join } from "node:path";
 import { Cluster } from "../support/cluster.ts";
 import { ChaosNode } from "./chaos-node.ts";
 import { Volume, volumesMissing } from "./volume.ts";
 
-/** Everything that is rare happens all the time: snapshots, new log files, lost followers. */
+/** Low thresholds make snapshots, new segments and snapshot transfers frequent. */
 const SETTINGS = { "snapshot-entries": 50, "snapshot-bytes": 1024 * 1024 };
 
 export class Arena {
   readonly cluster: Cluster;
   readonly nodes: readonly ChaosNode[];
-  /** Why the nodes have no disks of their own; null: they have. */
+  /** Why the nodes have no volumes of their own, or null if they do. */
   readonly volumesMissing: string | null;
 
   private constructor(cluster: Cluster, nodes: readonly ChaosNode[], missing: string | null) {
@@ -19,7 +19,7 @@ export class Arena {
     this.volumesMissing = missing;
   }
 
-  /** Starts so many nodes, and waits until they are ready. */
+  /** Starts `size` nodes, and waits until they are ready. */
   static async open(size: number): Promise<Arena> {
     const cluster = await Cluster.start({ size, partitionable: true, stopped: true });
     const scratch = join(cluster.folder, "volumes");
@@ -44,7 +44,7 @@ export class Arena {
     return this.nodes.map(({ url }) => url);
   }
 
-  /** Ends every process, and removes all data. */
+  /** Kills every process, and removes all data. */
   async close(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
     for (const { volume } of this.nodes) await volume?.remove();

@@ -1,52 +1,51 @@
-/** Requests of any kind, and strictly what their answers say of the outcome. */
+/** An HTTP client for the workloads, which derives each request's outcome from its response. */
 import { type Agent, request } from "undici";
 import type { Prng } from "../support/prng.ts";
 import { UnexpectedAnswer } from "./exchange.ts";
 
-/** What a client asks for. */
 export interface Question {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** With its query, if it has one. */
+  /** May include a query string. */
   readonly path: string;
   /** Sent as JSON. */
   readonly body?: unknown;
   readonly idempotencyKey?: string;
-  /** For requests that wait for something: how long the client does, in milliseconds. */
+  /** The client-side timeout, for requests that block on the server. */
   readonly patienceMs?: number;
 }
 
 export type Fields = Readonly<Record<string, unknown>>;
 
 /**
- * What became of it. `ok`: done. `refused`: the state does not allow it, so it was not done.
- * `failed`: certainly not done, now and later. `unknown`: perhaps done, perhaps later.
+ * The outcome of a request. `ok`: applied. `refused`: not applied, because of the store's state.
+ * `failed`: never applied. `unknown`: possibly applied, now or later.
  */
 export type Outcome =
   | { readonly outcome: "ok"; readonly body: Fields; readonly isReplayed: boolean }
   | { readonly outcome: "refused"; readonly code: string }
   | { readonly outcome: "failed" | "unknown"; readonly why: string };
 
-/** With the times right before the request and right after the answer, of one monotonic clock. */
+/** An outcome with the monotonic times just before the request and just after the response. */
 export type Answer = Outcome & { readonly call: number; readonly end: number };
 
-/** Where to ask, and how chance is drawn. */
+/** What every client needs: the nodes' addresses, a connection pool and a random source. */
 export interface Ground {
-  /** Where the nodes serve clients. */
+  /** The nodes' client URLs. */
   readonly urls: readonly string[];
   readonly agent: Agent;
   readonly random: Prng;
 }
 
-/** What the server is given; the client waits a little longer. */
+/** The server-side timeout. The client waits slightly longer. */
 const TIMEOUT = "1000ms";
 const PATIENCE_MS = 1_300;
-/** The node or the cluster cannot, now: the answer says whether anything was done. */
+/** Temporary failures. The response's `outcome` says whether the request may have been applied. */
 const CANNOT_NOW: ReadonlySet<number> = new Set([408, 429, 503, 504, 507]);
 const REFUSED: ReadonlySet<number> = new Set([404, 409, 410, 412]);
-/** Another node, now and then, though this one serves well: in percent. */
+/** The chance of switching nodes after a successful request. */
 const WANDER = 10;
 
-/** One client: it goes to another node after a failure, and now and then anyway. */
+/** A client that switches nodes after each failure, and occasionally at random. */
 export class Caller {
   readonly #ground: Ground;
   #url: string;
@@ -56,7 +55,7 @@ export class Caller {
     this.#url = ground.random.pick(ground.urls);
   }
 
-  /** Asks once. Rejects with UnexpectedAnswer where an answer breaks the contract of the API. */
+  /** Sends the request once. Rejects with UnexpectedResponse if the response violates the API. */
   async ask(question: Question): Promise<Answer> {
     const call = performance.now();
     const outcome = await ask(this.#ground.agent, this.#url, question);
@@ -65,7 +64,7 @@ export class Caller {
     return { ...outcome, call, end: performance.now() };
   }
 
-  /** The next question goes to any node. */
+  /** Picks a random node for the next request. */
   move(): void {
     this.#url = this.#ground.random.pick(this.#ground.urls);
   }
@@ -93,7 +92,7 @@ async function ask(agent: Agent, url: string, question: Question): Promise<Outco
   }
 }
 
-/** What an answer says. Throws UnexpectedAnswer where no node may say so. */
+/** Classifies a response. Throws UnexpectedResponse if it violates the API. */
 export function outcomeOf(status: number, text: string, isReplayed: boolean): Outcome {
   const body = parse(text);
   if (status === 200 || status === 201) return { outcome: "ok", body, isReplayed };
@@ -106,7 +105,7 @@ export function outcomeOf(status: number, text: string, isReplayed: boolean): Ou
   return { outcome: "refused", code: String(code) };
 }
 
-/** Only where no connection was made is it certain that the node knows nothing. */
+/** Without a response, only a refused connection proves that the request was not applied. */
 export function withoutAnswer(error: unknown): Outcome {
   const { code, name } = error as { code?: string | number; name?: string };
   const why = typeof code === "string" ? code : (name ?? String(error));

@@ -1,6 +1,6 @@
 /**
- * What the disks of stopped nodes say, read by the program's own recovery: whether all nodes have
- * the same state, and whether clients were told the truth about every write.
+ * Recovers the data directories of stopped nodes with the server's own code, and checks the
+ * reported outcome of every write against the recovered history.
  */
 import { unreachable } from "../../src/lib/assert.ts";
 import { singly } from "../../src/kv/mvcc/deleted-range.ts";
@@ -15,11 +15,11 @@ import type { Operation } from "../checker/history.ts";
 /** The state of one node as of an index of its log. */
 export interface Recovered {
   readonly store: KvStore;
-  /** What recovery found and put right. */
+  /** The problems that recovery found and repaired. */
   readonly notes: readonly string[];
 }
 
-/** Applies the log of a data directory up to `index`, to its snapshot. Changes nothing on disk. */
+/** Loads a data directory's snapshot, and applies its log up to `index`. */
 export async function recover(dataDir: string, index: number): Promise<Recovered> {
   const disk = await openNodeDisk({
     path: dataDir,
@@ -58,21 +58,21 @@ export async function recover(dataDir: string, index: number): Promise<Recovered
 /** One change of a key. */
 export interface Change {
   readonly revision: number;
-  /** Null: it was deleted. */
+  /** Null for a delete. */
   readonly value: string | null;
-  /** 0: it was deleted. */
+  /** 0 for a delete. */
   readonly version: number;
 }
 
-/** What all keys were at every revision that is still known. */
+/** The uncompacted history of each key. */
 export interface Truth {
-  /** Below it, the past was compacted. */
+  /** The compaction revision. */
   readonly since: number;
   /** By key, in the order of revisions. */
   readonly changes: ReadonlyMap<string, readonly Change[]>;
 }
 
-/** Reads the whole known past of the keys. */
+/** Reads the uncompacted history of the keys. */
 export function truthOf(store: KvStore, keys: readonly string[]): Truth {
   const since = store.compactRevision;
   const changes = new Map<string, Change[]>();
@@ -99,8 +99,8 @@ function textOf(stored: Stored): string {
 }
 
 /**
- * Every put whose answer was not the truth, in words: values are unique, so each must be in the
- * past of its key exactly where the answer said, or nowhere if the answer said so.
+ * Describes every put whose response contradicts the stored history. Values are unique, so an
+ * acknowledged put must appear exactly at its revision, and a failed put must not appear.
  */
 export function lies(operations: readonly Operation[], truth: Truth): readonly string[] {
   const places = new Map<string, number[]>();
@@ -131,8 +131,8 @@ export function lies(operations: readonly Operation[], truth: Truth): readonly s
 }
 
 /**
- * The history without the writes of unknown outcome that the log knows nothing of: they were never
- * done, and each would double the work of a search. What may have been compacted stays.
+ * Removes the puts of unknown outcome that are absent from the log. They were never applied, and
+ * each would double the work of the search. Puts that may have been compacted are kept.
  */
 export function settled(operations: readonly Operation[], truth: Truth): readonly Operation[] {
   const known = new Set([...truth.changes.values()].flat().map(({ value }) => value));

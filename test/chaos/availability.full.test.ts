@@ -1,4 +1,4 @@
-/** Clients are served again when a node fails, and no election is held without need. */
+/** Writes resume after the leader fails, and a paused follower causes no needless election. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { until } from "../support/until.ts";
@@ -25,7 +25,7 @@ async function termOf(member: Member): Promise<number> {
   return status.term;
 }
 
-test("kill -9 of the leader, ten times: a new one serves each time", async () => {
+test("no acknowledged write is lost when the leader is killed ten times", async () => {
   for (let i = 0; i < KILLS; i++) {
     const leader = await cluster.leader();
     const killedAt = performance.now();
@@ -40,7 +40,7 @@ test("kill -9 of the leader, ten times: a new one serves each time", async () =>
   for (const member of cluster.members) expect(await writers.missing(member)).toEqual([]);
 });
 
-test("followers that stand still for a second hold no election", async () => {
+test("pausing a follower for a second causes no election", async () => {
   const leader = await cluster.leader();
   const term = await termOf(leader);
   for (let i = 0; i < PAUSES; i++) {

@@ -1,43 +1,43 @@
 /**
- * Whether money was made or lost: every reading of all accounts is one state that was, transfers
- * are done as a whole or not at all, and answers said which.
+ * Checks the bank workload: every read sees a state that existed, transfers are atomic, and each
+ * response reports the true outcome.
  */
 import type { Change } from "../watch/validate.ts";
 import { backwards, type Interval } from "./workload.ts";
 
-/** What is in the bank, always. */
+/** The bank's constant properties. */
 export interface Bank {
-  /** How the keys of accounts begin. */
+  /** The prefix of the accounts' keys. */
   readonly prefix: string;
   readonly accounts: number;
   readonly total: number;
 }
 
-/** The value of an account: unique, as no transfer has the name of another. */
+/** The value of an account. Values are unique, because each transfer has its own name. */
 export interface Account {
   readonly balance: number;
-  /** The transfer that made it so. */
+  /** The name of the transfer that wrote this value. */
   readonly by: string;
 }
 
-/** All accounts as they were told at once. */
+/** One consistent read of all accounts. */
 export interface Reading extends Interval {
   readonly how: string;
   readonly revision: number;
-  /** It was of a revision that was named, and so need not be new. */
+  /** Whether the read asked for a specific revision, and so need not be current. */
   readonly isOfThePast: boolean;
-  /** By key, the value as it was told. */
+  /** The returned value of each key. */
   readonly values: ReadonlyMap<string, string>;
 }
 
 export interface Transfer extends Interval {
   readonly name: string;
   readonly outcome: "ok" | "refused" | "failed" | "unknown";
-  /** Where it was done; null: it was not, or nobody knows. */
+  /** The transfer's revision; null if it was not applied or its outcome is unknown. */
   readonly revision: number | null;
 }
 
-/** Everything that is wrong with what was told, in words. */
+/** Describes every violation in the recorded reads and transfers. */
 export function bankProblems(
   bank: Bank,
   told: { readonly readings: readonly Reading[]; readonly transfers: readonly Transfer[] },
@@ -61,7 +61,7 @@ function sumProblems({ accounts, total }: Bank, { how, revision, values }: Readi
   return [`${how} at ${revision}: ${balances.length} accounts with ${sum} together`];
 }
 
-/** A reading sees whatever was told before it began. */
+/** A read must see every revision that was returned before it started. */
 export function staleness(
   readings: readonly Omit<Reading, "values">[],
   transfers: readonly Transfer[],
@@ -78,7 +78,7 @@ export function staleness(
   );
 }
 
-/** Each reading is the state as of its revision. */
+/** Each read must equal the state at its revision. */
 function stateProblems(readings: readonly Reading[], changes: readonly Change[]): string[] {
   const state = new Map<string, string>();
   const problems: string[] = [];
@@ -99,7 +99,7 @@ function stateProblems(readings: readonly Reading[], changes: readonly Change[])
   return problems;
 }
 
-/** After every revision the bank holds what it should: all of a transfer has one revision. */
+/** The total must be intact after every revision, because a transfer is atomic. */
 function halves({ accounts, total }: Bank, changes: readonly Change[]): string[] {
   const balances = new Map<string, number>();
   const problems: string[] = [];
@@ -113,7 +113,7 @@ function halves({ accounts, total }: Bank, changes: readonly Change[]): string[]
   return problems;
 }
 
-/** Whether each transfer was done once, at most once, or never, as its client was told. */
+/** Each transfer must be applied once, at most once, or never, according to its outcome. */
 export function lies(transfers: readonly Transfer[], changes: readonly Change[]): string[] {
   const places = new Map<string, Set<number>>();
   for (const { now, revision } of changes) {

@@ -1,4 +1,4 @@
-/** A bank: transfers in transactions, and readers that count the money in every possible way. */
+/** The bank workload: transactional transfers, and reads of all accounts by list, page or batch. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Change } from "../watch/validate.ts";
 import { type Answer, type Caller, type Fields, type Ground } from "./ask.ts";
@@ -18,9 +18,9 @@ const KEYS = Array.from({ length: ACCOUNTS }, (_, at) => `${BANK.prefix}${at}`);
 const AMOUNT_MAX = 20;
 const TELLERS = 3;
 const READERS = 2;
-/** Between two steps of a client, in milliseconds. */
+/** The mean pause between a client's steps. */
 const PAUSE_MS = 60;
-/** Fewer than there are accounts. */
+/** Smaller than the number of accounts, so that a read takes several pages. */
 const PAGE = 3;
 
 interface Item {
@@ -29,7 +29,7 @@ interface Item {
   readonly mod_revision: number;
 }
 
-/** A part of the accounts, and the revision that they were told of. */
+/** One page of accounts, and the revision that it was read at. */
 interface Page {
   readonly items: readonly Item[];
   readonly revision: number;
@@ -74,7 +74,7 @@ export class BankWork implements Workload {
     return [...this.#crew.problems, ...bankProblems(BANK, told, history)];
   }
 
-  /** Puts the same into all accounts. Whoever comes later finds that it was done. */
+  /** Creates all accounts with the same balance, unless another client already has. */
   async #open(caller: Caller): Promise<void> {
     const value = JSON.stringify({ balance: OPENING, by: "the opening" } satisfies Account);
     const compare = [{ key: KEYS[0], exists: false }];
@@ -83,7 +83,7 @@ export class BankWork implements Workload {
     if (answer.outcome === "ok") this.#isOpen = true;
   }
 
-  /** Between any two accounts, unless another transfer comes between. */
+  /** Transfers between two random accounts, on condition that neither has changed. */
   async #transfer(caller: Caller): Promise<void> {
     const from = this.#random.below(ACCOUNTS);
     const to = (from + this.#random.between(1, ACCOUNTS - 1)) % ACCOUNTS;
@@ -124,7 +124,7 @@ export class BankWork implements Workload {
     });
   }
 
-  /** All accounts; null: they could not be read. `revision` null: as they are now. */
+  /** Reads all accounts at `revision`, or at the latest if it is null. Returns null on failure. */
   async #pages(
     caller: Caller,
     { how, revision }: { readonly how: string; readonly revision: number | null },

@@ -1,17 +1,17 @@
-/** Every change of a store, as watches should tell it. */
+/** Extracts from a store the changes that watches should report. */
 import { singly } from "../../src/kv/mvcc/deleted-range.ts";
 import type { KvStore } from "../../src/kv/store.ts";
 import { changeOf } from "../watch/change-of.ts";
 import type { Change } from "../watch/validate.ts";
 
-/** What the disk of a node says that happened. */
+/** The history recovered from a node's disk. */
 export interface OnDisk {
-  /** Up to here the past may be compacted. */
+  /** The compaction revision. */
   readonly since: number;
   readonly changes: readonly Change[];
 }
 
-/** Reads all that the store still knows of its past. Keys and values must be ASCII. */
+/** Reads the store's uncompacted history. Keys and values must be ASCII. */
 export function changesOf(store: KvStore): OnDisk {
   const since = store.compactRevision;
   const changes = [...singly(store.changesFrom(since))].map(changeOf);

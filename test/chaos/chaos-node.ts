@@ -1,4 +1,4 @@
-/** One node of the cluster under chaos: its process, its disk, and how it may end. */
+/** A node in a chaos run: controls its process and disk, and records unexpected exits. */
 import {
   existsSync,
   readdirSync,
@@ -14,31 +14,31 @@ import type { Exit, NodeProcess } from "../support/node-process.ts";
 import { until } from "../support/until.ts";
 import { Volume } from "./volume.ts";
 
-/** What a node says when its disk lets it down. */
+/** Matches the log messages of disk failures. */
 const DISK_LINE = /^cannot (append|cut|rename|read|remove|lock|use)\b|^\S+ cannot be read/;
-/** What a node may take, where its data is in a plain directory; a volume has about as much. */
+/** The node's disk quota, which also lets a plain directory be filled. */
 const DISK_BYTES = 192 * 1024 * 1024;
-/** For a process whose disk has failed to end. */
+/** How long a process may take to exit after its disk has failed. */
 const LAST_WORDS_MS = 1_000;
-/** Most faults wait so long for the nodes that they took down, or there would be no quorum ever. */
+/** Most faults wait this long for their nodes to rejoin, or there would never be a quorum. */
 const COME_BACK_MS = 5_000;
-/** For a node that runs to say how it is: it needs nobody else for that. */
+/** The timeout for a status request, which needs no quorum. */
 const ANSWER_MS = 20_000;
-/** Files that only an unfinished piece of work leaves behind. */
+/** Matches temporary files, which only unfinished work leaves behind. */
 const TEMPORARY = /\.tmp$|^incoming-/;
 
 export class ChaosNode {
   readonly member: Member;
-  /** Null: its data is in a plain directory. */
+  /** Null if the data is in a plain directory. */
   readonly volume: Volume | null;
   readonly dataDir: string;
-  /** Every end of a process, or line of its log, that nothing explains. */
+  /** Every exit or logged error that no injected fault explains. */
   readonly problems: string[] = [];
-  /** The kinds of warnings of all its processes, once for each. */
+  /** The warnings of all the node's processes, with numbers masked so that they can be counted. */
   readonly warnings: string[] = [];
   readonly #processes: NodeProcess[] = [];
   readonly #settings: Settings;
-  /** Whether the end of the process that runs now is intended, or its disk is being hurt. */
+  /** Whether the current process is expected to be killed, or to exit on a disk fault. */
   #mayBeKilled = false;
   #mayFail = false;
   #isPaused = false;
@@ -62,12 +62,12 @@ export class ChaosNode {
     return this.member.url;
   }
 
-  /** How often a process was started. */
+  /** The number of processes started. */
   get starts(): number {
     return this.#processes.length;
   }
 
-  /** What all its processes said, one after another. */
+  /** The output of all the node's processes, in order. */
   get log(): string {
     return this.#processes
       .flatMap(({ pid, lines, stderr, exit }) => [
@@ -86,7 +86,7 @@ export class ChaosNode {
     return this.member.process.pid;
   }
 
-  /** Starts it, if it is down. */
+  /** Starts the node if it is down. */
   start(): void {
     if (this.isRunning) return;
     this.#mayBeKilled = false;
@@ -96,7 +96,7 @@ export class ChaosNode {
     void process.exited.then((exit) => this.#judge(process, exit));
   }
 
-  /** kill -9. */
+  /** Sends SIGKILL. */
   async kill(): Promise<void> {
     if (!this.isRunning) return;
     this.#mayBeKilled = true;
@@ -104,7 +104,7 @@ export class ChaosNode {
     this.#isPaused = false;
   }
 
-  /** In good order. */
+  /** Shuts the node down gracefully. */
   async stop(): Promise<void> {
     if (!this.isRunning) return;
     const exit = await this.member.stop();
@@ -121,7 +121,7 @@ export class ChaosNode {
     this.#isPaused = false;
   }
 
-  /** Something else takes all the room that the node may have. */
+  /** Fills the node's disk with a ballast file. */
   async fillDisk(): Promise<void> {
     if (this.volume !== null) return this.volume.fill();
     writeFileSync(this.#ballast, "");
@@ -133,20 +133,20 @@ export class ChaosNode {
     rmSync(this.#ballast, { force: true });
   }
 
-  /** From now on its process may end because of its disk. */
+  /** Allows the current process to exit because of a disk error. */
   hurtDisk(): void {
     this.#mayFail = true;
   }
 
-  /** The disk is as it should be again, and whoever has ended because of it starts anew. */
+  /** Ends a disk fault, and restarts the node if the fault made it exit. */
   async healDisk(): Promise<void> {
-    // The process may just be learning of the failure, and be on its way out.
+    // The process may have just seen the failure, and be about to exit.
     await Promise.race([this.member.process.exited, sleep(LAST_WORDS_MS)]);
     if (this.isRunning) this.#mayFail = false;
     else await this.comeBack();
   }
 
-  /** Starts it, and gives it some time to take part again, whatever else keeps it from that. */
+  /** Starts the node, and waits until it is ready or a timeout passes. */
   async comeBack(): Promise<void> {
     this.start();
     const startedAt = performance.now();
@@ -155,13 +155,13 @@ export class ChaosNode {
     await until(`${this.name} has come back`, isBack, 2 * COME_BACK_MS);
   }
 
-  /** Resolves when it answers: it is past its start. */
+  /** Resolves once the node has started and responds to status requests. */
   async answers(): Promise<void> {
     const asked = async () => (await this.member.status()) !== null;
     await until(`${this.name} answers`, asked, ANSWER_MS);
   }
 
-  /** The power of this node fails, process and disk at once, and comes back. */
+  /** Cuts the power to the process and its volume, then remounts the volume. */
   async cutPower(): Promise<void> {
     if (this.volume === null) throw new Error("no volume");
     this.hurtDisk();
@@ -170,7 +170,7 @@ export class ChaosNode {
     await this.volume.restorePower();
   }
 
-  /** Resident memory in MiB and open files; null: it is not running. */
+  /** Resident memory in MiB and the number of open files; null if the node is down. */
   vitals(): { readonly rssMb: number; readonly files: number } | null {
     if (!this.isRunning) return null;
     try {
@@ -178,18 +178,18 @@ export class ChaosNode {
       if (kb === undefined) return null;
       return { rssMb: Number(kb) / 1024, files: readdirSync(`/proc/${this.pid}/fd`).length };
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === "ENOENT") return null; // It has just ended.
+      if ((error as NodeJS.ErrnoException).code === "ENOENT") return null; // It has just exited.
       throw error;
     }
   }
 
-  /** Resolves when no unfinished work is left in the data directory. */
+  /** Resolves once the data directory has no temporary files. */
   async tidy(): Promise<void> {
     const isTidy = () => !readdirSync(this.dataDir).some((name) => TEMPORARY.test(name));
     await until(`${this.name} has no temporary files`, isTidy);
   }
 
-  /** Names in the data directory that tell of damage, or of work that was never cleaned up. */
+  /** Lists damaged and temporary files in the data directory. */
   leftovers(): string[] {
     if (!existsSync(this.dataDir)) return [`${this.name} has no data directory`];
     const isBad = (name: string) => TEMPORARY.test(name) || name.endsWith(".damaged");

@@ -1,14 +1,14 @@
-/** A minute of chaos, with every fault that this machine allows. */
+/** A one-minute chaos run with every fault that this machine supports. */
 import { expect, test } from "vitest";
 import { tableOf } from "./report.ts";
 import { runChaos } from "./run.ts";
 
 const SECONDS = 60;
-/** A busy machine takes several times as long until every fault has happened. */
+/** A busy machine takes several times as long to inject every fault. */
 const TIMEOUT_MS = 10 * 60_000;
 
 test(
-  "three nodes under all faults at once tell no client anything that is not so",
+  "three nodes keep every guarantee under overlapping faults",
   async () => {
     const report = await runChaos({
       seconds: SECONDS,

@@ -1,4 +1,4 @@
-/** Every lie and every disorder that a history can have is found: the checks can fail. */
+/** Tests that the checks against the log detect false outcomes and ordering violations. */
 import { describe, expect, test } from "vitest";
 import type { Truth } from "./audit.ts";
 import { lies } from "./audit.ts";
@@ -71,22 +71,22 @@ const good: readonly Operation[] = [
   operation({ op: "put", in: { value: "v6" }, outcome: "unknown", return: null }),
 ];
 
-test("a history as it was is in order, and true", () => {
+test("a valid history passes both checks", () => {
   expect(lies(good, truth)).toEqual([]);
   expect(disorder(good, truth)).toEqual([]);
 });
 
-describe("a lie is found:", () => {
+describe("the outcome check", () => {
   test.each<[string, Operation]>([
-    ["a write that was acknowledged and is lost", put("v9", 4)],
+    ["a lost acknowledged write", put("v9", 4)],
     ["a write that was acknowledged at another revision", put("v3", 3)],
-    ["a write called not applied that was", put("v1", 2, { outcome: "failed" })],
+    ["an applied write reported as not applied", put("v1", 2, { outcome: "failed" })],
     ["a refused write that was applied", put("v1", 2, { outcome: "refused" })],
-  ])("%s", (_name, lie) => {
+  ])("detects %s", (_name, lie) => {
     expect(lies([...good, lie], truth)).toHaveLength(1);
   });
 
-  test("a write that was applied twice", () => {
+  test("detects a write that was applied twice", () => {
     const twice = [{ revision: 6, value: "v2", version: 2 }];
     const changes = new Map([...truth.changes, ["c", twice]]);
     expect(lies(good, { since: 0, changes })).toEqual([
@@ -94,19 +94,25 @@ describe("a lie is found:", () => {
     ]);
   });
 
-  test("but not where the past was compacted", () => {
+  test("ignores writes in the compacted history", () => {
     expect(lies([put("v0", 1)], { ...truth, since: 2 })).toEqual([]);
   });
 });
 
-describe("a disorder is found:", () => {
+describe("the order check", () => {
   test.each<[string, Operation]>([
     ["a stale read", { ...get("v1", 1, 3), call: 45, return: 55 }],
-    ["a read of what was never written", get("v9", 1, 3)],
-    ["a read of what was deleted", get("v3", 2, 5)],
-    ["a read of another version", get("v1", 2, 3)],
-    ["a write before what had ended", put("v2", 3, { key: "b", call: 45, return: 46 })],
-    ["a condition that did not hold", put("v3", 4, { in: { value: "v3", ifVersion: 2 } })],
+    ["a read of a value that was never written", get("v9", 1, 3)],
+    ["a read of a deleted value", get("v3", 2, 5)],
+    ["a read with the wrong version", get("v1", 2, 3)],
+    [
+      "a write ordered before an operation that had already returned",
+      put("v2", 3, { key: "b", call: 45, return: 46 }),
+    ],
+    [
+      "a write applied although its condition failed",
+      put("v3", 4, { in: { value: "v3", ifVersion: 2 } }),
+    ],
     [
       "a refusal whose condition held",
       operation({
@@ -116,12 +122,12 @@ describe("a disorder is found:", () => {
         out: { version: 1, storeRevision: 3 },
       }),
     ],
-  ])("%s", (_name, disorderly) => {
+  ])("detects %s", (_name, disorderly) => {
     expect(disorder([...good, disorderly], truth)).not.toEqual([]);
   });
 });
 
-test("requests are found whole, however they are cut into pieces", () => {
+test("RequestSplitter reassembles requests from chunks of any size", () => {
   const one = "POST /a HTTP/1.1\r\nquorate-from: n1\r\ncontent-length: 3\r\n\r\n\r\n\r";
   const two = "POST /b HTTP/1.1\r\nQuorate-From: n2\r\ncontent-length: 0\r\n\r\n";
   const bytes = Buffer.from(one + two);

@@ -1,4 +1,4 @@
-/** Which fault has which node: no two faults may kill, stop or starve the same process at once. */
+/** Exclusive claims on nodes, so that two faults never act on the same process at once. */
 
 interface Waiting {
   readonly count: number;
@@ -6,7 +6,7 @@ interface Waiting {
   readonly resolve: (names: readonly string[]) => void;
 }
 
-/** First come, first served: who wants all nodes waits for them, and others wait behind him. */
+/** Claims are granted in FIFO order, so one that needs all nodes blocks later ones. */
 export class Claims {
   readonly #free: Set<string>;
   #queue: Waiting[] = [];
@@ -15,7 +15,7 @@ export class Claims {
     this.#free = new Set(names);
   }
 
-  /** Resolves, once at least `count` nodes are free, with those that `choose` takes of them. */
+  /** Waits until `count` nodes are free, then claims those that `choose` selects. */
   take(
     count: number,
     choose: (free: readonly string[]) => readonly string[],

@@ -1,17 +1,17 @@
-/** Whether each increment with an Idempotency-Key was counted once, however often it was sent. */
+/** Checks that each increment with an Idempotency-Key is applied once, however often it is sent. */
 import { backwards, type Interval } from "./workload.ts";
 
-/** One increment by one, under one Idempotency-Key, from the first request to the last answer. */
+/** An increment by one, including all its retries under one Idempotency-Key. */
 export interface Count extends Interval {
   readonly name: string;
   readonly counter: string;
-  /** What the counter became; null: given up without an answer, so nobody knows. */
+  /** The counter's new value; null if the client gave up with an unknown outcome. */
   readonly value: number | null;
-  /** What the same request was told once more; null: it was not asked again. */
+  /** The response to a deliberate repeat of the request; null if there was none. */
   readonly again: { readonly value: number; readonly isReplayed: boolean } | null;
 }
 
-/** Everything that is wrong, in words. `finals`: what each counter is in the end. */
+/** Describes every violation. `finals` holds the final value of each counter. */
 export function countProblems(
   counts: readonly Count[],
   finals: ReadonlyMap<string, number>,

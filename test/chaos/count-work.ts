@@ -1,4 +1,4 @@
-/** Counters that count each increment once: it is sent until somebody says it is done. */
+/** The counter workload: idempotent increments that are retried until they succeed. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Answer, Caller, type Ground, type Question } from "./ask.ts";
 import { type Count, countProblems } from "./count-checks.ts";
@@ -6,11 +6,11 @@ import { callers, Crew, type Feat, type Workload } from "./workload.ts";
 
 const COUNTERS = ["work/count/a", "work/count/b"];
 const CLIENTS = 4;
-/** Between two increments, and between two attempts of one, in milliseconds. */
+/** The pause between attempts, and the mean pause between increments. */
 const PAUSE_MS = 60;
-/** More would take longer than a storm. */
+/** Enough attempts to outlast any fault. */
 const ATTEMPTS_MAX = 200;
-/** Who gives up after an unknown outcome, and who asks again after an answer: in percent. */
+/** The chances of giving up after an unknown outcome, and of repeating a successful request. */
 const GIVE_UP = 3;
 const AGAIN = 20;
 
@@ -41,7 +41,7 @@ export class CountWork implements Workload {
     return [
       { name: "increments counted once", count: finished, isRequired: true },
       { name: "increments asked again", count: again, isRequired: true },
-      // That the first attempt was done, and its answer lost, is up to chance.
+      // Optional, because a lost response to an applied attempt happens only by chance.
       { name: "increments answered from memory", count: this.#rescued, isRequired: false },
       { name: "increments given up", count: this.#givenUp, isRequired: false },
     ];
@@ -81,7 +81,7 @@ export class CountWork implements Workload {
     this.#counts.push({ name, counter, value, again, call, end });
   }
 
-  /** Null: it has given up. */
+  /** Retries until the request succeeds. Returns null if the client gives up. */
   async #untilAnswered(
     caller: Caller,
     question: Question,

@@ -1,4 +1,4 @@
-/** The checks of etcd's API have seen what is right, and each thing that can be wrong. */
+/** Tests that the checks of the etcd API accept valid histories and detect each violation. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { describe, expect, test } from "vitest";
 import { Event_EventType as EventType, WatchResponseSchema } from "../../src/etcd/proto/etcd_pb.ts";
@@ -27,7 +27,7 @@ const again: Change = {
 const gone = { ...end("expire", "t/c", 5), before: c.now };
 const history = [a, b, c, again, gone];
 
-describe("a watch of etcd", () => {
+describe("the etcd watch check", () => {
   type Response = MessageInitShape<typeof WatchResponseSchema>;
   const kv = (told: Told) => ({
     key: Buffer.from(told.key),
@@ -58,10 +58,10 @@ describe("a watch of etcd", () => {
 
   const whole = [events(a, b, c), progress(3), events(again), events(gone), progress(5)];
 
-  test("that keeps all promises has no problems", () => {
+  test("accepts a valid stream", () => {
     expect(problems(whole)).toEqual([]);
     expect(problems(whole.slice(2), 3)).toEqual([]);
-    // Another watch of its stream is not that far.
+    // Progress can go back when another watch on the same stream lags behind.
     expect(problems(whole.toSpliced(3, 0, progress(2)))).toEqual([]);
   });
 
@@ -69,18 +69,22 @@ describe("a watch of etcd", () => {
     ["ordered", [events(c, a, b), ...whole.slice(1)], 1],
     ["unique", whole.toSpliced(3, 0, events(again)), 1],
     ["reliable", whole.toSpliced(2, 1), 1],
-    ["reliable to its end", whole.slice(0, 3), 1],
+    ["complete", whole.slice(0, 3), 1],
     ["atomic", [events(a), events(b, c), ...whole.slice(1)], 1],
     ["resumable", whole.slice(3), 3],
     ["bookmarkable", whole.toSpliced(1, 1, progress(4)), 1],
-    ["right about what was before", whole.toSpliced(2, 1, events({ ...again, before: b.now })), 1],
-    ["telling what was before", whole.toSpliced(3, 1, events({ ...gone, before: null })), 1],
-  ])("that is not %s is found", (_name, responses, since) => {
+    [
+      "correct in its previous values",
+      whole.toSpliced(2, 1, events({ ...again, before: b.now })),
+      1,
+    ],
+    ["sent with its previous values", whole.toSpliced(3, 1, events({ ...gone, before: null })), 1],
+  ])("detects a stream that is not %s", (_name, responses, since) => {
     expect(problems(responses, since)).not.toEqual([]);
   });
 });
 
-describe("a client of etcd", () => {
+describe("the etcd transaction and range check", () => {
   const first: EtcdTxn = {
     name: "t1",
     outcome: "ok",
@@ -114,7 +118,7 @@ describe("a client of etcd", () => {
   const problems = (told: Partial<EtcdTold>, changes: readonly Change[] = history) =>
     etcdProblems("t/", { ranges: [], txns: [], watches: [], ...told }, changes);
 
-  test("that was told the truth has no problems", () => {
+  test("accepts valid responses", () => {
     const lost = { ...unknown, name: "t9" };
     expect(problems({ ranges: [range], txns: [first, second, refused, lost] })).toEqual([]);
     expect(problems({ txns: [unknown] })).toEqual([]);
@@ -123,15 +127,19 @@ describe("a client of etcd", () => {
 
   const twice = [...history, put("t/b", value("t2"), 6)];
   test.each<[string, Partial<EtcdTold>, readonly Change[]]>([
-    ["a refused transaction was done", { txns: [{ ...refused, name: "t2" }] }, history],
-    ["it was refused without a reason", { txns: [{ ...refused, revision: 3 }] }, history],
+    ["a refused transaction was applied", { txns: [{ ...refused, name: "t2" }] }, history],
     [
-      "it was done against its compares",
+      "a transaction was refused although its compares held",
+      { txns: [{ ...refused, revision: 3 }] },
+      history,
+    ],
+    [
+      "a transaction was applied although its compares failed",
       { txns: [{ ...second, compares: first.compares }] },
       history,
     ],
-    ["an unknown one was done twice", { txns: [unknown] }, twice],
-    ["an acknowledged one is lost", { txns: [{ ...second, name: "t9" }] }, history],
+    ["a transaction of unknown outcome was applied twice", { txns: [unknown] }, twice],
+    ["an acknowledged transaction was lost", { txns: [{ ...second, name: "t9" }] }, history],
     [
       "revisions went back",
       { txns: [second, { ...refused, revision: 3, compares: first.compares }] },
@@ -140,11 +148,11 @@ describe("a client of etcd", () => {
     ["a range was stale", { ranges: [old], txns: [second] }, history],
     ["a range left a key out", { ranges: [{ ...range, items: range.items.slice(1) }] }, history],
     [
-      "a range told another version",
+      "a range returned the wrong version",
       { ranges: [{ ...range, items: [a.now as Told, ...range.items.slice(1)] }] },
       history,
     ],
-  ])("is believed when %s", (_name, told, changes) => {
+  ])("detects that %s", (_name, told, changes) => {
     expect(problems(told, changes)).not.toEqual([]);
   });
 });

@@ -1,7 +1,4 @@
-/**
- * Whether clients of etcd's API were told the truth: what etcd promises of watches and of
- * transactions, held against the history of the store.
- */
+/** Checks the etcd API's guarantees for watches and transactions against the store's history. */
 import {
   Event_EventType as EventType,
   type KeyValue,
@@ -11,19 +8,19 @@ import type { Change, Message, Told } from "../watch/validate.ts";
 import { lies, type Reading, staleness, type Transfer } from "./bank-checks.ts";
 import { type Connection, connectionProblems } from "./watch-checks.ts";
 
-/** All keys of a prefix as they were told at once. `isOfThePast`: the read was serializable. */
+/** One read of all keys with a prefix. `isHistorical` is set for a serializable read. */
 export interface Range extends Omit<Reading, "values"> {
   readonly items: readonly Told[];
 }
 
-/** What a transaction wants to be so. A key that does not exist has the numbers 0, and no value. */
+/** An equality compare. For a missing key, all numbers are 0 and there is no value. */
 export interface Compare {
   readonly key: string;
   readonly target: "mod_revision" | "version" | "value";
   readonly wanted: string | number;
 }
 
-/** Its name is in all values that it puts. `revision`: that of the answer, also where refused. */
+/** Every value that it puts contains its name. `revision` is the response's, even if refused. */
 export interface EtcdTxn extends Transfer {
   readonly compares: readonly Compare[];
 }
@@ -34,14 +31,14 @@ export interface EtcdTold {
   readonly watches: readonly Connection[];
 }
 
-/** Everything that is wrong, in words. `prefix`: of the keys that transactions write. */
+/** Describes every violation. `prefix` covers the keys that the transactions write. */
 export function etcdProblems(
   prefix: string,
   { ranges, txns, watches }: EtcdTold,
   history: readonly Change[],
 ): readonly string[] {
   const changes = history.filter(({ key }) => key.startsWith(prefix));
-  // For etcd, a key whose lease has expired was deleted.
+  // The etcd API reports a lease expiry as a delete.
   const events = history.map((change) =>
     change.kind === "expire" ? { ...change, kind: "delete" as const } : change,
   );
@@ -54,9 +51,8 @@ export function etcdProblems(
 }
 
 /**
- * A response as the messages that the validator of watches knows. An event has an id if it is the
- * last of its revision in the response: a client resumes behind it. `position`: where the client
- * would resume before.
+ * Converts a response to messages for the watch validator. The last event of each revision gets an
+ * id, because a client can resume after it. `position` is the resume revision before this response.
  */
 export function messagesOf(
   { header, events }: WatchResponse,
@@ -64,7 +60,7 @@ export function messagesOf(
 ): readonly Message[] {
   if (events.length === 0) {
     const revision = Number(header?.revision);
-    // Progress is the least of all watches of a stream: one that is further learns nothing.
+    // Progress is the minimum over all watches of a stream, so a watch that is ahead ignores it.
     return revision < position ? [] : [{ id: revision, event: "progress", data: { revision } }];
   }
   return events.map(({ type, kv, prevKv }, at) => {
@@ -91,7 +87,7 @@ export function toldOf({ key, value, version, modRevision, createRevision }: Key
 
 type State = ReadonlyMap<string, Told>;
 
-/** Ranges that are not the state of their revision, and transactions that it did not allow. */
+/** Finds ranges and transaction results that contradict the state at their revision. */
 function contradictions(
   { ranges, txns }: Pick<EtcdTold, "ranges" | "txns">,
   changes: readonly Change[],
@@ -106,7 +102,7 @@ function contradictions(
     const isDone = outcome === "ok";
     const isTrue = (state: State) => compares.every((each) => holds(each, state)) === isDone;
     const what = `${name} was ${outcome} at ${revision} with ${JSON.stringify(compares)}`;
-    // What was done was compared with the state before.
+    // A successful transaction evaluated its compares on the previous revision.
     return [{ revision: isDone ? revision - 1 : revision, isTrue, what }];
   });
   const state = new Map<string, Told>();

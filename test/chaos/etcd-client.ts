@@ -1,4 +1,4 @@
-/** Calls of etcd's API over gRPC, and strictly what their ends say of the outcome. */
+/** A gRPC client of the etcd API, which derives each call's outcome from its status. */
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { Code } from "../../src/grpc/status.ts";
 import { type methodOf, RpcClient, type Status } from "../etcd/rpc-client.ts";
@@ -6,12 +6,12 @@ import type { Ground, Outcome } from "./ask.ts";
 import { UnexpectedAnswer } from "./exchange.ts";
 import type { Interval } from "./workload.ts";
 
-/** What the server is given; the client waits a little longer. */
+/** The server-side timeout. The client waits slightly longer. */
 const TIMEOUT = { "grpc-timeout": "1000m" };
 const PATIENCE_MS = 1_300;
-/** Another node, now and then, though this one serves well: in percent. */
+/** The chance of switching nodes after a successful call. */
 const WANDER = 10;
-/** What a node says that cannot serve now, or where the lease of a put is gone: nothing is done. */
+/** Codes that mean not applied: the node cannot serve now, or a put's lease has expired. */
 const NOT_DONE: ReadonlySet<number> = new Set([
   Code.unavailable,
   Code.resourceExhausted,
@@ -22,7 +22,7 @@ type Answer<Out> = Interval &
   ({ readonly outcome: "ok"; readonly response: Out } | { readonly outcome: Unserved });
 type Unserved = Extract<Outcome["outcome"], "failed" | "unknown">;
 
-/** One client: it goes to another node after a failure, and now and then anyway. */
+/** A client that switches nodes after each failure, and occasionally at random. */
 export class EtcdClient {
   readonly #ground: Ground;
   #rpc: RpcClient;
@@ -32,7 +32,7 @@ export class EtcdClient {
     this.#rpc = new RpcClient(ground.random.pick(ground.urls));
   }
 
-  /** Sends one request. Rejects with UnexpectedAnswer where no node may answer so. */
+  /** Sends one request. Rejects with UnexpectedResponse if the status is not allowed. */
   async ask<In extends DescMessage, Out extends DescMessage>(
     method: Parameters<typeof methodOf<In, Out>>[0],
     request: MessageInitShape<In>,
@@ -62,7 +62,7 @@ export class EtcdClient {
   }
 }
 
-/** What became of a write whose call has failed. Null: nobody answered. */
+/** The outcome of a failed call. `status` is null if there was no response. */
 function outcomeOf(status: Status | null): Unserved {
   if (status === null || status.message.includes("timed out")) return "unknown";
   if (status.code === Code.deadlineExceeded) return "unknown";

@@ -1,4 +1,4 @@
-/** Clients of etcd's API over gRPC: transactions and ranges, keys with leases, and watches. */
+/** The etcd workload: transactions, ranges, leases and watches over gRPC. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import {
@@ -34,33 +34,33 @@ const KEYS = Array.from({ length: 6 }, (_, at) => `${TXNS}${at}`);
 const WRITERS = 3;
 const HOLDERS = 2;
 const WATCHERS = 3;
-/** Between two steps of a client, in milliseconds. */
+/** The mean pause between a client's steps. */
 const PAUSE_MS = 60;
-/** Far from those of other clients. */
+/** Far from the lease ids of other workloads. */
 const FIRST_LEASE = 2_000_000_000;
 const TTL_S = 2n;
 const RENEWED_FOR_MS = [0, 6_000] as const;
 const RENEW_MS = [150, 500] as const;
-/** For all leases to end, and all watches to be told of everything, once all nodes serve. */
+/** The time for all leases to expire and all watches to catch up, once the faults have ended. */
 const END_MS = 30_000;
-/** Between two requests for progress, and before a watcher goes elsewhere, in milliseconds. */
+/** The interval between progress requests, and how long a watcher stays on one node. */
 const PROGRESS_MS = 200;
 const STAY_MS = [2_000, 8_000] as const;
-/** Before the first change of an empty store. */
+/** The revision of an empty store. */
 const BEGINNING = 1;
-/** So many revisions, at most, are watched once more after a watcher went elsewhere. */
+/** A watcher that switches nodes rewinds by up to this many revisions. */
 const REPEATED = 2_000;
-/** The id of progress that is told of all watches of a stream. */
+/** The watch id of a progress response that applies to all watches of a stream. */
 const OF_ALL = -1n;
 const REQUEST_PROGRESS = { requestUnion: { case: "progressRequest", value: {} } } as const;
 
-/** A lease while it lives. */
+/** A lease record that is still being written. */
 interface Life extends LeaseLife {
   readonly renewals: Interval[];
   readonly sightings: (Interval & { readonly isThere: boolean })[];
 }
 
-/** One watch of a stream, and all that came for it. */
+/** One watch of a stream, and the messages that it received. */
 interface Open extends Connection {
   readonly messages: Message[];
   isCreated: boolean;
@@ -72,7 +72,7 @@ export class EtcdWork implements Workload {
   readonly #ground: Ground;
   readonly #clients: readonly EtcdClient[];
   readonly #crew: Crew<EtcdClient>;
-  /** For each watcher, where it resumes each prefix. */
+  /** Each watcher's resume revision for each prefix. */
   readonly #positions = Array.from({ length: WATCHERS }, () => PREFIXES.map(() => BEGINNING));
   readonly #watchers: Crew<number[]>;
   readonly #txns: EtcdTxn[] = [];
@@ -82,7 +82,7 @@ export class EtcdWork implements Workload {
   readonly #late: string[] = [];
   #names = 0;
   #leases = 0;
-  /** Once it is known, the last revision that watches are to tell of. */
+  /** The final revision that watches must reach, once it is known. */
   #last = Infinity;
 
   constructor(ground: Ground) {
@@ -129,7 +129,7 @@ export class EtcdWork implements Workload {
     ];
   }
 
-  /** Changes two keys, if they are still as they were read. */
+  /** Reads all keys, then changes two of them on condition that they are unchanged. */
   async #transact(client: EtcdClient): Promise<void> {
     const { random } = this.#ground;
     const known = await this.#read(client, random.chance(50));
@@ -139,7 +139,7 @@ export class EtcdWork implements Workload {
     const compares = [first, second].map((key): Compare => {
       const target = random.pick(["mod_revision", "version", "value"] as const);
       const now = known.find((item) => item.key === key);
-      // A key that is not there has no value that could be compared.
+      // A missing key has no value to compare.
       return now === undefined
         ? { key, target: "version", wanted: 0 }
         : { key, target, wanted: now[target] };
@@ -166,7 +166,7 @@ export class EtcdWork implements Workload {
     if (found?.case === "responseRange") this.#note("a refused transaction", found.value, answer);
   }
 
-  /** All keys of transactions; null: they could not be read. */
+  /** Reads all transaction keys. Returns null on failure. */
   async #read(client: EtcdClient, serializable: boolean): Promise<readonly Told[] | null> {
     const answer = await client.ask(KV.method.range, { ...keysOf(TXNS), serializable });
     if (answer.outcome !== "ok") return null;
@@ -180,7 +180,7 @@ export class EtcdWork implements Workload {
     return items;
   }
 
-  /** A key with a lease that is renewed for a while, until it is gone. */
+  /** Puts a key with a lease, renews the lease for a while, and polls until the key is gone. */
   async #hold(client: EtcdClient): Promise<void> {
     const { random } = this.#ground;
     const id = FIRST_LEASE + this.#leases++;
@@ -213,7 +213,7 @@ export class EtcdWork implements Workload {
     }
   }
 
-  /** Resolves when all leases have ended, and all watches were told of it. */
+  /** Resolves once all leases have expired and all watches have caught up. */
   async #end(): Promise<void> {
     const client = this.#clients[0] as EtcdClient;
     const isOwn = ({ ID }: { readonly ID: bigint }) =>
@@ -231,7 +231,9 @@ export class EtcdWork implements Workload {
     await until("etcd's watches are told of everything", areTold, END_MS);
   }
 
-  /** One stream with a watch of each prefix, until it breaks or is left. */
+  /**
+   * Runs one stream with a watch for each prefix, until it breaks or the watcher switches nodes.
+   */
   async #watch(positions: number[]): Promise<void> {
     const { random, urls } = this.#ground;
     const watches = PREFIXES.map((prefix, at): Open => {
@@ -262,11 +264,11 @@ export class EtcdWork implements Workload {
   }
 }
 
-/** Begins all watches on one stream. */
+/** Creates all watches on one stream. */
 function openWatches(rpc: RpcClient, watches: readonly Open[]) {
   const stream = rpc.open(Watch.method.watch, { hasleader: "true" });
   for (const [at, { prefix, since }] of watches.entries()) {
-    // What is told while this watch begins must be true of it, too.
+    // Progress that is reported while this watch is being created must be valid for it too.
     if (at > 0) stream.send(REQUEST_PROGRESS);
     const about = { watchId: BigInt(at), startRevision: BigInt(since + 1), prevKv: true };
     const value = { ...keysOf(prefix), ...about };
@@ -275,7 +277,7 @@ function openWatches(rpc: RpcClient, watches: readonly Open[]) {
   return stream;
 }
 
-/** Gives a response to the watches that it is about. Returns whether the stream is of more use. */
+/** Dispatches a response to its watches. Returns whether the stream is still usable. */
 function take(response: WatchResponse, watches: readonly Open[]): boolean {
   const { watchId, created, canceled, cancelReason, compactRevision } = response;
   if (compactRevision > 0n) throw new Error(`a watch was too late: ${compactRevision}`);
@@ -297,7 +299,7 @@ async function renew(client: EtcdClient, { id, renewals, sightings }: Life): Pro
   else sightings.push({ call, end, isThere: false });
 }
 
-/** Prefixes end with a slash, and `0` comes right after it. */
+/** Converts a prefix to a range. Prefixes end with `/`, and `0` is the next byte. */
 function keysOf(prefix: string) {
   return { key: Buffer.from(prefix), rangeEnd: Buffer.from(`${prefix.slice(0, -1)}0`) };
 }

@@ -1,25 +1,24 @@
-/** One request of a client, and strictly what its answer says of its outcome. */
+/** Sends one single-key request, and derives its outcome from the response. */
 import { type Agent, request } from "undici";
 
-/** What a client wants done. */
 export interface Wish {
   readonly op: "get" | "put" | "delete";
   readonly key: string;
-  /** Of a put. */
+  /** The value of a put. */
   readonly value?: string;
-  /** The write is only wanted at this version of the key; 0: it must not exist. */
+  /** The key's version that the write requires; 0 means that the key must not exist. */
   readonly ifVersion?: number;
 }
 
 /**
- * What became of it. `ok`: done. `refused`: the condition did not hold, and this is what the key is
- * instead. `failed`: certainly not done, now and later. `unknown`: perhaps done, perhaps later.
+ * The result of a request. `ok`: applied. `refused`: the condition failed, and the result has the
+ * key's actual state. `failed`: never applied. `unknown`: possibly applied, now or later.
  */
 export type Ending =
   | {
       readonly outcome: "ok";
       readonly version: number;
-      /** Of the last change of the key, or of this one; null: the key is not there. */
+      /** The revision of this write, or of the key's last change; null if a get found no key. */
       readonly revision: number | null;
       readonly storeRevision: number;
       readonly value: string | null;
@@ -33,11 +32,11 @@ export type Ending =
     }
   | { readonly outcome: "failed" | "unknown"; readonly why: string };
 
-/** What the server is given; the client waits a little longer. */
+/** The server-side timeout. The client waits slightly longer. */
 const TIMEOUT_MS = 1_000;
 const PATIENCE_MS = 1_300;
 
-/** Asks a node. Never rejects, but for answers that no node may give. */
+/** Sends the request to a node. Rejects only if the response violates the API. */
 export async function exchange(agent: Agent, url: string, wish: Wish): Promise<Ending> {
   const { op, key, value, ifVersion } = wish;
   const query = new URLSearchParams({ timeout: `${TIMEOUT_MS}ms` });
@@ -60,7 +59,7 @@ export async function exchange(agent: Agent, url: string, wish: Wish): Promise<E
   }
 }
 
-/** An answer that breaks the contract of the API. */
+/** A response that violates the API's contract. */
 export class UnexpectedAnswer extends Error {
   override readonly name = "UnexpectedAnswer";
 }
@@ -102,7 +101,7 @@ function failure(status: number, text: string): Ending {
   };
 }
 
-/** Only where no connection was made is it certain that the node knows nothing. */
+/** Without a response, only a refused connection proves that the request was not applied. */
 function withoutAnswer(error: unknown): Ending {
   const { code, name } = error as { code?: string | number; name?: string };
   const why = typeof code === "string" ? code : (name ?? String(error));

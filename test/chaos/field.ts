@@ -1,4 +1,4 @@
-/** What nemeses act on: the nodes, the network between them, and time. */
+/** The context in which nemeses run: the nodes, their network, and interruptible waits. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Prng } from "../support/prng.ts";
 import type { PeerProxy } from "../support/peer-proxy.ts";
@@ -26,7 +26,7 @@ export class Field {
     this.#claims = new Claims(nodes.map(({ name }) => name));
   }
 
-  /** All faults must end. */
+  /** Ends all faults. */
   stop(): void {
     this.#end.abort();
   }
@@ -35,7 +35,7 @@ export class Field {
     return this.#end.signal.aborted;
   }
 
-  /** Lets a fault last: between so many milliseconds and so many, or until all must end. */
+  /** Waits for a random time between `minMs` and `maxMs`, or until `stop` is called. */
   async hold(minMs: number, maxMs: number): Promise<void> {
     const ms = this.random.between(minMs, maxMs);
     await sleep(ms, undefined, { signal: this.#end.signal }).catch((error: Error) => {
@@ -43,7 +43,7 @@ export class Field {
     });
   }
 
-  /** Does something to so many nodes that nothing else happens to: any, or the leader first. */
+  /** Claims `count` nodes, at random or preferring the leader, and runs `act` on them. */
   async strike(
     count: number,
     which: "any" | "leader",
@@ -63,7 +63,7 @@ export class Field {
     }
   }
 
-  /** Who says of itself that it leads, in the highest term; null: nobody does. */
+  /** The node that reports being leader in the highest term, or null if none does. */
   async leader(): Promise<string | null> {
     const statuses = await Promise.all(this.nodes.map(({ member }) => member.status()));
     let leader: string | null = null;
@@ -82,7 +82,7 @@ export class Field {
     return found;
   }
 
-  /** The network before a node. */
+  /** The proxy in front of a node's peer port. */
   proxyOf(node: ChaosNode): PeerProxy {
     const { proxy } = node.member;
     if (proxy === null) throw new Error(`${node.name} has no proxy`);

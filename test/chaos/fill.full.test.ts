@@ -1,4 +1,4 @@
-/** A cluster without room for more serves on (Q1). */
+/** A cluster at its storage quota keeps serving (Q1). */
 import { expect, test } from "vitest";
 import { runFill } from "./fill.ts";
 

@@ -1,6 +1,6 @@
 /**
- * A cluster that is full all the time: clients write for as long as there is room, others read and
- * delete, and nodes are killed in the middle.
+ * A chaos run with a cluster that is always at its quota. Writers fill it, other clients read and
+ * delete, and nodes are killed.
  */
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,14 +17,14 @@ import { neverDone } from "./workloads.ts";
 export interface FillOptions {
   readonly seconds: number;
   readonly seed: string;
-  /** Is told after each restart how far the run is, in a line. */
+  /** Receives a progress message after each restart. */
   readonly tell: (line: string) => void;
 }
 
 export interface FillReport {
-  /** Everything that is wrong, in words. Empty: the run has passed. */
+  /** The violations found. The run passed if there are none. */
   readonly problems: readonly string[];
-  /** What was done, and how often. */
+  /** The count of each kind of operation. */
   readonly feats: Readonly<Record<string, number>>;
   /** Warnings about a blocked event loop. They do not fail the run. */
   readonly longTurns: readonly string[];
@@ -36,12 +36,12 @@ const VALUE_BYTES = [1_000, 300_000] as const;
 const WRITERS = 8;
 const READERS = 4;
 const PAUSE_MS = 50;
-/** Of keys there is room for, so many are deleted at once, and all are written again. */
+/** The number of keys deleted each time that the quota is reached. */
 const DELETED = 20;
-/** Longer than a node needs to come back. */
+/** Enough attempts to outlast a node's restart. */
 const ATTEMPTS_MAX = 600;
 
-/** Runs it. Rejects where a node does not come back, and says where the logs are. */
+/** If a node does not come back, rejects with an error that gives the location of the logs. */
 export async function runFill(options: FillOptions): Promise<FillReport> {
   const share = new ProcessorShare();
   const settings = { "quota-bytes": MEMORY_BYTES, "snapshot-bytes": 4 * MIB };
@@ -86,7 +86,7 @@ async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Pr
   return { problems, feats: counts, longTurns };
 }
 
-/** What the last process of each node said, and what it lacks. Returns the folder. */
+/** Saves each node's latest log and readiness report. Returns the folder. */
 async function keep(members: readonly Member[]): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-fill-"));
   for (const { name, url, process } of members) {
@@ -113,9 +113,9 @@ class Fill {
   readonly problems: string[] = [];
   readonly #random: Prng;
   readonly #last: Caller;
-  /** Acknowledged and not yet deleted: the length of each value. */
+  /** The value length of each key that was acknowledged and not yet deleted. */
   readonly #kept = new Map<string, number>();
-  /** Not acknowledged, and perhaps there. */
+  /** The keys whose write has an unknown outcome. */
   readonly #unknown: string[] = [];
   readonly #crews: readonly Crew[];
   #names = 0;
@@ -143,7 +143,9 @@ class Fill {
     ];
   }
 
-  /** Ends it: all that was acknowledged is there, and there is room for all when it is deleted. */
+  /**
+   * Stops the clients, verifies all acknowledged keys, and checks that deleting frees the quota.
+   */
   async finish(): Promise<void> {
     await Promise.all(this.#crews.map((crew) => crew.stop()));
     this.problems.push(...this.#crews.flatMap(({ problems }) => problems));
@@ -179,7 +181,7 @@ class Fill {
     this.#read += 1;
   }
 
-  /** Where it is full, by nothing but deletes. */
+  /** Frees space with deletes alone, once a write has been refused. */
   async #makeRoom(caller: Caller): Promise<void> {
     const refused = this.#refused;
     await sleep(10 * PAUSE_MS);
@@ -205,7 +207,7 @@ class Fill {
     }
   }
 
-  /** Until it is answered, as deletes and reads must be also where there is no room. */
+  /** Retries until there is a response. Reads and deletes must work even at the quota. */
   async #certainly(caller: Caller, question: Question): Promise<Answer | null> {
     const { method, path } = question;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {

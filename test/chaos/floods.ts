@@ -1,14 +1,14 @@
-/** Clients that ask for much and take nothing, while all others are to be served as ever. */
+/** Faults in which clients flood a node and read nothing, while others must still be served. */
 import { connect, type Socket } from "node:net";
 import type { Field } from "./field.ts";
 import type { Nemesis } from "./nemesis.ts";
 
-/** Few enough for the bound on open files to hold for whoever does not flood. */
+/** Few enough to stay within the run's limit on open files. */
 const CONNECTIONS = 40;
 const MIB = 1024 * 1024;
 
 export const floodNemeses: readonly Nemesis[] = [
-  // More than Node takes out of one read, behind requests that wait.
+  // More pipelined requests than Node.js parses from one read, queued behind long polls.
   flood("requests that nobody waits for", () => {
     const polls = get("/v1/kv/flood?since=999999999999&timeout=30s").repeat(8);
     return polls + get("/livez").repeat(5_000);
@@ -24,7 +24,7 @@ function get(path: string): string {
   return `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`;
 }
 
-/** Many connections to one node send what `text` says, and read nothing. */
+/** Opens many connections to one node, which send `text` and read nothing. */
 function flood(name: string, text: (at: number) => string): Nemesis {
   const strike = async (field: Field): Promise<void> => {
     const leader = await field.leader();
@@ -39,7 +39,7 @@ function flood(name: string, text: (at: number) => string): Nemesis {
 function deaf(url: string, text: string): Socket {
   const { hostname, port } = new URL(url);
   const socket = connect(Number(port), hostname);
-  // The node may be down, or close what asks for too much.
+  // The node may be down, or may close an abusive connection.
   socket.on("error", () => {});
   socket.pause();
   socket.write(text);

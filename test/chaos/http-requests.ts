@@ -1,4 +1,4 @@
-/** Takes the bytes of a connection between nodes apart into whole requests. */
+/** Splits the bytes of a peer connection into complete HTTP requests. */
 import { FrameReader } from "../../src/transport/frames.ts";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import { MEDIA_TYPE, STREAM_PATH } from "../../src/transport/protocol.ts";
@@ -14,14 +14,14 @@ export interface RawRequest {
 const END_OF_HEAD = "\r\n\r\n";
 
 /**
- * Feed it the pieces in order; it calls `onRequest` for each request that is complete. Bodies must
- * have a content-length, as those between nodes do. What comes on a stream is turned into the POST
- * that asks for the same.
+ * Takes chunks in order, and calls `onRequest` for each complete request. Bodies need a
+ * content-length, which peer requests have. Each frame of an upgraded stream is converted to the
+ * equivalent POST.
  */
 export class RequestSplitter {
   readonly #onRequest: (request: RawRequest) => void;
   #pending: Buffer = Buffer.alloc(0);
-  /** Of a connection that has become a stream. */
+  /** Set once the connection is upgraded to a stream. */
   #stream: {
     readonly frames: FrameReader;
     readonly identity: string;

@@ -1,4 +1,4 @@
-/** What the checkers say of a history. */
+/** Runs the linearizability checkers on a history, and saves the artifacts of a failed run. */
 import { appendFileSync, mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,12 +10,12 @@ import { checkHistory, type Verdict } from "../checker/linearizable.ts";
 import { timeline as drawing } from "../checker/timeline.ts";
 import { checkWitness, type Contradiction } from "../checker/witness.ts";
 
-/** Written at once. */
+/** The number of lines in each write. */
 const LINES = 10_000;
 
 /**
- * By the name of each checker "ok", or what is wrong. Undecided is wrong. `searched` is the same
- * history, with as few operations of unknown outcome as can be.
+ * Returns "ok" or the violation for each checker. An inconclusive search counts as a failure.
+ * `searched` is the same history with as few operations of unknown outcome as possible.
  */
 export function judge(
   operations: readonly Operation[],
@@ -47,14 +47,14 @@ function inWords(verdict: Verdict): string {
   }
 }
 
-/** Writes the history, and what the nodes said, to a new folder. Returns its path. */
+/** Writes the history, the faults and the nodes' logs to a new folder. Returns its path. */
 export function keep(
   operations: readonly Operation[],
   nodes: readonly ChaosNode[],
   { seed, timeline }: { readonly seed: string; readonly timeline: readonly Strike[] },
 ): string {
   const folder = mkdtempSync(join(tmpdir(), `quorate-chaos-${seed}-`));
-  // An hour of them is longer than a string can be.
+  // An hour of operations exceeds the maximum string length.
   for (let at = 0; at < operations.length; at += LINES) {
     const lines = operations.slice(at, at + LINES).map(lineOf);
     appendFileSync(join(folder, "history.jsonl"), lines.join(""));

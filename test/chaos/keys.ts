@@ -1,15 +1,15 @@
-/** Keys of limited lifetime: the cost of checking grows with the history of a single key. */
+/** A rotating set of keys. The cost of checking grows with the history of a single key. */
 import type { Prng } from "../support/prng.ts";
 
-/** After so many operations a key is left alone, … */
+/** A key is retired after this many operations. */
 const OPERATIONS_MAX = 200;
-/** … or after so many of unknown outcome, each of which may double the work of a checker. */
+/** A key is also retired after this many unknown outcomes, as each can double the search. */
 const UNKNOWN_MAX = 5;
 
-/** What clients believe of a key. */
+/** The clients' view of a key. */
 export interface LoadedKey {
   readonly name: string;
-  /** The last version that anybody heard of: a guess, for preconditions. */
+  /** The last version that any client saw, used as a guess in conditions. */
   version: number;
   operations: number;
   unknown: number;
@@ -27,7 +27,7 @@ export class Keys {
     this.#present = Array.from({ length: count }, () => this.#make());
   }
 
-  /** One of the present keys, for one more operation. */
+  /** Picks an active key, and counts one more operation on it. */
   next(): LoadedKey {
     const at = this.#random.below(this.#present.length);
     let key = this.#present[at];

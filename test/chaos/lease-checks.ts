@@ -1,28 +1,28 @@
-/** Whether leases ended in time: never before they may, and not much later than they should. */
+/** Checks that leases never expire early, never gain time, and delete their keys atomically. */
 import type { Change } from "../watch/validate.ts";
 import type { Interval } from "./workload.ts";
 
-/** One lease with its keys, from its grant to its end. */
+/** The observations of one lease and its keys, from grant to expiry. */
 export interface LeaseLife {
   readonly id: number;
   readonly ttlMs: number;
   readonly keys: readonly string[];
-  /** The grant and every acknowledged renewal: from `call` on it lives for its whole time. */
+  /** The grant and every acknowledged renewal. Each guarantees a full TTL from its `call`. */
   readonly renewals: readonly Interval[];
-  /** Whether it was there, or its keys, which were attached before. One after another. */
+  /** Sequential observations of whether the lease, or its attached keys, existed. */
   readonly sightings: readonly (Interval & { readonly isThere: boolean })[];
-  /** What it was said to have left, in milliseconds, while nobody renewed it. */
+  /** The reported remaining times in milliseconds, while the lease was not being renewed. */
   readonly left: readonly number[];
 }
 
 /**
- * How much more an answer may give a lease than an earlier one: what a leader that was deposed had
- * counted, and nobody else has heard of.
+ * How much a lease's remaining time may grow between responses. Time that a deposed leader counted
+ * but did not replicate is given back.
  */
 const GIVEN_BACK_MS = 3_000;
 const EARLIEST = -Infinity;
 
-/** Everything that is wrong, in words. */
+/** Describes every violation. */
 export function leaseProblems(
   lives: readonly LeaseLife[],
   history: readonly Change[],
@@ -40,7 +40,7 @@ export function leaseProblems(
   ]);
 }
 
-/** Gone while it had to be there, or there again after it was gone. */
+/** Finds a lease that disappeared before its TTL, or reappeared afterwards. */
 function early(life: LeaseLife): string[] {
   const problems: string[] = [];
   let goneAt = Infinity;
@@ -59,7 +59,7 @@ function early(life: LeaseLife): string[] {
   return problems;
 }
 
-/** Nobody renews it, so it has ever less left. */
+/** The remaining time of a lease that is not renewed must not grow. */
 function anew(life: LeaseLife): string[] {
   let least = Infinity;
   return life.left.flatMap((left) => {

@@ -1,4 +1,4 @@
-/** Leases: some that are renewed and then left alone, and some that never are. */
+/** The lease workload: some leases are renewed for a while, and others never are. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Change } from "../watch/validate.ts";
 import { type Answer, Caller, type Ground } from "./ask.ts";
@@ -6,23 +6,25 @@ import { type LeaseLife, leaseProblems } from "./lease-checks.ts";
 import { callers, Crew, type Feat, type Interval, type Workload } from "./workload.ts";
 
 const PREFIX = "work/lease/";
-/** Far above those that the store chooses. A client knows the lease that it may have. */
+/**
+ * Far above the ids that the store assigns. Choosing the id lets a client track an unknown grant.
+ */
 const FIRST_ID = 1_000_000_000;
 const RENEWERS = 4;
 const LEAVERS = 2;
-/** Time to live, in milliseconds: of what is renewed, and of what is not. */
+/** The TTLs of leases that are renewed, and of those that are not. */
 const RENEWED_TTL_MS = 2_000;
 const LEFT_TTL_MS = 8_000;
-/** How long a lease is renewed, and the time between two renewals, in milliseconds. */
+/** How long a lease is renewed, and the interval between renewals. */
 const RENEWED_FOR_MS = [1_000, 10_000] as const;
 const RENEW_MS = [150, 500] as const;
 const LOOK_MS = 250;
-/** Beyond what it has left, once all nodes serve. */
+/** How late a lease may expire, once the faults have ended. */
 const LATE_MS = 3_000;
-/** For somebody to answer at all, as busy as the machine may be. */
+/** How long to wait for any response, even on a busy machine. */
 const SILENT_MS = 60_000;
 
-/** A lease while it lives. */
+/** A lease record that is still being written. */
 interface Life extends LeaseLife {
   readonly renewals: Interval[];
   readonly sightings: (Interval & { readonly isThere: boolean })[];
@@ -36,7 +38,7 @@ export class LeaseWork implements Workload {
   readonly #crew: Crew;
   readonly #lives: Life[] = [];
   readonly #late: string[] = [];
-  /** Nobody knows whether these were granted, or whether their keys were put. */
+  /** Leases whose grant, or the put of whose keys, has an unknown outcome. */
   readonly #unsure: number[] = [];
   #nextId = FIRST_ID;
 
@@ -59,7 +61,7 @@ export class LeaseWork implements Workload {
     ];
   }
 
-  /** Leases that nobody renews end now, each in its time. */
+  /** Stops all renewals, and waits for every lease to expire. */
   async finish(): Promise<void> {
     await this.#crew.stop();
     const unsure = this.#unsure.map((id) => lifeOf(id, LEFT_TTL_MS));
@@ -71,7 +73,7 @@ export class LeaseWork implements Workload {
     return [...this.#crew.problems, ...this.#late, ...leaseProblems(this.#lives, history)];
   }
 
-  /** One lease from its grant to its end, or until the run ends. */
+  /** Runs one lease from its grant until it expires or the run ends. */
   async #hold(caller: Caller, isRenewed: boolean): Promise<void> {
     const life = await this.#grant(caller, isRenewed ? RENEWED_TTL_MS : LEFT_TTL_MS);
     if (life === null) return sleep(LOOK_MS);
@@ -104,7 +106,7 @@ export class LeaseWork implements Workload {
     return life;
   }
 
-  /** It is late where somebody who asks after all the time that it has left still sees it. */
+  /** Polls until the lease expires. It is late if a read that starts after its deadline sees it. */
   async #untilGone(caller: Caller, life: Life): Promise<void> {
     let bound = performance.now() + life.ttlMs + LATE_MS;
     while (!isGone(life)) {
@@ -130,7 +132,7 @@ function lifeOf(id: number, ttlMs: number): Life {
   return { id, ttlMs, keys, renewals: [], sightings: [], left: [] };
 }
 
-/** False: nobody knows whether its keys were put, so nothing can be said of them. */
+/** Puts the lease's keys. Returns false unless that was acknowledged. */
 async function attach(caller: Caller, { id, keys }: Life): Promise<boolean> {
   const success = keys.map((key) => ({ put: { key, value: "held", lease: id } }));
   const answer = await caller.ask({ method: "POST", path: "/v1/txn", body: { success } });
@@ -148,7 +150,7 @@ async function renew(caller: Caller, life: Life): Promise<void> {
   if (isNotFound(answer)) life.sightings.push({ call, end, isThere: false });
 }
 
-/** What the lease has left, in milliseconds; null: it is gone, or nobody says. */
+/** Reads the lease's remaining milliseconds. Returns null if it is gone or the read fails. */
 async function ask(caller: Caller, life: Life): Promise<number | null> {
   const answer = await caller.ask({ method: "GET", path: `/v1/leases/${life.id}` });
   const { call, end } = answer;
@@ -160,7 +162,7 @@ async function ask(caller: Caller, life: Life): Promise<number | null> {
   return leftMs;
 }
 
-/** Whether all its keys are there; some without others would be half an end. */
+/** Records whether the lease's keys exist. Throws if only some do, as expiry is atomic. */
 async function look(caller: Caller, life: Life): Promise<void> {
   const path = `/v1/kv?prefix=${PREFIX}${life.id}/`;
   const answer = await caller.ask({ method: "GET", path });

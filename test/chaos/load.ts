@@ -1,4 +1,4 @@
-/** Many clients over all nodes at once, and the history of what they were told. */
+/** The single-key workload: concurrent clients on all nodes, which record their history. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import type { Prng } from "../support/prng.ts";
@@ -7,20 +7,20 @@ import { Keys, type LoadedKey } from "./keys.ts";
 import { Recorder } from "./recorder.ts";
 
 export interface LoadOptions {
-  /** Where the nodes serve clients. */
+  /** The nodes' client URLs. */
   readonly urls: readonly string[];
   readonly clients: number;
-  /** All clients together begin at most so many operations a second. */
+  /** The maximum operations per second, for all clients together. */
   readonly rate: number;
   readonly random: Prng;
 }
 
-/** Few enough that clients meet at each of them. */
+/** Few enough that clients contend for each key. */
 const KEYS = 10;
-/** Another node, now and then, though this one serves well: in percent. */
+/** The chance of switching nodes after a successful request. */
 const WANDER = 5;
 
-/** Each client has one operation under way at most, and asks another node after a failure. */
+/** Each client has at most one request in flight, and switches nodes after a failure. */
 export class Load {
   readonly recorder = new Recorder();
   readonly #options: LoadOptions;
@@ -41,15 +41,15 @@ export class Load {
     return this.#keys.names;
   }
 
-  /** Resolves when all clients have ended; rejects if one was answered against the contract. */
+  /** Resolves once all clients have stopped. Rejects if a response violated the API. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#running);
   }
 
   /**
-   * Reads every key once more, through one node after another. Returns those that could not be
-   * read. Call it after `stop`.
+   * Reads every key once more, rotating through the nodes. Returns the keys that could not be read.
+   * Call it after `stop`.
    */
   async readAll(): Promise<readonly string[]> {
     const { urls, clients } = this.#options;
@@ -86,7 +86,7 @@ export class Load {
       learn(key, wish, ending);
       const isServed = ending.outcome === "ok" || ending.outcome === "refused";
       if (!isServed || random.chance(WANDER)) url = random.pick(urls);
-      // Whoever does not know what became of his request may still be in the middle of it.
+      // A request of unknown outcome may still be in flight, so the client needs a new name.
       if (ending.outcome === "unknown") client = this.recorder.newClient();
       await sleep(Math.max(0, nextAt - performance.now()));
     }
@@ -101,7 +101,7 @@ export class Load {
     return { op: "delete", key: name, ...(random.chance(30) ? condition : {}) };
   }
 
-  /** The interval is as narrow as can be: waiting for a connection is inside. */
+  /** Sends and records a request. Its interval includes any wait for a connection. */
   async #ask(client: number, { url, wish }: { url: string; wish: Wish }): Promise<Ending> {
     const call = process.hrtime.bigint();
     const ending = await exchange(this.#agent, url, wish);

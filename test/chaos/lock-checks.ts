@@ -1,32 +1,32 @@
-/** Whether a lock had one holder at a time, and whether only holders wrote what it guards. */
+/** Checks that each lock has one holder at a time, and that only holders write its guarded key. */
 import type { Change } from "../watch/validate.ts";
 import { backwards, type Interval } from "./workload.ts";
 
-/** One request for a lock, under a name that no other has. */
+/** One attempt to acquire a lock, with a unique owner name. */
 export interface Attempt {
   readonly lock: string;
-  /** The key that would stand for it. */
+  /** The key that represents the attempt in the lock's queue. */
   readonly key: string;
-  /** `held`: the answer was that somebody else holds it. */
+  /** `held` means that another client holds the lock. */
   readonly outcome: "ok" | "held" | "failed" | "unknown";
 }
 
-/** A time in which a client surely held a lock: its time was not over, nor had it given it back. */
+/** An interval in which a client certainly held a lock: before its TTL, and before its release. */
 export interface Hold extends Interval {
   readonly lock: string;
   readonly token: number;
 }
 
-/** A write that names the token of its writer as a condition. */
+/** A write that is conditional on the writer's fencing token. */
 export interface GuardedWrite {
   readonly lock: string;
-  /** What is guarded. */
+  /** The key that the lock guards. */
   readonly key: string;
   readonly token: number;
   /** Unique. */
   readonly value: string;
   readonly outcome: "ok" | "refused" | "failed" | "unknown";
-  /** Where it was done; null: it was not, or nobody knows. */
+  /** The write's revision; null if it was not applied or its outcome is unknown. */
   readonly revision: number | null;
 }
 
@@ -36,7 +36,7 @@ export interface LocksTold {
   readonly writes: readonly GuardedWrite[];
 }
 
-/** Everything that is wrong, in words. */
+/** Describes every violation. */
 export function lockProblems(
   { attempts, holds, writes }: LocksTold,
   history: readonly Change[],
@@ -50,7 +50,7 @@ export function lockProblems(
   ];
 }
 
-/** Two holders at once, or a later one with a token that is not greater. */
+/** Finds simultaneous holders, and later holders with a lower token. */
 function overlaps(holds: readonly Hold[]): string[] {
   const problems: string[] = [];
   let longest: Hold | null = null;
@@ -66,7 +66,7 @@ function overlaps(holds: readonly Hold[]): string[] {
   return problems;
 }
 
-/** Whoever was told that nothing was done has no place in the row, and had none. */
+/** A failed attempt must never enter the queue, a successful one must, and all must leave it. */
 function leftBehind(attempts: readonly Attempt[], history: readonly Change[]): string[] {
   const entered = new Map<string, number>();
   const present = new Set<string>();
@@ -106,7 +106,7 @@ function lies(writes: readonly GuardedWrite[], history: readonly Change[]): stri
   });
 }
 
-/** In the order in which they were done, the tokens of writes never go back. */
+/** The tokens of applied writes must never decrease. */
 function regressions(writes: readonly GuardedWrite[], history: readonly Change[]): string[] {
   const tokens = new Map(writes.map(({ key, value, token }) => [`${key} ${value}`, token]));
   const newest = new Map<string, number>();

@@ -1,4 +1,4 @@
-/** Locks: contenders that write what the lock guards, and now and then sleep for too long. */
+/** The lock workload: contenders write a guarded key, and sometimes sleep past their TTL. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Change } from "../watch/validate.ts";
 import { Caller, type Fields, type Ground } from "./ask.ts";
@@ -6,26 +6,26 @@ import { type Attempt, type GuardedWrite, type Hold, lockProblems } from "./lock
 import { callers, Crew, type Feat, type Workload } from "./workload.ts";
 
 const LOCKS = ["work-a", "work-b"];
-/** In the names of all locks' keys. */
+/** The prefix of all lock keys. */
 const PREFIX = "locks/";
 const GUARDED = "work/guarded/";
 const CONTENDERS = 8;
 const TTL_MS = 1_000;
 const WAIT_MS = 1_500;
-/** Once all nodes serve, everybody gets the lock within this time, one after another. */
+/** Once the faults have ended, every contender must get the lock within this time. */
 const LAST_WAIT_MS = 20_000;
-/** Each step of taking a lock may take the server five seconds. */
+/** Each step of acquiring a lock may take the server five seconds. */
 const STEPS_MS = 6_000;
 /** Long enough for a holder to lose the lock. */
 const NAP_MS = 1_500;
 const PAUSE_MS = 100;
-/** What a holder does, in percent: it sleeps, it renews, it leaves without a word. */
+/** The chances that a holder oversleeps, renews, or abandons the lock without releasing it. */
 const NAPS = 20;
 const RENEWS = 30;
 const LEAVES = 20;
 const POLLS_MAX = 200;
 
-/** A lock as its holder knows it. */
+/** A lock that a client has acquired. */
 interface Held {
   readonly lock: string;
   readonly token: number;
@@ -69,7 +69,7 @@ export class LockWork implements Workload {
     ];
   }
 
-  /** Whoever wants a lock gets it now. Then all give them back, or lose them. */
+  /** Checks that every contender can acquire its lock, and that all queues then become empty. */
   async finish(): Promise<void> {
     await this.#crew.stop();
     const contenders = this.#callers.map(async (caller, at) => {
@@ -91,7 +91,7 @@ export class LockWork implements Workload {
     return [...this.#crew.problems, ...this.#unserved, ...lockProblems(told, history)];
   }
 
-  /** Null: this client has no lock, as far as it knows. */
+  /** Returns null unless the lock was acquired. */
   async #acquire(
     caller: Caller,
     { lock, waitMs }: { readonly lock: string; readonly waitMs: number },
@@ -127,7 +127,7 @@ export class LockWork implements Workload {
     if (!this.#random.chance(LEAVES)) await this.#release(caller, held);
   }
 
-  /** Only while the lock is held under this token. */
+  /** Writes the guarded key, on condition that this token still holds the lock. */
   async #write(caller: Caller, { lock, token, key }: Held): Promise<GuardedWrite["outcome"]> {
     const guarded = `${GUARDED}${lock}`;
     const value = `write ${++this.#values} under ${token}`;
@@ -155,7 +155,7 @@ export class LockWork implements Workload {
     }
   }
 
-  /** From the moment on that it asks, it may have lost the lock. */
+  /** The hold ends as soon as the release is sent. */
   async #release(caller: Caller, { lock, token }: Held): Promise<void> {
     const now = performance.now();
     for (const [at, hold] of this.#holds.entries()) {
@@ -167,13 +167,13 @@ export class LockWork implements Workload {
     await caller.ask({ method: "DELETE", path, patienceMs: STEPS_MS });
   }
 
-  /** Empty where the answer came when the time was over. */
+  /** Records a hold, unless the response arrived after the TTL. */
   #note({ lock, token }: Held, { call, end }: { call: number; end: number }): void {
     if (call < end) this.#holds.push({ lock, token, call, end });
   }
 }
 
-/** Which lock a contender wants. */
+/** The lock that a contender competes for. */
 function lockOf(contender: number): string {
   return LOCKS[contender % LOCKS.length] ?? "";
 }

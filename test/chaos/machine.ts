@@ -1,4 +1,4 @@
-/** How busy the machine is with other things: rates are judged by what it has left. */
+/** Measures CPU contention, so that a run can adapt its timing to a busy machine. */
 import { readFileSync } from "node:fs";
 
 interface Used {
@@ -6,14 +6,14 @@ interface Used {
   readonly waitedNs: number;
 }
 
-/** Of this process, as for whoever else runs here. */
+/** The CPU share of this process, which stands in for that of the nodes. */
 export class ProcessorShare {
   readonly #before = read();
 
   /**
-   * For which part of the time that it could have worked since then there was a processor for it: 1
-   * on an idle machine, and where nobody tells. What a client does in a chain of processes that all
-   * get this part takes as many times as long.
+   * The fraction of its runnable time since construction that the process spent on a CPU. It is 1
+   * on an idle machine, or if the system has no statistics. Requests slow down by about the
+   * inverse.
    */
   get now(): number {
     const { workedNs, waitedNs } = read();
@@ -23,7 +23,7 @@ export class ProcessorShare {
   }
 }
 
-/** Of the main thread, as Linux counts it. */
+/** Reads Linux's scheduler statistics for the main thread. */
 function read(): Used {
   try {
     const [workedNs = 0, waitedNs = 0] = readFileSync("/proc/self/schedstat", "utf8")

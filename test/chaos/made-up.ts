@@ -1,7 +1,7 @@
-/** Changes that never happened, to test checks with. */
+/** Builds synthetic changes for the tests of the checks. */
 import type { Change, Told } from "../watch/validate.ts";
 
-/** A key as it became at a revision. */
+/** A key that was created at `revision`. */
 function told(key: string, value: string, revision: number): Told {
   return {
     key,
@@ -13,12 +13,12 @@ function told(key: string, value: string, revision: number): Told {
   };
 }
 
-/** It was put, and was not there before. */
+/** A put that creates the key. */
 export function put(key: string, value: string, revision: number): Change {
   return { kind: "put", key, revision, now: told(key, value, revision), before: null };
 }
 
-/** It ended, and nobody says what it was. */
+/** A delete or expiry without a previous value. */
 export function end(kind: "delete" | "expire", key: string, revision: number): Change {
   return { kind, key, revision, now: null, before: null };
 }

@@ -1,9 +1,10 @@
 /**
- * Chaos from the command line: `make chaos SECONDS=600`, or
- * `node test/chaos/main.ts --seconds 120 --nodes 5 --seed 7 --nemesis "kill one" --nemesis chain`.
- * `--fill` is another run: a cluster that is full all the time.
- * Prints a table for people, or JSON into a pipe. Says on stderr how far it is, and at the end in a
- * few lines what was hit and what was found. Exits with 1 where anything was wrong.
+ * Starts a chaos run: `make chaos SECONDS=600`, or `node test/chaos/main.ts --seconds 120 --nodes 5
+ * --seed 7 --nemesis "kill one"`. With `--fill`, it instead runs a cluster that is always at its
+ * quota.
+ *
+ * Prints a table to a terminal, or JSON to a pipe. Progress and a summary go to stderr. Exits with
+ * 1 if any check fails.
  */
 import { parseArgs } from "node:util";
 import { runFill } from "./fill.ts";

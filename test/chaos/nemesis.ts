@@ -1,30 +1,30 @@
-/** What a fault is, and the storm that makes many of them happen at once. */
+/** Defines nemeses (fault injectors), and schedules them so that their faults overlap. */
 import type { Field } from "./field.ts";
 import { ProcessorShare } from "./machine.ts";
 
 /**
- * Faults of different tracks happen at the same time; of a track, as many as it has runners. No
- * node is in the hands of two faults of the track `node`.
+ * Faults on different tracks overlap, and a track runs one fault for each of its runners. Two
+ * faults on the `node` track never act on the same node at once.
  */
 export type Track = "node" | "network" | "replay";
 
 export interface Nemesis {
   readonly name: string;
   readonly track: Track;
-  /** Null: it can happen here. Otherwise, what is missing for it. */
+  /** Why this machine cannot inject the fault, or null if it can. */
   readonly missing: string | null;
-  /** Makes it happen, lets it last, and ends it. */
+  /** Injects the fault, waits, and then heals it. */
   strike(field: Field): Promise<void>;
 }
 
-/** A fault that happened, in milliseconds since the storm began. */
+/** An injected fault, with times relative to the start of the schedule. */
 export interface Strike {
   readonly name: string;
   readonly fromMs: number;
   readonly toMs: number;
 }
 
-/** One sequence of faults, with calm between them: without any, there would rarely be a quorum. */
+/** Injects faults in sequence, with pauses. Without them there would rarely be a quorum. */
 interface Runner {
   readonly track: Track;
   readonly calmMs: readonly [number, number];
@@ -34,19 +34,19 @@ const RUNNERS: readonly Runner[] = [
   { track: "node", calmMs: [2_500, 5_000] },
   { track: "node", calmMs: [6_000, 12_000] },
   { track: "network", calmMs: [2_500, 5_500] },
-  // A repeated heartbeat is a sign of life, if the term is still the same: without pauses that are
-  // longer than an election, a dead leader would seem to live for ever.
+  // A replayed heartbeat of the current term counts as contact with the leader. Without pauses
+  // longer than an election, a dead leader would appear alive forever.
   { track: "replay", calmMs: [2_500, 5_000] },
 ];
 
-/** A storm on a slow machine may take so many times as long, until all has happened. */
+/** On a slow machine, the schedule may run this many times as long to inject every fault. */
 const PATIENCE = 5;
-/** So many times as long is the calm at most where there is hardly a processor for the nodes. */
+/** The largest factor by which CPU contention lengthens the pauses. */
 const SLOWNESS_MAX = 4;
 
 /**
- * Lasts so many seconds, and until every nemesis has had its turn; it gets another one when all
- * have had theirs. Tells of each when it is over, and resolves after the last.
+ * Injects faults for at least `seconds`, and until every nemesis has run. Calls `onFault` after
+ * each fault, and resolves after the last.
  */
 export async function storm(
   field: Field,
@@ -67,7 +67,7 @@ export async function storm(
   const share = new ProcessorShare();
   const run = async ({ track, calmMs }: Runner): Promise<void> => {
     for (;;) {
-      // Nodes start as much more slowly there, and would never meet.
+      // Nodes start more slowly on a busy machine, and need longer pauses to form a quorum.
       const slowness = Math.min(1 / share.now, SLOWNESS_MAX);
       const [minMs, maxMs] = calmMs;
       await field.hold(Math.round(minMs * slowness), Math.round(maxMs * slowness));
@@ -92,7 +92,7 @@ export async function storm(
   for (const runner of runners) if (runner.status === "rejected") throw runner.reason;
 }
 
-/** Deals out the nemeses of a track in random order, all of them before any comes again. */
+/** Returns the nemeses of a track in random order, using each before any is repeated. */
 function decksOf(field: Field, nemeses: readonly Nemesis[]): (track: Track) => Nemesis | null {
   const decks = new Map<Track, Nemesis[]>();
   return (track) => {

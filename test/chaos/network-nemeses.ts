@@ -1,4 +1,4 @@
-/** Faults between nodes: cut, one-way, slow and broken links, and old requests that come again. */
+/** Network faults: partitions, one-way loss, delays, resets and replayed requests. */
 import type { ChaosNode } from "./chaos-node.ts";
 import type { Field } from "./field.ts";
 import type { Nemesis } from "./nemesis.ts";
@@ -21,7 +21,7 @@ export const networkNemeses: readonly Nemesis[] = [
     await field.hold(1_000, 2_500);
   }),
   network("chain", async (field) => {
-    // Each sees only its neighbours: the ends do not see each other.
+    // Each node can reach only its neighbors in the chain.
     const chain = field.shuffled(field.nodes);
     for (const [at, a] of chain.entries()) for (const b of chain.slice(at + 2)) cut(field, a, b);
     await field.hold(1_000, 3_000);
@@ -68,7 +68,7 @@ export const networkNemeses: readonly Nemesis[] = [
   },
 ];
 
-/** Whatever it does to the links is undone when it ends. */
+/** Creates a network fault that heals all links when it ends. */
 function network(name: string, act: (field: Field) => Promise<void>): Nemesis {
   return {
     name,
@@ -90,7 +90,7 @@ function isolate(field: Field, node: ChaosNode): void {
   for (const other of field.nodes) if (other !== node) cut(field, node, other);
 }
 
-/** All nodes, the leader first every other time. */
+/** All nodes in random order, with the leader first half of the time. */
 async function leaderFirst(field: Field): Promise<readonly ChaosNode[]> {
   const leader = field.random.chance(50) ? await field.leader() : null;
   const shuffled = field.shuffled(field.nodes);

@@ -1,10 +1,10 @@
-/** Faults of single nodes: processes that die or stand still, and disks that fail them. */
+/** Node faults: kills, pauses, power cuts and disk failures. */
 import { canInject, FaultInjector } from "../integration/fault-injector.ts";
 import type { ChaosNode } from "./chaos-node.ts";
 import type { Field } from "./field.ts";
 import type { Nemesis } from "./nemesis.ts";
 
-/** The faults of nodes. `volumesMissing`: why nodes have no disks of their own, or null. */
+/** `volumesMissing` says why the nodes have no volumes of their own, or is null if they do. */
 export function nodeNemeses(volumesMissing: string | null): readonly Nemesis[] {
   const straceMissing = canInject() ? null : "no strace, or it may not look into other processes";
   return [
@@ -56,7 +56,7 @@ async function killFor(field: Field, nodes: readonly ChaosNode[]): Promise<void>
   await comeBack(field, nodes);
 }
 
-/** One after another, and now and then without waiting for them: faults may meet their start. */
+/** Restarts the nodes in turn. Sometimes it does not wait, so that a fault can hit a startup. */
 async function comeBack(field: Field, nodes: readonly ChaosNode[]): Promise<void> {
   for (const node of nodes) {
     await field.hold(0, 400);
@@ -71,7 +71,7 @@ async function pauseFor(field: Field, nodes: readonly ChaosNode[]): Promise<void
   for (const node of nodes) node.resume();
 }
 
-/** No process ends by that, nor needs anybody to go on. */
+/** A node must survive a full disk, and recover without intervention. */
 async function fillFor(field: Field, nodes: readonly ChaosNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.fillDisk()));
   await field.hold(500, 4_000);
@@ -92,7 +92,7 @@ interface Injection {
   readonly holdMs: readonly [number, number];
 }
 
-/** Does something to the fsyncs of one node. */
+/** Creates a fault that tampers with one node's fsync calls. */
 function injected(
   name: string,
   missing: string | null,

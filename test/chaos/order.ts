@@ -1,20 +1,20 @@
 /**
- * Strict serializability, judged by what is on the disks: the log gives the one order of all
- * changes, answers say where in it they belong, and that order must respect real time. Linear in
- * the length of the history, and over all keys at once.
+ * Checks strict serializability against the recovered log. The log gives the total order of all
+ * changes, each response gives its position in that order, and the order must respect real time.
+ * The check covers all keys together, and needs no search.
  */
 import type { Change, Truth } from "./audit.ts";
 import type { Operation } from "../checker/history.ts";
 
-/** An operation that was answered from a state that can be named. */
+/** An operation whose response has a revision. */
 interface Placed {
   readonly operation: Operation;
-  /** The revision that it made, or, between two, the one it saw plus a half. */
+  /** The revision that the operation wrote, or the revision that it read plus 0.5. */
   readonly place: number;
   readonly end: number;
 }
 
-/** Everything in the history that contradicts the log, or real time, in words. */
+/** Describes everything in the history that contradicts the log or real time. */
 export function disorder(operations: readonly Operation[], truth: Truth): readonly string[] {
   const placed = operations.flatMap(place);
   return [...placed.flatMap((each) => contradiction(each, truth)), ...backwards(placed)];
@@ -30,7 +30,7 @@ function place(operation: Operation): Placed[] {
   return [{ operation, place: isChange ? seen : seen + 0.5, end }];
 }
 
-/** What it says of its key, against what the key was at that revision. */
+/** Compares a response with the key's state in the log at that revision. */
 function contradiction({ operation, place: at }: Placed, truth: Truth): string[] {
   const { key, op, in: wish, out, outcome } = operation;
   const revision = Math.floor(at);
@@ -54,7 +54,7 @@ function contradiction({ operation, place: at }: Placed, truth: Truth): string[]
   return problems.map((problem) => `${show(operation)}: ${problem}, says the log`);
 }
 
-/** Operations that began after another had ended, and yet came before it in the log's order. */
+/** Finds operations that started after another had returned, but precede it in the log. */
 function backwards(placed: readonly Placed[]): string[] {
   const byCall = placed.toSorted((a, b) => a.operation.call - b.operation.call);
   const byEnd = placed.toSorted((a, b) => a.end - b.end);
@@ -73,7 +73,7 @@ function backwards(placed: readonly Placed[]): string[] {
   return problems;
 }
 
-/** The last change up to a revision, of changes in order. */
+/** The last change at or before `revision`. `changes` must be sorted. */
 function lastAt(changes: readonly Change[], revision: number): Change | null {
   return changes.findLast((change) => change.revision <= revision) ?? null;
 }

@@ -1,4 +1,4 @@
-/** The network between nodes does what a nemesis asks of it, and no more. */
+/** The peer proxy injects exactly the network faults that a nemesis requests. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -10,7 +10,7 @@ const GREETING = "POST / HTTP/1.1\r\nquorate-from: n1\r\n\r\n";
 let server: Server;
 let proxy: PeerProxy;
 let near: Socket;
-/** What came through the proxy to the server, and back to the client. */
+/** The data that the server and the client received through the proxy. */
 let asked: string;
 let answered: string;
 
@@ -44,12 +44,12 @@ afterEach(() => {
   server.close();
 });
 
-/** However it comes to that: `once` would reject at a reset. */
+/** Resolves on any close. `once` would reject on a connection reset. */
 function isClosed(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once("close", () => resolve()));
 }
 
-test("lost answers: what is asked arrives, and nothing comes back", async () => {
+test("dropping responses still delivers requests", async () => {
   proxy.loseAnswers("n1");
   near.write("one");
   await until("it arrives", () => asked === "one");
@@ -57,7 +57,7 @@ test("lost answers: what is asked arrives, and nothing comes back", async () => 
   expect(answered).toBe("");
 });
 
-test("lost requests: nothing arrives; the connection stays until it is healed", async () => {
+test("dropping requests delivers nothing, and healing closes the connection", async () => {
   proxy.loseRequests("n1");
   near.write("one");
   expect(proxy.hears("n1")).toBe(false);
@@ -67,7 +67,7 @@ test("lost requests: nothing arrives; the connection stays until it is healed", 
   expect(asked).toBe("");
 });
 
-test("slow: everything arrives, late and in order, even when it is fast again", async () => {
+test("delayed data arrives in order, even after the delay is removed", async () => {
   proxy.slowDown({ minMs: 60, maxMs: 120 });
   const startedAt = performance.now();
   const letters = "abcdefghijklmnopqrstuvwxyz";
@@ -81,7 +81,7 @@ test("slow: everything arrives, late and in order, even when it is fast again", 
   expect(performance.now() - startedAt).toBeGreaterThan(55);
 });
 
-test("reset: the connections break at once", async () => {
+test("a reset closes open connections", async () => {
   const closed = isClosed(near);
   proxy.reset();
   await closed;

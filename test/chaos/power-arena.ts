@@ -1,4 +1,4 @@
-/** One node or three on disks of their own, whose power is cut; and what a start must not say. */
+/** A cluster on its own volumes for power cut tests. It also checks the nodes' logs for damage. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Cluster } from "../support/cluster.ts";
@@ -6,14 +6,16 @@ import { until } from "../support/until.ts";
 import { ChaosNode } from "./chaos-node.ts";
 import { Volume } from "./volume.ts";
 
-/** Snapshots, new log files and the removal of old ones all the time. */
+/** Low thresholds make snapshots, new segments and segment removal frequent. */
 const SETTINGS = { "snapshot-entries": 40, "snapshot-bytes": 1024 * 1024 };
-/** Elections as short as can be: every start of a node by itself waits for one, … */
+/**
+ * A single node waits for an election at every start, so its elections are as short as possible.
+ */
 const ALONE = { ...SETTINGS, "heartbeat-ms": 10, "election-ms": 50 };
-/** … and where there are several, a busy machine must not make one after another of it. */
+/** Several nodes need longer timeouts, or a busy machine would cause constant elections. */
 const TOGETHER = { ...SETTINGS, "heartbeat-ms": 25, "election-ms": 200 };
 const READY_MS = 60_000;
-/** Errors, and talk or traces of damage and of what was lost. None of that is for a power cut. */
+/** Matches errors and signs of damage or data loss, none of which a power cut may cause. */
 const BAD = /^error|damage|set aside|this node is recovering/;
 const TORN = /incomplete append, which was never acknowledged/g;
 const SNAPSHOT = /"snapshot \d+ saved/g;
@@ -26,7 +28,7 @@ export class PowerArena {
     this.#cluster = cluster;
   }
 
-  /** Starts so many nodes on new disks, and waits until they are ready. */
+  /** Starts `size` nodes on new volumes, and waits until they are ready. */
   static async open(size: number): Promise<PowerArena> {
     const cluster = await Cluster.start({ size, stopped: true });
     const arena = new PowerArena(cluster);
@@ -49,7 +51,7 @@ export class PowerArena {
     return this.nodes.map(({ url }) => url);
   }
 
-  /** The power of these fails at the same moment, and their processes are gone. */
+  /** Cuts the power to these nodes simultaneously, and kills their processes. */
   async cutPower(nodes: readonly ChaosNode[]): Promise<void> {
     const pids = nodes.flatMap((node) => (node.isRunning ? [node.pid] : []));
     for (const node of nodes) node.hurtDisk();
@@ -57,13 +59,13 @@ export class PowerArena {
     await Promise.all(nodes.map((node) => node.kill()));
   }
 
-  /** The power of these is back, and they start. */
+  /** Remounts the volumes of these nodes, and starts them. */
   async restorePower(nodes: readonly ChaosNode[]): Promise<void> {
     await Promise.all(volumesOf(nodes).map((volume) => volume.restorePower()));
     for (const node of nodes) node.start();
   }
 
-  /** Every node is ready. Rejects as soon as one has ended instead, with its reason. */
+  /** Waits until every node is ready. Rejects with the reason if one exits instead. */
   async ready(): Promise<void> {
     for (const node of this.nodes) {
       const isSettled = async () => !node.isRunning || (await node.member.isReady());
@@ -76,7 +78,7 @@ export class PowerArena {
     }
   }
 
-  /** What the nodes said that a power cut does not explain. */
+  /** The errors and warnings that a power cut does not explain. */
   complaints(): readonly string[] {
     return this.nodes.flatMap((node) => {
       const bad = [...said(node), ...node.warnings].filter((what) => BAD.test(what));
@@ -84,21 +86,21 @@ export class PowerArena {
     });
   }
 
-  /** Files that were set aside as damaged. To be asked while there is power. */
+  /** Lists the files that were set aside as damaged. The volumes must be mounted. */
   damaged(): readonly string[] {
     return this.nodes.flatMap(({ name, dataDir }) =>
       readdirSync(dataDir).flatMap((file) => (BAD.test(file) ? [`${name} has ${file}`] : [])),
     );
   }
 
-  /** How often a node found an append that had not finished, and wrote a snapshot. */
+  /** Counts the torn appends that were found, and the snapshots that were written. */
   counts(): { readonly torn: number; readonly snapshots: number } {
     const text = this.nodes.map(({ log }) => log).join("\n");
     const count = (pattern: RegExp) => [...text.matchAll(pattern)].length;
     return { torn: count(TORN), snapshots: count(SNAPSHOT) };
   }
 
-  /** Ends every process, unmounts every disk, and removes all data. */
+  /** Kills every process, unmounts every volume, and removes all data. */
   async close(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.kill()));
     const removed = await Promise.allSettled(
@@ -110,7 +112,7 @@ export class PowerArena {
   }
 }
 
-/** What the process that runs now, or ran last, said beyond what is usual. */
+/** The errors and warnings of the node's latest process. */
 function said({ member: { process } }: ChaosNode): readonly string[] {
   const errors = ["fatal", "error"].flatMap((level) => process.messages(level));
   return [...errors.map((line) => `error: ${line}`), ...process.messages("warn")];

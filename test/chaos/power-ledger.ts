@@ -1,29 +1,29 @@
-/** What clients were told of their writes, and whether what is read later can be true. */
+/** Records the outcomes of writes, and checks later reads against them. */
 import type { Ending } from "./exchange.ts";
 
 type Read = Extract<Ending, { outcome: "ok" }>;
 
 interface Known {
-  /** The last write of the key that was acknowledged, in the order of revisions. */
+  /** The key's acknowledged write with the highest revision. */
   acknowledged: { readonly revision: number; readonly value: string } | null;
   readonly unknown: Set<string>;
   readonly notApplied: Set<string>;
 }
 
-/** Enough of a value to find it by: they begin with what makes them unique. */
+/** The length of the prefix shown for a value, which suffices to identify it. */
 const SHOWN = 24;
 
-/** Keeps account of puts with unique values. Deletes and conditions are not for it. */
+/** Supports only unconditional puts with unique values. */
 export class PowerLedger {
   readonly #keys = new Map<string, Known>();
   #revision = 0;
 
-  /** All keys that a write was tried of. */
+  /** All keys that any client tried to write. */
   get keys(): readonly string[] {
     return [...this.#keys.keys()];
   }
 
-  /** What became of a write. */
+  /** Records the outcome of a write. */
   note(key: string, value: string, ending: Ending): void {
     const known = this.#known(key);
     switch (ending.outcome) {
@@ -37,7 +37,7 @@ export class PowerLedger {
       case "unknown":
         known.unknown.add(value);
         return;
-      // Without a condition, both say that nothing was done.
+      // Both outcomes mean that the write was not applied.
       case "failed":
       case "refused":
         known.notApplied.add(value);
@@ -45,9 +45,9 @@ export class PowerLedger {
   }
 
   /**
-   * What a linearizable read that began after all writes had ended contradicts, in words. A key
-   * holds its last acknowledged write, or a later one of unknown outcome; and the store is no
-   * older than the last acknowledgement of any key.
+   * Checks a linearizable read that started after all writes had ended, and describes the
+   * violations. The key must hold its last acknowledged write, or a later one of unknown outcome.
+   * The store's revision must be at least the highest acknowledged one.
    */
   contradictions(key: string, { value, revision, storeRevision }: Read): readonly string[] {
     const { acknowledged, unknown, notApplied } = this.#known(key);

@@ -1,4 +1,4 @@
-/** Many power cuts: of a single node, of one node of three, and of all three at once. */
+/** Runs repeated power cuts of a single node, of one node in three, and of all three. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,18 +6,18 @@ import { type PowerMode, type RoundResult, runRound } from "./power-round.ts";
 import { volumesMissing } from "./volume.ts";
 
 export interface PowerOptions {
-  /** In all modes together. */
+  /** The total over all modes. */
   readonly cycles: number;
   readonly seed: string;
-  /** Names of modes; null: all. */
+  /** The names of the modes to run; null means all. */
   readonly only: readonly string[] | null;
   /** Called after each cycle. */
   readonly onCycle: (tally: PowerTally) => void;
-  /** Ends the run after the cycles that are under way, of which nothing is said any more. */
+  /** Ends the run after the current cycles, whose problems are then ignored. */
   readonly interrupted: AbortSignal;
 }
 
-/** What was done so far. */
+/** The progress so far. */
 export interface PowerTally {
   readonly cycles: number;
   readonly seconds: number;
@@ -25,18 +25,18 @@ export interface PowerTally {
 
 interface ModeTally extends Omit<RoundResult, "problems" | "kept"> {
   readonly cycles: number;
-  /** On average; several clusters run side by side. */
+  /** The mean duration of a cycle, with several clusters running concurrently. */
   readonly cycleMs: number;
 }
 
 export interface PowerReport extends PowerTally {
   readonly seed: string;
-  /** Acknowledged writes, each of which was found again on every disk in the end. */
+  /** The number of acknowledged writes, each verified on every disk. */
   readonly acknowledged: number;
   readonly modes: Readonly<Record<string, ModeTally>>;
-  /** Everything that is wrong, in words. Empty: the run has passed. */
+  /** The violations found. The run passed if there are none. */
   readonly problems: readonly string[];
-  /** Where the data of failed rounds is. */
+  /** The folders with the data of failed rounds. */
   readonly kept: readonly string[];
 }
 
@@ -52,13 +52,13 @@ const MODES: readonly (PowerMode & { readonly share: number })[] = [
   { name: "one of three", nodes: 3, cut: "one", share: 1 },
   { name: "all of three", nodes: 3, cut: "all", share: 1 },
 ];
-/** Then a cluster ends and another begins, so that states stay small and starts stay quick. */
+/** Each round uses a new cluster, so that the state stays small and restarts stay fast. */
 const ROUND_CYCLES = 25;
-/** A cycle waits a lot: for elections, for its moment, for the disk. */
+/** A cycle mostly waits for elections and the disk, so several rounds run at once. */
 const SIDE_BY_SIDE = 3;
 const PROBLEM_LENGTH = 400;
 
-/** Why there can be no power cuts here, in one line; null: there can. */
+/** Returns why this machine cannot simulate power cuts, or null if it can. */
 export async function powerMissing(): Promise<string | null> {
   if (process.getuid?.() !== 0) return "power cuts need root, to mount file systems of their own";
   const scratch = mkdtempSync(join(tmpdir(), "quorate-power-"));
@@ -70,7 +70,7 @@ export async function powerMissing(): Promise<string | null> {
   }
 }
 
-/** Runs it. The first problem ends the run. */
+/** Runs the cycles, and stops at the first problem. */
 export async function cutPowerOften(options: PowerOptions): Promise<PowerReport> {
   const compiled = mkdtempSync(join(tmpdir(), "quorate-power-"));
   const before = process.env[COMPILE_CACHE];
@@ -84,7 +84,7 @@ export async function cutPowerOften(options: PowerOptions): Promise<PowerReport>
   }
 }
 
-/** Half of a start is otherwise spent on stripping the types from the same sources again. */
+/** Without the cache, half of each start is spent stripping types from the same sources. */
 const COMPILE_CACHE = "NODE_COMPILE_CACHE";
 
 class PowerLoop {
@@ -176,7 +176,7 @@ class PowerLoop {
   }
 }
 
-/** The rounds of all modes by turns, with so many cycles in all. */
+/** Divides the cycles into rounds, alternating between the modes. */
 function plan({ cycles, seed, only }: PowerOptions): Round[] {
   const modes = MODES.filter(({ name }) => only?.includes(name) ?? true);
   const shares = modes.reduce((sum, { share }) => sum + share, 0);
@@ -198,7 +198,7 @@ function plan({ cycles, seed, only }: PowerOptions): Round[] {
   return rounds;
 }
 
-/** Values are long, and so is what the system says of a command that has failed. */
+/** Shortens a message, as values and the output of failed commands can be long. */
 function inShort(text: string): string {
   const line = text.replace(/\s+/g, " ");
   if (line.length <= PROBLEM_LENGTH) return line;

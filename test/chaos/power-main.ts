@@ -1,7 +1,7 @@
 /**
- * Power cuts from the command line: `make power CYCLES=500`, or
- * `node test/chaos/power-main.ts --cycles 100 --seed 7 --mode "one node"`.
- * Exits with 1 where anything was wrong, and with 2 where the machine cannot do it.
+ * Starts a power cut run: `make power CYCLES=500`, or `node test/chaos/power-main.ts --cycles 100
+ * --seed 7 --mode "one node"`. Exits with 1 if any check fails, and with 2 if the machine cannot
+ * simulate power cuts.
  */
 import { parseArgs } from "node:util";
 import { cutPowerOften, type PowerReport, powerMissing, type PowerTally } from "./power-loop.ts";

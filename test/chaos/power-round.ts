@@ -1,4 +1,4 @@
-/** Cycles of power cuts of one cluster, from its first start to what is left on its disks. */
+/** One round of power cut cycles on one cluster, followed by an audit of its disks. */
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,7 +11,7 @@ import { disorder } from "./order.ts";
 import { PowerArena } from "./power-arena.ts";
 import { PowerWriters } from "./power-writers.ts";
 
-/** How many nodes there are, and whose power fails. */
+/** The cluster's size, and which nodes lose power. */
 export interface PowerMode {
   readonly name: string;
   readonly nodes: number;
@@ -20,39 +20,39 @@ export interface PowerMode {
 
 export interface RoundOptions {
   readonly mode: PowerMode;
-  /** Chooses the nodes, the moments and the values. */
+  /** Determines the victims, the timing and the values. */
   readonly seed: string;
   readonly cycles: number;
-  /** Called after each cycle, with its time. */
+  /** Called after each cycle, with its duration. */
   readonly onCycle: (ms: number) => void;
-  /** Ends the round after the cycle that is under way. */
+  /** Ends the round after the current cycle. */
   readonly signal: AbortSignal;
-  /** By Ctrl-C, which the children hear too: what is found from then on proves nothing. */
+  /** Aborted by Ctrl-C, which also reaches the child processes, so later problems are ignored. */
   readonly interrupted: AbortSignal;
 }
 
 export interface RoundResult {
-  /** Cuts, also those that met a start. */
+  /** The number of power cuts, including those during a startup. */
   readonly cuts: number;
   readonly acknowledged: number;
   readonly unknown: number;
   readonly notApplied: number;
   readonly torn: number;
   readonly snapshots: number;
-  /** Everything that is wrong, in words. */
+  /** The violations found. */
   readonly problems: readonly string[];
-  /** Where the data directories of a failed round are; null: it has passed. */
+  /** The folder with the data directories of a failed round; null if it passed. */
   readonly kept: string | null;
 }
 
-/** From the first acknowledgement of a cycle to the cut. */
+/** The longest time from a cycle's first acknowledged write to the power cut. */
 const WRITE_MS = 100;
-/** So many cuts in a hundred are followed by another during the start, … */
+/** The chance of a second power cut during the restart. */
 const AGAIN = 15;
-/** … which takes about so long. */
+/** The approximate duration of a restart. */
 const START_MS = 400;
 
-/** Runs it. Rejects only where no cluster could be made, or its disks could not be removed. */
+/** Rejects only if the cluster cannot be created or its volumes cannot be removed. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
   const arena = await PowerArena.open(options.mode.nodes);
   const writers = new PowerWriters(arena.urls, options.seed);
@@ -107,7 +107,7 @@ class PowerRound {
     return this.#problems.length === 0;
   }
 
-  /** Whatever is thrown is a problem of that step, as are those that it finds. */
+  /** Runs a step, and records both the problems that it returns and any exception. */
   async #guard(what: string, step: () => Promise<readonly string[]>): Promise<void> {
     const found = await step().catch((error: unknown) => [String(error)]);
     if (this.#options.interrupted.aborted) return;
@@ -115,7 +115,7 @@ class PowerRound {
     this.#problems.push(...all.map((problem) => `${what}: ${problem}`));
   }
 
-  /** Returns what contradicts the answers to the writes. */
+  /** Runs one cycle. Returns the violations that the reads after the restart show. */
   async #cycle(cycle: number): Promise<readonly string[]> {
     const { cut, nodes: size } = this.#options.mode;
     const { nodes } = this.#arena;
@@ -123,7 +123,7 @@ class PowerRound {
     await this.#writers.start(cycle);
     await sleep(this.#random.below(WRITE_MS));
     await this.#cut(victims);
-    // Those whose power did not fail go on meanwhile, and so do their clients.
+    // If some nodes still have power, the clients keep writing to them.
     if (victims.length === size) await this.#writers.stop();
     await this.#arena.restorePower(victims);
     if (this.#random.chance(AGAIN)) {
@@ -142,7 +142,9 @@ class PowerRound {
     await this.#arena.cutPower(victims);
   }
 
-  /** Stops all nodes, and reads every write of the round from each disk. Returns what is wrong. */
+  /**
+   * Stops all nodes, and verifies every write of the round on each disk. Returns the violations.
+   */
   async #audit(): Promise<readonly string[]> {
     const { nodes } = this.#arena;
     const { recorder, keys } = this.#writers;
@@ -155,7 +157,7 @@ class PowerRound {
       const { store, notes } = await recover(dataDir, log.applied);
       digests.add(store.digest);
       const truth = truthOf(store, keys);
-      // Otherwise a part of the history would go unseen.
+      // Compacted history could not be checked.
       if (truth.since > 1) problems.push(`${name} has compacted up to ${truth.since}`);
       const { operations } = recorder;
       const wrong = [...notes, ...lies(operations, truth), ...disorder(operations, truth)];
@@ -165,7 +167,7 @@ class PowerRound {
     return problems;
   }
 
-  /** Copies all that is there, as the disks themselves go. Returns where to. */
+  /** Copies the logs and data directories before the volumes are removed. Returns the folder. */
   async #keep(): Promise<string> {
     const { nodes } = this.#arena;
     await Promise.all(nodes.map((node) => node.kill()));
@@ -173,12 +175,12 @@ class PowerRound {
     const folder = keep(this.#writers.recorder.operations, nodes, { seed, timeline: [] });
     for (const { name, dataDir } of nodes) {
       if (!existsSync(dataDir)) continue;
-      // The sockets by which a directory is locked cannot be copied.
+      // The sockets that lock a directory cannot be copied.
       const filter = (path: string) => !path.endsWith(".sock");
       try {
         cpSync(dataDir, join(folder, name), { recursive: true, filter });
       } catch (error) {
-        // A disk without power cannot be read, and must not hide what was found before.
+        // A volume without power is unreadable, and that error must not hide the earlier problems.
         this.#problems.push(`${name} cannot be copied: ${String(error)}`);
       }
     }

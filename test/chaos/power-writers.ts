@@ -1,4 +1,4 @@
-/** Clients that write without pause until the power fails, and afterwards look for their writes. */
+/** Clients that write continuously until a power cut, and verify their writes afterwards. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { Prng } from "../support/prng.ts";
@@ -9,17 +9,17 @@ import { Recorder } from "./recorder.ts";
 
 const WRITERS = 8;
 const KEYS_EACH = 2;
-/** Values of about a kilobyte, and now and then many pages, so that log files fill up soon. */
+/** Mostly about a kilobyte and sometimes several pages, so that segments fill quickly. */
 const VALUE_BYTES = [16, 300, 1_500, 2_000, 12_000] as const;
-/** After a failure, so that a dead node is not asked in a busy loop. */
+/** The backoff after a failure, which avoids a busy loop against a dead node. */
 const PAUSE_MS = 5;
 const WRITE_MS = 30_000;
 const READ_MS = 20_000;
 
 export class PowerWriters {
-  /** Every write and every read that was answered in the end. */
+  /** Records every write and read. */
   readonly recorder = new Recorder();
-  /** Answers that no node may give. */
+  /** Responses that violate the API. */
   readonly problems: string[] = [];
   readonly #ledger = new PowerLedger();
   readonly #urls: readonly string[];
@@ -34,12 +34,12 @@ export class PowerWriters {
     this.#randoms = Array.from({ length: WRITERS }, (_, at) => new Prng(`${seed}/writer ${at}`));
   }
 
-  /** All keys that a write was tried of. */
+  /** All keys that any client tried to write. */
   get keys(): readonly string[] {
     return this.#ledger.keys;
   }
 
-  /** Begins to write, and resolves when something was acknowledged. */
+  /** Starts writing, and resolves once a write is acknowledged. */
   async start(cycle: number): Promise<void> {
     const { tally } = this.recorder;
     const before = tally.ok;
@@ -52,13 +52,13 @@ export class PowerWriters {
     await until("a write is acknowledged", () => tally.ok > before, WRITE_MS);
   }
 
-  /** Resolves when every write has ended, one way or another. */
+  /** Resolves once no write is in flight. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#running);
   }
 
-  /** Reads every key through a node. Returns what contradicts the answers to the writes. */
+  /** Reads every key through one node. Returns the results that contradict the writes' outcomes. */
   async contradictions(url: string): Promise<readonly string[]> {
     const found = await Promise.all(
       this.keys.map(async (key) => {
@@ -79,7 +79,7 @@ export class PowerWriters {
     await this.#agent.destroy();
   }
 
-  /** One client: it has one write under way at most, and goes to another node after a failure. */
+  /** Runs one client, which has one write in flight and switches nodes after a failure. */
   async #write(random: Prng, { at, cycle }: { at: number; cycle: number }): Promise<void> {
     let client = this.recorder.newClient();
     for (let node = at; !this.#isStopping; ) {

@@ -1,4 +1,4 @@
-/** A few power cuts of each kind, on disks of their own. */
+/** A few power cuts in each mode on real volumes, and tests of the ledger that checks them. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,7 +14,7 @@ const missing = await powerMissing();
 describe.skipIf(missing !== null)(
   missing === null ? "with real disks" : `skipped: ${missing}`,
   () => {
-    test("room on a full disk is still there after a power cut", async () => {
+    test("space freed on a full volume stays free after a power cut", async () => {
       const folder = mkdtempSync(join(tmpdir(), "quorate-volume-"));
       const disk = join(folder, "disk");
       const volume = await Volume.make(disk);
@@ -31,7 +31,7 @@ describe.skipIf(missing !== null)(
       }
     });
 
-    test("every acknowledged write is there after each of many power cuts", async () => {
+    test("every acknowledged write survives repeated power cuts", async () => {
       const report = await cutPowerOften({
         cycles: CYCLES,
         seed: process.env["SEED"] ?? "a few",
@@ -48,7 +48,7 @@ describe.skipIf(missing !== null)(
 );
 
 describe("the ledger", () => {
-  /** What was answered to the writes of a key: "old" at 4, "new" at 7, and two without success. */
+  /** A key with "old" acknowledged at 4, "new" at 7, one unknown write and one failed write. */
   function ledger(): PowerLedger {
     const told = new PowerLedger();
     told.note("k", "old", answer("old", 4));
@@ -69,14 +69,14 @@ describe("the ledger", () => {
     ["an earlier write", "old", 4],
     ["an earlier write of unknown outcome", "lost on the way", 5],
     ["a write that was not applied", "refused", 8],
-    ["a write of nobody", "made up", 8],
-    ["another write in the place of the last", "lost on the way", 7],
-    ["nothing", null, null],
-  ])("notices %s", (_what, value, revision) => {
+    ["a value that was never written", "made up", 8],
+    ["a different value at the last acknowledged revision", "lost on the way", 7],
+    ["a missing key", null, null],
+  ])("detects a read of %s", (_what, value, revision) => {
     expect(ledger().contradictions("k", answer(value, revision))).not.toEqual([]);
   });
 
-  test("notices by another key that the store is too old", () => {
+  test("detects a store revision below one acknowledged for another key", () => {
     expect(ledger().contradictions("other", { ...answer(null, null), storeRevision: 6 })).toEqual([
       "the store is at revision 6, but 7 was acknowledged",
     ]);

@@ -1,9 +1,9 @@
-/** The history: every operation, when it began and ended, and what became of it. */
+/** Records the history: every operation with its times and its outcome. */
 import type { Operation } from "../checker/history.ts";
 import type { Ending, Wish } from "./exchange.ts";
 import type { Acknowledged } from "./watch-checks.ts";
 
-/** An exchange as its client saw it, by one monotonic clock in nanoseconds. */
+/** A completed request, timed by one monotonic clock in nanoseconds. */
 export interface Seen {
   readonly client: number;
   readonly wish: Wish;
@@ -12,7 +12,7 @@ export interface Seen {
   readonly end: bigint;
 }
 
-/** How many operations ended how, and why those that failed did. */
+/** The number of operations with each outcome, and with each reason for failure. */
 export interface Tally {
   ok: number;
   refused: number;
@@ -27,7 +27,7 @@ export class Recorder {
   #clients = 0;
   readonly #origin = process.hrtime.bigint();
 
-  /** A name that no client had before. */
+  /** Returns an unused client id. */
   newClient(): number {
     this.#clients += 1;
     return this.#clients;
@@ -57,7 +57,7 @@ export class Recorder {
       op,
       in: { ...(value !== undefined && { value }), ...(ifVersion !== undefined && { ifVersion }) },
       call: Number(call - this.#origin),
-      // What is unknown may still take effect, so it has not ended.
+      // A write of unknown outcome may still take effect, so it has no return time.
       return: ending.outcome === "unknown" ? null : Number(end - this.#origin),
       outcome: ending.outcome,
       ...outOf(wish, ending),
@@ -72,7 +72,7 @@ function outOf(wish: Wish, ending: Ending): Pick<Operation, "out"> {
   return { out: { version, ...(revision !== null && { revision }), storeRevision, ...more } };
 }
 
-/** What only one kind of operation tells. */
+/** The response fields that are specific to a get or a delete. */
 function moreOf(op: Wish["op"], { value, deleted }: Ending & { readonly outcome: "ok" }) {
   if (op === "get") return { value };
   return op === "delete" ? { deleted } : {};

@@ -1,4 +1,4 @@
-/** Records the requests between nodes and sends them again: at once, seconds or minutes later. */
+/** Records peer requests, and replays them up to minutes later. */
 import { connect } from "node:net";
 import type { Prng } from "../support/prng.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
@@ -6,9 +6,8 @@ import type { PeerProxy } from "../support/peer-proxy.ts";
 import { type RawRequest, RequestSplitter } from "./http-requests.ts";
 
 /**
- * Everything but forwarded writes. Those are asked at most once, by a sender that knows whether it
- * wrote a byte; no network below HTTP delivers a whole request twice, and a second one would be a
- * second write. What Raft itself sends must survive any repetition, and is promised to.
+ * Raft's own requests must tolerate any duplication. Forwarded writes are excluded: nodes send them
+ * at most once, TCP never duplicates a whole request, and a duplicate would be a second write.
  */
 const REPEATABLE: readonly string[] = [
   PEER_CALLS.messages.path,
@@ -19,18 +18,18 @@ const REPEATABLE: readonly string[] = [
 ];
 const KEPT_MAX = 4_000;
 const REQUEST_BYTES_MAX = 64 * 1024;
-/** A node that is stopped does not answer; nobody waits for it longer. */
+/** The timeout for a replay, because a paused node never responds. */
 const PATIENCE_MS = 3_000;
 
 interface Recorded extends RawRequest {
   readonly at: number;
 }
 
-/** The old requests to one node. */
+/** Records and replays the requests to one node. */
 export class Replayer {
-  /** The path of each one that was sent again. */
+  /** The path of each replayed request. */
   readonly replayed: string[] = [];
-  /** The greatest age of one that was sent again, in milliseconds. */
+  /** The age of the oldest replayed request. */
   oldestMs = 0;
   readonly #proxy: PeerProxy;
   readonly #random: Prng;
@@ -46,8 +45,8 @@ export class Replayer {
   }
 
   /**
-   * Sends some of the old requests again, on a new connection, in any order. Resolves when they
-   * are answered, or the connection has ended otherwise. What is cut off stays cut off.
+   * Replays up to `count` random requests on a new connection, and resolves when that closes.
+   * Requests from nodes that are currently partitioned away are skipped.
    */
   async replay(count: number): Promise<void> {
     const chosen: Recorded[] = [];
@@ -63,7 +62,7 @@ export class Replayer {
     await sendAll(this.#proxy.target, Buffer.concat(chosen.map(({ bytes }) => bytes)));
   }
 
-  /** Once it is full, each new one takes the place of any other: a few stay for very long. */
+  /** Once the buffer is full, each new request replaces a random one, so a few get very old. */
   #record(request: RawRequest): void {
     if (!REPEATABLE.includes(request.path) || request.bytes.length > REQUEST_BYTES_MAX) return;
     const recorded = { ...request, at: performance.now() };
@@ -76,7 +75,7 @@ function sendAll(port: number, bytes: Buffer): Promise<void> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1");
     const timer = setTimeout(() => socket.destroy(), PATIENCE_MS);
-    // A node that is down refuses: then they are lost once more.
+    // A node that is down refuses the connection, and the requests are lost.
     socket.on("error", () => socket.destroy());
     socket.on("close", () => {
       clearTimeout(timer);

@@ -1,4 +1,4 @@
-/** A run of chaos in a table for people. */
+/** Formats the report of a chaos run as text. */
 import type { ChaosReport } from "./run.ts";
 
 const PROBLEMS_SHOWN = 20;
@@ -39,7 +39,7 @@ export function tableOf(report: ChaosReport): string {
   return lines.join("\n");
 }
 
-/** In a few lines what was hit, and what was found. */
+/** A short summary of the faults injected and the problems found. */
 export function summaryOf(report: ChaosReport): string {
   const { strikes, leftOut, operations, memory } = report;
   const faults = Object.values(strikes).reduce((sum, times) => sum + times, 0);

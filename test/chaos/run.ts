@@ -1,4 +1,4 @@
-/** One run of chaos: a storm over a cluster under load, and then every check there is. */
+/** One chaos run: injects faults into a cluster under load, and then runs all checks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../support/prng.ts";
 import { differences, quiet, type Standing } from "./agreement.ts";
@@ -24,60 +24,59 @@ export interface ChaosOptions {
   readonly seconds: number;
   readonly nodes: number;
   readonly seed: string;
-  /** Only these faults; null: all that the machine allows. */
+  /** The faults to inject; null means all that the machine supports. */
   readonly only: readonly string[] | null;
-  /** Is told now and then how far the run is, in a line. */
+  /** Receives periodic progress messages. */
   readonly tell: (line: string) => void;
 }
 
-/** What is reported of a run. */
 export interface ChaosReport {
   readonly seed: string;
   readonly nodes: number;
   readonly seconds: number;
-  /** Everything that is wrong, in words. Empty: the run has passed. */
+  /** The violations found. The run passed if there are none. */
   readonly problems: readonly string[];
   readonly operations: Tally;
-  /** Those that say something about the state, or may have changed it. */
+  /** Excludes failed operations, which neither observed nor changed the state. */
   readonly operationsPerSecond: number;
   readonly keys: number;
-  /** What else was done, and how often: transfers, leases, locks, watches. */
+  /** The operation counts of the other workloads: transfers, leases, locks and watches. */
   readonly feats: Readonly<Record<string, number>>;
   /** How often each fault happened. */
   readonly strikes: Readonly<Record<string, number>>;
-  /** Faults that cannot happen here, and why. */
+  /** The faults that this machine cannot inject, with the reasons. */
   readonly leftOut: Readonly<Record<string, string>>;
   readonly replayed: Readonly<Record<string, number>>;
   readonly oldestReplayMs: number;
   readonly starts: number;
   readonly standing: Standing;
   readonly peaks: Peaks;
-  /** Of each node, early and late in the run. */
+  /** Each node's memory use, early and late in the run. */
   readonly memory: Readonly<Record<string, string>>;
-  /** Which part of the time that a client could have worked it had a processor for, in percent. */
+  /** The percentage of its runnable time that the client process spent on a CPU. */
   readonly processorPercent: number;
   readonly warnings: Readonly<Record<string, number>>;
-  /** What the checkers say of the history. */
+  /** The verdict of each history checker. */
   readonly verdicts: Readonly<Record<string, string>>;
-  /** Where the history of a failed run is; null: it has passed. */
+  /** The folder with the history of a failed run; null if it passed. */
   readonly kept: string | null;
 }
 
 const CLIENTS = 30;
-/** Operations a second, of all clients together. */
+/** Operations per second, for all clients together. */
 const RATE_MAX = 1_500;
-/** All are in memory until the end, and the checkers make more of each. */
+/** All operations stay in memory until the end, and the checkers add data for each. */
 const OPERATIONS_MAX = 1_000_000;
-/** After the storm, all must work as if nothing had been. */
+/** After the faults have ended, no request may fail for this long. */
 const CALM_MS = 2_000;
 /** On a busy machine, requests can time out without any fault. */
 const CALM_TRIES = 30;
-/** Between two lines about how far the run is. */
+/** The interval between progress messages. */
 const TELL_MS = 15_000;
-/** Keys that are read from every node's memory. */
+/** The number of keys that are compared across all nodes. */
 const COMPARED_MAX = 500;
 
-/** Runs it. Rejects where the harness or the machine fails, and where a node does not come back. */
+/** Rejects if the harness or the machine fails, or if a node does not come back. */
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
   const arena = await Arena.open(options.nodes);
   try {
@@ -190,7 +189,7 @@ class ChaosRun {
     return folder;
   }
 
-  /** The storm, for as long as it shall last. */
+  /** Injects faults for the duration of the run. */
   async #rage(nemeses: readonly Nemesis[]): Promise<void> {
     const { seconds, tell } = this.#options;
     const field = new Field({
@@ -220,7 +219,7 @@ class ChaosRun {
     return `${this.#timeline.length} faults, ${ok} operations done, ${found}${last}`;
   }
 
-  /** All nodes come back by themselves, and then there is a time in which no request fails. */
+  /** Waits for all nodes to recover, and then for an interval in which no request fails. */
   async #calm(): Promise<void> {
     for (const node of this.#arena.nodes) node.start();
     await this.#arena.cluster.ready();
@@ -239,7 +238,7 @@ class ChaosRun {
     }
   }
 
-  /** Every key can be read, and is the same in the memory of all nodes. */
+  /** Checks that every key is readable, and that all nodes hold the same values. */
   async #agree(): Promise<Standing> {
     const { nodes } = this.#arena;
     this.#problems.push(...(await this.#load.readAll()));
@@ -252,7 +251,7 @@ class ChaosRun {
     return standing;
   }
 
-  /** What is on the disks, once nobody runs any more; returns what the first of them says. */
+  /** Stops all nodes and checks their disks. Returns the history from the first node. */
   async #audit({ log, revision }: Standing): Promise<{ truth: Truth; onDisk: OnDisk }> {
     const { nodes } = this.#arena;
     await Promise.all(nodes.map((node) => node.stop()));

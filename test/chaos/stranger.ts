@@ -1,4 +1,4 @@
-/** Somebody who reaches the peer ports, knows all names, and makes up the rest. */
+/** A fault in which an unauthenticated peer, which knows the node names, sends forged requests. */
 import { request } from "undici";
 import type { NodeId } from "../../src/raft/types.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
@@ -12,7 +12,7 @@ import type { Nemesis } from "./nemesis.ts";
 const REQUESTS = 100;
 const TIMEOUT_MS = 2_000;
 
-/** No word of it may be taken for a member's: the judge would find what came of it. */
+/** Nodes must not accept any of these requests. The history checks would detect their effects. */
 export const stranger: Nemesis = {
   name: "a stranger forges",
   track: "replay",
@@ -53,14 +53,14 @@ async function speak({ random, nodes }: Field): Promise<void> {
   const answer = await fetch(to.member.peerUrl + path, post).catch(() => null);
   const reply = await answer?.arrayBuffer().catch(() => null);
   if (answer?.ok !== true || !reply) return;
-  // To be told that the name is in use opens no door.
+  // A reply that only says that the name is in use grants no access.
   const isTold =
     path === PEER_CALLS.hello.path &&
     PEER_CALLS.hello.reply.decode(new Uint8Array(reply)).knowsAnother;
   if (!isTold) to.problems.push(`${to.name} has taken ${path} from a stranger`);
 }
 
-/** The name that all nodes of the cluster know it by. Null: the node does not answer now. */
+/** Returns the cluster's id, or null if the node does not respond. */
 async function clusterOf(url: string): Promise<string | null> {
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const reply = await request(`${url}/v1/cluster`, { signal }).catch(() => null);

@@ -1,23 +1,23 @@
-/** How much memory and how many files the nodes use, from time to time. */
+/** Samples the nodes' memory use and open files, and detects leaks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ChaosNode } from "./chaos-node.ts";
 
 const INTERVAL_MS = 1_000;
 const RSS_MAX_MB = 512;
-/** Connections of all clients and peers, the log's files and the program's own. */
+/** Covers client and peer connections, log segments and the runtime's own files. */
 const FILES_MAX = 250;
 const MINUTE_MS = 60_000;
-/** The store keeps five minutes of history: until then, more memory is in order. */
+/** The store keeps five minutes of history, so memory is expected to grow until then. */
 const FULL_MS = 6 * MINUTE_MS;
-/** So long are the two times that are compared: each has processes that are young, and old ones. */
+/** The length of the two compared windows. Each must include both young and old processes. */
 const WINDOW_MS = 5 * MINUTE_MS;
 /**
- * V8 gives each of the two halves of its new space up to 16 MiB, sooner or later. What is more than
- * that was kept: in half an hour of 500 requests a second, 40 bytes of each.
+ * V8 eventually grows each of its two semi-spaces to 16 MiB. Any more growth is a leak: about 40
+ * bytes per request, over half an hour at 500 requests per second.
  */
 const GROWTH_MAX_MB = 32;
 
-/** Resident memory of a node, so long after the beginning. */
+/** A node's resident memory, at a time since the start of the run. */
 export interface Sample {
   readonly atMs: number;
   readonly rssMb: number;
@@ -28,7 +28,7 @@ export interface Peaks {
   readonly files: number;
 }
 
-/** Watches until it is stopped. */
+/** Takes samples from construction until `stop`. */
 export class Vitals {
   rssMb = 0;
   files = 0;
@@ -50,14 +50,14 @@ export class Vitals {
     return { rssMb: Math.round(this.rssMb), files: this.files };
   }
 
-  /** By the name of each node, its memory over time. */
+  /** Describes each node's memory growth, by node name. */
   get memory(): Record<string, string> {
     return Object.fromEntries(
       [...this.#samples].map(([name, all]) => [name, inWords(growth(all))]),
     );
   }
 
-  /** Whatever was too much, in words. */
+  /** Describes every limit that was exceeded. */
   get problems(): readonly string[] {
     const problems: string[] = [];
     if (this.rssMb > RSS_MAX_MB) problems.push(`a node used ${Math.round(this.rssMb)} MiB`);
@@ -88,11 +88,11 @@ export class Vitals {
   }
 }
 
-/** The memory that a node mostly had, early and late. */
+/** A node's median memory use, early and late in the run. */
 export interface Growth {
   readonly fromMb: number;
   readonly toMb: number;
-  /** Whether the run was long enough for them to be the same. */
+  /** Whether the run was long enough to expect no growth. */
   readonly isJudged: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** A small disk of its own for one node, whose power can be cut and which can be full. */
+/** A small private file system for one node, which can be filled or lose power. */
 import { execFile } from "node:child_process";
 import {
   closeSync,
@@ -15,14 +15,14 @@ import { promisify } from "node:util";
 const run = promisify(execFile);
 
 /**
- * The node's log, its snapshots and a copy of each on the way, with room to spare. A node keeps a
- * 32nd as history, which has to hold all writes of a run.
+ * Holds the log, the snapshots and a temporary copy of each, with room to spare. A node keeps 1/32
+ * of the disk as history, which must hold all writes of a run.
  */
 const SIZE = "768M";
 /**
- * EXT4_IOC_SHUTDOWN without flushing the journal: what was not synced is gone (ext4.h). An fsync
- * that was under way may then return as if it had succeeded, which no power cut does. So processes
- * can be stopped right before, and must not run again: nobody learns of it.
+ * Runs EXT4_IOC_SHUTDOWN without flushing the journal, which discards unsynced data (ext4.h). An
+ * fsync in flight may then report success, unlike in a real power cut. The script therefore stops
+ * the processes first, and they must never be resumed.
  */
 const CUT = `
 import fcntl, os, signal, struct, sys, time
@@ -37,8 +37,8 @@ for file in files: fcntl.ioctl(file, 0x8004587D, struct.pack("I", 2))
 `;
 
 /**
- * Null: this machine can have such disks. Otherwise, why not: it takes root, loop devices and the
- * tools for ext4.
+ * Returns why this machine cannot create volumes, or null if it can. Volumes need root, loop
+ * devices and the ext4 tools.
  */
 export async function volumesMissing(scratch: string): Promise<string | null> {
   let volume: Volume | null = null;
@@ -56,7 +56,7 @@ export async function volumesMissing(scratch: string): Promise<string | null> {
 
 /** ext4 in a file, mounted through a loop device. */
 export class Volume {
-  /** For the node. Made anew with nothing in it. */
+  /** The node's data directory, initially empty. */
   readonly dataDir: string;
   readonly #image: string;
   readonly #mount: string;
@@ -68,7 +68,7 @@ export class Volume {
     this.dataDir = join(path, "data");
   }
 
-  /** Rejects where the machine has no such disks, or its user is not root. */
+  /** Rejects if the machine does not support volumes, or the user is not root. */
   static async make(path: string): Promise<Volume> {
     const volume = new Volume(path);
     mkdirSync(path, { recursive: true });
@@ -84,23 +84,23 @@ export class Volume {
     await run("python3", ["-I", "-S", "-c", CUT, pids.join(" "), ...mounts]);
   }
 
-  /** From now on nothing reaches the disk. Processes with open files must end before it is back. */
+  /** Blocks all further writes. Processes with open files must exit before `restorePower`. */
   async cutPower(): Promise<void> {
     await Volume.cutPowerOf([this], []);
   }
 
-  /** Mounts it as it is after a power cut: the journal is replayed. */
+  /** Remounts the volume, which replays the journal as after a power cut. */
   async restorePower(): Promise<void> {
     await this.#unmount();
     await run("mount", ["-o", "loop", this.#image, this.#mount]);
     this.#isMounted = true;
   }
 
-  /** Takes all the space that is left. */
+  /** Uses up all free space. */
   async fill(): Promise<void> {
     const { bavail, bsize } = statfsSync(this.#mount);
     await run("fallocate", ["-l", String(bavail * bsize), this.#ballast]).catch(() => {
-      // A little of it went to the file system itself meanwhile: write until it says no.
+      // Metadata took some of the space. The loop below writes until ENOSPC.
     });
     try {
       for (;;) writeFileSync(this.#ballast, Buffer.alloc(4096), { flag: "a" });

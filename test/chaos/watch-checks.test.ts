@@ -1,4 +1,4 @@
-/** The checks of watches have seen what is right, and each thing that can be wrong. */
+/** Tests that the watch checks accept valid streams and detect each violation. */
 import { describe, expect, test } from "vitest";
 import type { Change, Message, Told } from "../watch/validate.ts";
 import { end, put } from "./made-up.ts";
@@ -10,7 +10,7 @@ import {
   untold,
 } from "./watch-checks.ts";
 
-describe("a watch (K1 to K6)", () => {
+describe("the watch check (K1 to K6)", () => {
   const event = (change: Change, id: number | null): Message => ({
     id,
     event: change.kind,
@@ -44,39 +44,39 @@ describe("a watch (K1 to K6)", () => {
     ...about,
   });
 
-  test("that told everything has no problems", () => {
+  test("accepts a complete stream, and an interrupted one", () => {
     expect(connectionProblems(connection(whole), changes)).toEqual([]);
     const cut = connection(whole.slice(0, 3), { completeTo: null });
     expect(connectionProblems(cut, changes)).toEqual([]);
   });
 
   test.each<[string, readonly Message[]]>([
-    ["left one out", whole.toSpliced(1, 1)],
-    ["told one twice", [...whole, event(fourth, 4)]],
-    ["changed the order", whole.toSpliced(2, 2, event(third, null), event(second, 3))],
-    ["let a resume split a transaction", whole.toSpliced(2, 1, event(second, 3))],
-    ["was ahead with its progress", whole.toSpliced(1, 0, mark("progress", 3))],
-    ["ended too early", whole.slice(0, 4)],
-  ])("that %s is found", (_name, messages) => {
+    ["a missing event", whole.toSpliced(1, 1)],
+    ["a duplicate event", [...whole, event(fourth, 4)]],
+    ["reordered events", whole.toSpliced(2, 2, event(third, null), event(second, 3))],
+    ["an id in the middle of a transaction", whole.toSpliced(2, 1, event(second, 3))],
+    ["a premature progress event", whole.toSpliced(1, 0, mark("progress", 3))],
+    ["its last event missing", whole.slice(0, 4)],
+  ])("detects a stream with %s", (_name, messages) => {
     expect(connectionProblems(connection(messages), changes)).not.toEqual([]);
   });
 
   const listed = [first, second, third].map(({ now }) => now as Told);
-  test("that follows a list tells what comes after it", () => {
+  test("accepts a watch that starts at the revision of a listing", () => {
     const good = connection([event(fourth, 4)], { since: 3, listed });
     expect(connectionProblems(good, changes)).toEqual([]);
   });
 
   test.each<[string, Partial<Connection>]>([
-    ["a key too few", { listed: listed.slice(1) }],
-    ["a key twice", { listed: [...listed, ...listed.slice(2)] }],
-    ["a gap behind it", { listed, messages: [] }],
-  ])("whose list has %s is found", (_name, about) => {
+    ["a missing key", { listed: listed.slice(1) }],
+    ["a duplicate key", { listed: [...listed, ...listed.slice(2)] }],
+    ["a gap after it", { listed, messages: [] }],
+  ])("detects a listing with %s", (_name, about) => {
     const bad = connection([event(fourth, 4)], { since: 3, ...about });
     expect(connectionProblems(bad, changes)).toHaveLength(1);
   });
 
-  test("says what was before, unless that is forgotten", () => {
+  test("requires previous values unless they are compacted", () => {
     const before = { ...second, before: first.now };
     const about = { withPrevious: true, since: 2 };
     const silent = connection([event(before, null), event(third, 3), event(fourth, 4)], about);
@@ -85,7 +85,7 @@ describe("a watch (K1 to K6)", () => {
     expect(connectionProblems(silent, history, 3)).toEqual([]);
   });
 
-  test("tells a history, whichever connections it came over", () => {
+  test("reconstructs the history across reconnections", () => {
     const cut = connection(whole.slice(0, 3), { completeTo: null });
     const rest = connection(whole.slice(2), { since: 2 });
     const history = historyOf([cut, rest]);
@@ -93,14 +93,14 @@ describe("a watch (K1 to K6)", () => {
     expect(history.at(-1)?.before).toEqual(third.now);
   });
 
-  test("that differs from the disk is found", () => {
+  test("detects a history that differs from the disk", () => {
     expect(contradictions(changes.slice(1), changes, 0)).toHaveLength(1);
     expect(contradictions(changes, changes.slice(1), 0)).toHaveLength(1);
     expect(contradictions([...changes, put("z", "1", 5)], changes, 0)).toHaveLength(1);
     expect(contradictions(changes, changes.slice(1), 2)).toEqual([]);
   });
 
-  test("that nobody was told of an acknowledged write is found", () => {
+  test("detects an acknowledged write without an event", () => {
     expect(untold([{ key: "a", value: "1", revision: 2 }], changes)).toEqual([]);
     expect(untold([{ key: "a", value: "1", revision: 3 }], changes)).toHaveLength(1);
     expect(untold([{ key: "a", value: "9", revision: 2 }], changes)).toHaveLength(1);

@@ -1,4 +1,4 @@
-/** What the streams of watches told, against each other, against the disk, and against writers. */
+/** Checks watch streams against each other, the recovered disks and the acknowledged writes. */
 import {
   type Change,
   type Message,
@@ -9,24 +9,24 @@ import {
 } from "../watch/validate.ts";
 import { EVENT_KINDS, type EventKind } from "../../src/watch/selection.ts";
 
-/** One connection of one watcher, and all that came over it. */
+/** One connection of a watcher, and the messages that it received. */
 export interface Connection {
   readonly prefix: string;
-  /** The changes after this revision were asked for. */
+  /** The watch covers the changes after this revision. */
   readonly since: number;
-  /** All keys at `since`, if the client listed them first; null: it knew them already. */
+  /** All keys at `since`, if the client listed them first; otherwise null. */
   readonly listed: readonly Told[] | null;
   readonly withPrevious: boolean;
   readonly messages: readonly Message[];
-  /** Up to here it was not cut off; null: it was. */
+  /** The stream must be complete up to this revision; null if it was interrupted. */
   readonly completeTo: number | null;
 }
 
 const KINDS: ReadonlySet<EventKind> = new Set(EVENT_KINDS);
 
 /**
- * All changes, as one watcher was told them over connections that each go on where the last one
- * ended. An unfinished revision is left to the connection that tells it as a whole.
+ * Reconstructs the history from one watcher's consecutive connections. A revision that was cut off
+ * is taken from the next connection, which delivers it in full.
  */
 export function historyOf(connections: readonly Connection[]): readonly Change[] {
   const history: Change[] = [];
@@ -46,7 +46,7 @@ export function historyOf(connections: readonly Connection[]): readonly Change[]
   return history;
 }
 
-/** Where the history that was told differs from the one on disk, which begins after `since`. */
+/** Finds the first difference between the watched history and the one on disk, after `since`. */
 export function contradictions(
   told: readonly Change[],
   onDisk: readonly Change[],
@@ -57,7 +57,7 @@ export function contradictions(
   for (let at = 0; at < Math.max(known.length, onDisk.length); at++) {
     const [wanted, got] = [show(onDisk[at]), show(known[at])];
     if (wanted === got) continue;
-    // All that follows is moved by one: it would say nothing more.
+    // Later differences would only repeat this one.
     return [...problems, `the disk has ${wanted}, and watchers were told ${got}`];
   }
   return problems;
@@ -70,7 +70,7 @@ export interface Acknowledged {
   readonly revision: number;
 }
 
-/** Acknowledged writes that no watcher was told of. */
+/** Finds acknowledged writes that are missing from the watched history. */
 export function untold(
   writes: readonly Acknowledged[],
   history: readonly Change[],
@@ -82,8 +82,8 @@ export function untold(
 }
 
 /**
- * Everything that is wrong with a connection, in words. What was before a change may be missing
- * at or below `compacted` only: there the past was forgotten.
+ * Describes every violation on a connection. Previous values may be missing only at or below the
+ * compaction revision `compacted`.
  */
 export function connectionProblems(
   connection: Connection,
@@ -99,7 +99,7 @@ export function connectionProblems(
   return [...listingProblems(listed, selected, since), ...problems];
 }
 
-/** Only the part of the history that the stream may speak of: histories are long, streams many. */
+/** Validates against only the relevant slice of the history, because there are many streams. */
 function streamProblems(
   stream: Stream,
   history: readonly Change[],
@@ -146,7 +146,7 @@ export function positionAfter({ since, messages }: Connection): number {
   return resumeAt(messages) ?? since;
 }
 
-/** The greatest of the last few: the order of all is checked elsewhere. */
+/** The last revisions, which suffice to find the highest. Their order is checked elsewhere. */
 function lastOf(told: readonly number[]): readonly number[] {
   return told.filter(Number.isFinite).slice(-100);
 }

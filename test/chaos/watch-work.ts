@@ -1,16 +1,16 @@
-/** Watchers on everything that all workloads do, and on the parts of it. */
+/** The watch workload: watchers of the whole key space and of the other workloads' prefixes. */
 import type { Change } from "../watch/validate.ts";
 import type { Ground } from "./ask.ts";
 import { connectionProblems, historyOf } from "./watch-checks.ts";
 import { type Interest, WatchClient } from "./watching.ts";
 import type { Feat } from "./workload.ts";
 
-/** Of all keys. The first one tells the history that all others are held against. */
+/** Watches of all keys. The first provides the reference history for all other watchers. */
 const EVERYTHING: readonly Interest[] = [
   { prefix: "", withPrevious: false, isForgetful: false },
   { prefix: "", withPrevious: true, isForgetful: false },
 ];
-/** Of the parts, as many watchers of each as there are nodes. */
+/** Prefix watches, each run by as many watchers as there are nodes. */
 const PARTS: readonly Interest[] = [
   { prefix: "work/", withPrevious: true, isForgetful: false },
   { prefix: "locks/", withPrevious: false, isForgetful: true },
@@ -19,7 +19,7 @@ const SINGLE: readonly Interest[] = [
   { prefix: "chaos/", withPrevious: false, isForgetful: false },
   { prefix: "work/bank/", withPrevious: false, isForgetful: true },
 ];
-/** Before the first change of an empty store. */
+/** The revision of an empty store. */
 const BEGINNING = 1;
 
 export class WatchWork {
@@ -43,7 +43,7 @@ export class WatchWork {
         count: sum(({ listings }) => listings),
         isRequired: true,
       },
-      // History is kept for minutes: only long runs can be too late.
+      // Optional, because history is kept for minutes and only long runs compact it.
       {
         name: "watches too late to resume",
         count: sum(({ tooLate }) => tooLate),
@@ -52,18 +52,18 @@ export class WatchWork {
     ];
   }
 
-  /** All changes of the store, as one watcher was told them. Call it after `finish`. */
+  /** All changes of the store, as the first watcher received them. Available after `finish`. */
   get history(): readonly Change[] {
     return this.#history;
   }
 
-  /** Resolves when all watchers were told of everything up to `revision`, the last change. */
+  /** Resolves once all watchers have caught up to `revision`, the final one. */
   async finish(revision: number): Promise<void> {
     await Promise.all(this.#clients.map((client) => client.finish(revision)));
     this.#history = historyOf(this.#clients[0]?.connections ?? []);
   }
 
-  /** Everything that is wrong, in words. `compacted`: up to here the past was forgotten. */
+  /** Describes every violation. `compacted` is the compaction revision. */
   problems(compacted: number): readonly string[] {
     const [first] = this.#clients;
     const lost = first !== undefined && first.tooLate > 0 ? ["the first watcher was too late"] : [];

@@ -1,17 +1,17 @@
-/** Watchers over real connections, which go on at another node whenever theirs breaks. */
+/** An SSE watch client that resumes on another node whenever its connection breaks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { request } from "undici";
 import { type Message, SseReader, type Told } from "../watch/validate.ts";
 import type { Ground } from "./ask.ts";
 import { type Connection, positionAfter } from "./watch-checks.ts";
 
-/** What is watched, and whether events tell what was before. */
+/** The prefix to watch, and whether events include previous values. */
 export interface Interest {
   readonly prefix: string;
   readonly withPrevious: boolean;
   /**
-   * Sometimes it forgets its position: it starts with a list of all keys, or where the run began.
-   * The others never lose their position.
+   * Whether the watcher sometimes discards its position, and restarts from a listing or from the
+   * start of the run.
    */
   readonly isForgetful: boolean;
 }
@@ -22,27 +22,27 @@ interface Listing {
   readonly items: readonly Told[];
 }
 
-/** A connection while it lasts. */
+/** A connection that is still open. */
 interface Open extends Connection {
   completeTo: number | null;
 }
 
-/** A client goes elsewhere after so many milliseconds, though nothing is wrong. */
+/** How long a client stays on a healthy node before it switches. */
 const STAY_MS = [3_000, 12_000] as const;
-/** Nothing comes from a node that stands still. */
+/** The idle timeout, which detects a paused node. */
 const SILENCE_MS = 4_000;
 const RETRY_MS = [50, 300] as const;
 const HEADERS_MS = 2_000;
 const PAGE_KEYS = 1_000;
-/** A forgetful watcher forgets where it was at its second beginning, and at every fourth after. */
+/** A forgetful watcher discards its position on its second connection, and every fourth after. */
 const FORGETS_EVERY = 4;
-/** To be told of everything, once all nodes serve. */
+/** The time to catch up, once the faults have ended. */
 const CATCH_UP_MS = 20_000;
 
-/** One watcher from the beginning of a run to its end. */
+/** One watcher that lasts for a whole run. */
 export class WatchClient {
   readonly connections: Connection[] = [];
-  /** How often it resumed, started with a list of all keys, or was too late to resume. */
+  /** How often the watcher resumed, started from a listing, or found its position compacted. */
   resumes = 0;
   listings = 0;
   tooLate = 0;
@@ -50,7 +50,7 @@ export class WatchClient {
   readonly #ground: Ground;
   readonly #interest: Interest;
   readonly #running: Promise<void>;
-  /** Where it is told of everything; null: it goes on. */
+  /** The final revision to reach; null until `finish` is called. */
   #target: number | null = null;
   #leave = new AbortController();
   #isOver = false;
@@ -64,12 +64,12 @@ export class WatchClient {
     });
   }
 
-  /** How many events it was told. */
+  /** The number of messages received. */
   get events(): number {
     return this.connections.reduce((sum, { messages }) => sum + messages.length, 0);
   }
 
-  /** Resolves when it was told of everything up to `revision`, after which nothing happens. */
+  /** Resolves once the watcher has caught up to `revision`, the final one. */
   async finish(revision: number): Promise<void> {
     this.#target = revision;
     this.#leave.abort();
@@ -89,8 +89,8 @@ export class WatchClient {
     let url = random.pick(urls);
     for (let turn = 0; !this.#isOver; turn++) {
       const forgets = this.#interest.isForgetful && turn % FORGETS_EVERY === 1;
-      // In turns and not by chance, so that a short run has both; in a long one, what follows the
-      // very beginning is forgotten by the nodes as well.
+      // Alternate instead of choosing at random, so that a short run covers both restarts. In a
+      // long run, the start of the history is compacted, which covers that case too.
       const listsNext = turn % (2 * FORGETS_EVERY) === 1;
       if (forgets && this.#target === null) since = listsNext ? null : begin;
       this.#leave = new AbortController();
@@ -109,7 +109,7 @@ export class WatchClient {
     }
   }
 
-  /** Watches until the connection ends, or is left; null: there was none. */
+  /** Watches until the connection ends or is closed. Returns null if it could not be opened. */
   async #open(
     url: string,
     { since: known, isFirst }: { readonly since: number | null; readonly isFirst: boolean },
@@ -120,7 +120,7 @@ export class WatchClient {
     const { prefix, withPrevious } = this.#interest;
     const query = new URLSearchParams({ prefix });
     if (withPrevious) query.set("prev", "true");
-    // The parameter and the header mean the same: both are used.
+    // The `since` parameter and the Last-Event-ID header are equivalent, so both are tested.
     const isResumed = known !== null && !isFirst;
     if (!isResumed) query.set("since", String(since));
     const headers = isResumed ? { "last-event-id": String(since) } : {};
@@ -161,7 +161,7 @@ export class WatchClient {
     return endedBy(reader.messages) ?? (this.connections.at(-1) === connection ? connection : null);
   }
 
-  /** Null: the node cannot answer now, or the revision was compacted between two pages. */
+  /** Returns null if the node is unavailable, or the revision was compacted between pages. */
   async #list(url: string): Promise<Listing | null> {
     const query = new URLSearchParams({ prefix: this.#interest.prefix, limit: String(PAGE_KEYS) });
     const items: Told[] = [];
@@ -203,7 +203,7 @@ export class WatchClient {
   }
 }
 
-/** When to leave a connection: it is silent for too long, or was there for long enough. */
+/** Closes a connection when it is idle for too long, or when it is time to switch nodes. */
 class Timers {
   readonly #leave: AbortController;
   #silence: NodeJS.Timeout | null = null;
@@ -227,19 +227,19 @@ class Timers {
   }
 }
 
-/** The reason for which a node has ended a stream; null: it is one after which to go on. */
+/** Returns "compacted" if a compaction ended the stream, or null if the watch can resume. */
 function endedBy(messages: readonly Message[]): "compacted" | null {
   const last = messages.at(-1);
   return last?.event === "error" && last.data["code"] === "REVISION_COMPACTED" ? "compacted" : null;
 }
 
-/** A node that cannot now. Throws where a node refuses for another reason. */
+/** Returns null if the node is temporarily unavailable, and throws for any other status. */
 function refused(status: number, text: string): null {
   if (status === 503 || status === 504 || status === 429) return null;
   throw new Error(`a watch was answered with ${status} ${text}`);
 }
 
-/** Connections are refused, break, and are left; anything else is a bug. */
+/** Whether the error is a refused, broken or aborted connection. Any other error is a bug. */
 function isBroken(error: unknown): boolean {
   const { code, name } = error as { code?: unknown; name?: string };
   if (name === "AbortError" || name === "TimeoutError" || name === "HTTPParserError") return true;

@@ -1,4 +1,4 @@
-/** Every validator of the workloads has seen what is right, and each thing that can be wrong. */
+/** Tests that each workload's checks accept valid histories and detect each violation. */
 import { Agent } from "undici";
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -13,10 +13,10 @@ import { end, put } from "./made-up.ts";
 import { callers, Crew } from "./workload.ts";
 import { neverDone } from "./workloads.ts";
 
-describe("an answer", () => {
+describe("response classification", () => {
   const body = (outcome: string) => JSON.stringify({ code: "NO_LEADER", outcome });
 
-  test("says what became of the request (http-api.md, section 7)", () => {
+  test("maps the status and body to an outcome", () => {
     expect(outcomeOf(201, "{}", true)).toEqual({ outcome: "ok", body: {}, isReplayed: true });
     expect(outcomeOf(503, body("not_applied"), false)).toMatchObject({ outcome: "failed" });
     expect(outcomeOf(504, body("unknown"), false)).toMatchObject({ outcome: "unknown" });
@@ -29,18 +29,18 @@ describe("an answer", () => {
     [409, body("unknown")],
     [200, "no JSON"],
     [503, "{}"],
-  ])("that no node may give is a failure of the run: %s %s", (status, text) => {
+  ])("rejects a response that violates the API: %s %s", (status, text) => {
     expect(() => outcomeOf(status, text, false)).toThrow(UnexpectedAnswer);
   });
 
-  test("that never came is unknown, unless nobody can have heard the request", () => {
+  test("treats a missing response as unknown, unless the connection was refused", () => {
     expect(withoutAnswer({ code: "ECONNREFUSED" }).outcome).toBe("failed");
     expect(withoutAnswer({ code: "ECONNRESET" }).outcome).toBe("unknown");
     expect(withoutAnswer({ name: "TimeoutError" }).outcome).toBe("unknown");
   });
 });
 
-test("a client that meets what must not be is noted, and the others go on", async () => {
+test("a client that throws is reported, and the other clients continue", async () => {
   let steps = 0;
   const ground = { urls: ["http://127.0.0.1:1"], agent: new Agent(), random: new Prng("crew") };
   const crew = new Crew(callers(ground, 2), async (_caller, at) => {
@@ -63,7 +63,7 @@ test("a run fails if a required operation never happened", () => {
   expect(neverDone(feats)).toEqual(["no transfers"]);
 });
 
-describe("a bank", () => {
+describe("the bank check", () => {
   const bank: Bank = { prefix: "b/", accounts: 2, total: 10 };
   const account = (balance: number, by: string) => JSON.stringify({ balance, by });
   const opened = [put("b/0", account(5, "open"), 2), put("b/1", account(5, "open"), 2)];
@@ -82,7 +82,7 @@ describe("a bank", () => {
   const transfer: Transfer = { name: "t1", outcome: "ok", revision: 4, call: 1, end: 4 };
   const good = { readings: [before, after], transfers: [transfer] };
 
-  test("that is right has no problems", () => {
+  test("accepts a valid history", () => {
     expect(bankProblems(bank, good, history)).toEqual([]);
     const unknown: Transfer = { ...transfer, outcome: "unknown", revision: null };
     expect(bankProblems(bank, { ...good, transfers: [unknown] }, history)).toEqual([]);
@@ -99,52 +99,52 @@ describe("a bank", () => {
     ]),
   };
   test.each<[string, readonly Reading[], readonly Transfer[], readonly Change[]]>([
-    ["half a transfer in a reading", [half], [], history],
+    ["half a transfer in a read", [half], [], history],
     [
-      "an account that is missing",
+      "a missing account",
       [{ ...after, values: new Map([["b/0", account(10, "t1")]]) }],
       [],
       history,
     ],
     [
-      "another state than there was",
+      "a read of a state that never existed",
       [reading(3, [account(4, "t1"), account(6, "t1")])],
       [],
       history,
     ],
-    ["a stale reading", [{ ...before, call: 6, end: 7 }], [transfer], history],
+    ["a stale read", [{ ...before, call: 6, end: 7 }], [transfer], history],
     ["half a transfer in the history", [], [], history.slice(0, -1)],
     ["an acknowledged transfer that is lost", [], [{ ...transfer, name: "t9" }], history],
-    ["one that was done elsewhere", [], [{ ...transfer, revision: 5 }], history],
+    ["a transfer applied at a different revision", [], [{ ...transfer, revision: 5 }], history],
     [
-      "a refused one that was done",
+      "a refused transfer that was applied",
       [],
       [{ ...transfer, outcome: "refused", revision: null }],
       history,
     ],
     [
-      "one that was not applied, and was",
+      "a failed transfer that was applied",
       [],
       [{ ...transfer, outcome: "failed", revision: null }],
       history,
     ],
     [
-      "one that was done twice",
+      "a transfer applied twice",
       [],
       [{ ...transfer, outcome: "unknown", revision: null }],
       [...history, put("b/0", account(3, "t1"), 5)],
     ],
-  ])("with %s is found", (_name, readings, transfers, changes) => {
+  ])("detects %s", (_name, readings, transfers, changes) => {
     expect(bankProblems(bank, { readings, transfers }, changes)).not.toEqual([]);
   });
 
-  test("may be read as it was in the past", () => {
+  test("accepts a historical read of an old state", () => {
     const past = { ...before, isOfThePast: true, call: 6, end: 7 };
     expect(bankProblems(bank, { ...good, readings: [after, past] }, history)).toEqual([]);
   });
 });
 
-describe("a counter (X1, X2)", () => {
+describe("the counter check (X1, X2)", () => {
   const count = (value: number | null, call: number): Count => ({
     name: `c${call}`,
     counter: "n",
@@ -156,7 +156,7 @@ describe("a counter (X1, X2)", () => {
   const finals = (final: number) => new Map([["n", final]]);
   const good = [count(1, 0), count(2, 2), count(null, 4)];
 
-  test("that counted each once has no problems, whatever became of the unknown ones", () => {
+  test("accepts increments applied once, with or without those of unknown outcome", () => {
     expect(countProblems(good, finals(2))).toEqual([]);
     expect(countProblems(good, finals(3))).toEqual([]);
     const replayed = { ...count(1, 0), again: { value: 1, isReplayed: true } };
@@ -164,19 +164,27 @@ describe("a counter (X1, X2)", () => {
   });
 
   test.each<[string, readonly Count[], number]>([
-    ["counted one twice", good, 4],
-    ["lost one", good, 1],
-    ["told two the same", [count(1, 0), count(1, 2)], 2],
-    ["told a number that it never was", [count(7, 0)], 1],
-    ["went back", [count(2, 0), count(1, 5)], 2],
-    ["told a retry another number", [{ ...count(1, 0), again: { value: 2, isReplayed: true } }], 1],
-    ["did a retry again", [{ ...count(1, 0), again: { value: 1, isReplayed: false } }], 1],
-  ])("that %s is found", (_name, counts, final) => {
+    ["an increment applied twice", good, 4],
+    ["a lost increment", good, 1],
+    ["two increments with the same result", [count(1, 0), count(1, 2)], 2],
+    ["a result above the final value", [count(7, 0)], 1],
+    ["a counter that decreases", [count(2, 0), count(1, 5)], 2],
+    [
+      "a retry with a different result",
+      [{ ...count(1, 0), again: { value: 2, isReplayed: true } }],
+      1,
+    ],
+    [
+      "a retry that was not marked as replayed",
+      [{ ...count(1, 0), again: { value: 1, isReplayed: false } }],
+      1,
+    ],
+  ])("detects %s", (_name, counts, final) => {
     expect(countProblems(counts, finals(final))).not.toEqual([]);
   });
 });
 
-describe("a lease (X8)", () => {
+describe("the lease check (X8)", () => {
   const life: LeaseLife = {
     id: 7,
     ttlMs: 1_000,
@@ -194,34 +202,34 @@ describe("a lease (X8)", () => {
   const ends = [end("expire", "l/a", 5), end("expire", "l/b", 5)];
   const history = [put("l/a", "held", 3), put("l/b", "held", 3), ...ends];
 
-  test("that ended in its time has no problems", () => {
+  test("accepts a lease that expires on time", () => {
     expect(leaseProblems([life], history)).toEqual([]);
   });
 
   const gone = (at: number) => ({ call: at, end: at + 10, isThere: false });
   test.each<[string, Partial<LeaseLife>, readonly Change[]]>([
-    ["was gone too early", { sightings: [gone(1_400)] }, history],
+    ["expired early", { sightings: [gone(1_400)] }, history],
     [
-      "was there again",
+      "reappeared",
       { sightings: [...life.sightings, { call: 1_600, end: 1_610, isThere: true }] },
       history,
     ],
     [
-      "was renewed after its end",
+      "was renewed after it expired",
       { renewals: [...life.renewals, { call: 1_600, end: 1_610 }] },
       history,
     ],
-    ["began anew", { left: [5_000, 1_000, 8_000] }, history],
-    ["never ended", {}, history.slice(0, 2)],
+    ["gained time without a renewal", { left: [5_000, 1_000, 8_000] }, history],
+    ["never expired", {}, history.slice(0, 2)],
     ["had a key deleted", {}, [...history.slice(0, 2), ends[0] as Change, end("delete", "l/b", 5)]],
-    ["ended bit by bit", {}, [...history.slice(0, 3), end("expire", "l/b", 6)]],
-    ["ended twice", {}, [...history, put("l/a", "held", 6), end("expire", "l/a", 7)]],
-  ])("that %s is found", (_name, about, changes) => {
+    ["expired over several revisions", {}, [...history.slice(0, 3), end("expire", "l/b", 6)]],
+    ["expired twice", {}, [...history, put("l/a", "held", 6), end("expire", "l/a", 7)]],
+  ])("detects a lease that %s", (_name, about, changes) => {
     expect(leaseProblems([{ ...life, ...about }], changes)).not.toEqual([]);
   });
 });
 
-describe("a lock (X7)", () => {
+describe("the lock check (X7)", () => {
   const lock = "k";
   const history = [
     put("locks/k/a", "a", 3),
@@ -247,25 +255,41 @@ describe("a lock (X7)", () => {
     writes: [write("w1", 3, 5), write("w2", 4, 7)],
   };
 
-  test("that had one holder at a time has no problems", () => {
+  test("accepts one holder at a time", () => {
     expect(lockProblems(good, history)).toEqual([]);
   });
 
   test.each<[string, Partial<LocksTold>, readonly Change[]]>([
-    ["had two holders", { holds: [...good.holds, { lock, token: 9, call: 18, end: 30 }] }, history],
-    ["went back", { holds: [...good.holds, { lock, token: 2, call: 30, end: 31 }] }, history],
     [
-      "says nothing was done, and it was",
+      "two simultaneous holders",
+      { holds: [...good.holds, { lock, token: 9, call: 18, end: 30 }] },
+      history,
+    ],
+    [
+      "a token that decreases",
+      { holds: [...good.holds, { lock, token: 2, call: 30, end: 31 }] },
+      history,
+    ],
+    [
+      "a failed attempt that entered the queue",
       { attempts: [{ lock, key: "locks/k/a", outcome: "failed" }] },
       history,
     ],
-    ["was given to nobody", { attempts: [{ lock, key: "locks/k/z", outcome: "ok" }] }, history],
-    ["is never free again", {}, history.slice(0, -1)],
-    ["let an older holder write", { writes: [write("w1", 4, 5), write("w2", 3, 7)] }, history],
-    ["lost a write", { writes: [write("w9", 3, 5)] }, history],
-    ["told another revision", { writes: [write("w1", 3, 6)] }, history],
-    ["did what it refused", { writes: [{ ...write("w1", 3, null), outcome: "refused" }] }, history],
-  ])("that %s is found", (_name, about, changes) => {
+    [
+      "a successful attempt without a key",
+      { attempts: [{ lock, key: "locks/k/z", outcome: "ok" }] },
+      history,
+    ],
+    ["a lock that is never released", {}, history.slice(0, -1)],
+    ["a write by an earlier holder", { writes: [write("w1", 4, 5), write("w2", 3, 7)] }, history],
+    ["a lost guarded write", { writes: [write("w9", 3, 5)] }, history],
+    ["a write acknowledged at the wrong revision", { writes: [write("w1", 3, 6)] }, history],
+    [
+      "a refused write that was applied",
+      { writes: [{ ...write("w1", 3, null), outcome: "refused" }] },
+      history,
+    ],
+  ])("detects %s", (_name, about, changes) => {
     expect(lockProblems({ ...good, ...about }, changes)).not.toEqual([]);
   });
 });

@@ -1,41 +1,41 @@
-/** What runs beside the load of single keys, and the clients that do it. */
+/** The interface and shared helpers of the workloads that run beside the single-key load. */
 import type { Change } from "../watch/validate.ts";
 import { Caller, type Ground } from "./ask.ts";
 
-/** Something that was done, and how often it must be in a minute for a run to prove anything. */
+/** How often one kind of operation occurred in a run. */
 export interface Feat {
   readonly name: string;
   readonly count: number;
-  /** Whether a run fails in which it never happened. */
+  /** Whether the run fails if the count is zero. */
   readonly isRequired: boolean;
 }
 
-/** Begins when it is made. */
+/** A workload starts when it is constructed. */
 export interface Workload {
   readonly name: string;
   readonly feats: readonly Feat[];
   /**
-   * Ends it, while all nodes serve. Resolves when nothing is under way any more, and nothing that
-   * it made will change by itself.
+   * Stops the workload, after the faults have ended. Resolves once no request is in flight and none
+   * of its keys can still expire.
    */
   finish(): Promise<void>;
-  /** Everything that is wrong, in words. `history`: all changes of the store, in order. */
+  /** Describes every violation. `history` holds all changes of the store, in order. */
   problems(history: readonly Change[]): readonly string[];
 }
 
-/** So many clients, each at any node. */
+/** Creates `count` clients, each on a random node. */
 export function callers(ground: Ground, count: number): readonly Caller[] {
   return Array.from({ length: count }, () => new Caller(ground));
 }
 
-/** Clients that do the same step again and again. */
+/** Runs several clients, each repeating a step until stopped. */
 export class Crew<Client = Caller> {
-  /** Why clients have ended that were not stopped. */
+  /** The errors that ended clients early. */
   readonly problems: string[] = [];
   readonly #running: Promise<void>[];
   #isStopping = false;
 
-  /** Each client does `step`, with its number. One whose step rejects ends, and that is noted. */
+  /** `step` receives a client and its index. If it rejects, that client stops with a problem. */
   constructor(clients: readonly Client[], step: (client: Client, at: number) => Promise<void>) {
     const run = async (client: Client, at: number): Promise<void> => {
       while (!this.#isStopping) await step(client, at);
@@ -51,20 +51,20 @@ export class Crew<Client = Caller> {
     return this.#isStopping;
   }
 
-  /** Resolves when the last steps are done. */
+  /** Resolves once the current steps have finished. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     await Promise.all(this.#running);
   }
 }
 
-/** Something that a client did or saw, by one monotonic clock in milliseconds. */
+/** The start and end of an operation, on one monotonic clock in milliseconds. */
 export interface Interval {
   readonly call: number;
   readonly end: number;
 }
 
-/** Everything that began after something else had ended, and yet is `place`d before it. */
+/** Finds operations that started after another had ended, but have a lower `place`. */
 export function backwards<T extends Interval>(
   all: readonly T[],
   place: (each: T) => number,

@@ -1,4 +1,4 @@
-/** All that runs beside the load of single keys, and what is to be said of it at the end. */
+/** Runs all workloads beside the single-key load, and collects their results. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
@@ -14,18 +14,18 @@ import { WatchWork } from "./watch-work.ts";
 import type { Feat, Workload } from "./workload.ts";
 
 export interface WorkloadsOptions {
-  /** Where the nodes serve clients. */
+  /** The nodes' client URLs. */
   readonly urls: readonly string[];
   readonly random: Prng;
 }
 
-/** Each client has one request under way at most. */
+/** Each client has at most one request in flight. */
 const CONNECTIONS = 32;
 
-/** Begins on an empty store that serves. */
+/** The workloads start on construction, and need a running cluster with an empty store. */
 export class Workloads {
   readonly #requests = new Agent({ connections: CONNECTIONS, pipelining: 1 });
-  /** Streams wait for as long as nothing happens. */
+  /** Watch streams have no body timeout, because they may be idle. */
   readonly #streams = new Agent({ bodyTimeout: 0, pipelining: 0 });
   readonly #all: readonly Workload[];
   readonly #watches: WatchWork;
@@ -42,26 +42,26 @@ export class Workloads {
     ];
   }
 
-  /** What was done, one line for each. */
+  /** The operation counts of all workloads. */
   get feats(): readonly Feat[] {
     return [...this.#all.flatMap(({ feats }) => feats), ...this.#watches.feats];
   }
 
-  /** Ends all that writes, while all nodes serve. After that nothing changes any more. */
+  /** Stops all writers, after the faults have ended. The store does not change afterwards. */
   async finish(): Promise<void> {
     await Promise.all(this.#all.map((workload) => workload.finish()));
     await this.#requests.destroy();
   }
 
-  /** Ends the watches, when they were told of everything up to `revision`: the last change. */
+  /** Stops the watches once they have caught up to `revision`, the final one. */
   async finishWatches(revision: number): Promise<void> {
     await this.#watches.finish(revision);
     await this.#streams.destroy();
   }
 
   /**
-   * Everything that is wrong, in words. Null for what the disks say: they were not read.
-   * `acknowledged`: what other writers were told.
+   * Describes every violation. `onDisk` is null if the disks were not read. `acknowledged` holds
+   * the writes of the single-key load.
    */
   problems({
     onDisk,
@@ -83,7 +83,7 @@ export class Workloads {
     ];
   }
 
-  /** Writes all changes, as watchers were told them, into a folder. */
+  /** Writes the watched history into a folder. */
   keep(folder: string): void {
     const lines = this.#watches.history.map((change) => `${JSON.stringify(change)}\n`);
     writeFileSync(join(folder, "changes.jsonl"), lines.join(""));

@@ -1,9 +1,9 @@
 /**
- * Goes through everything that can happen to a cluster of three, breadth first, within bounds.
+ * Explores every behavior of a three-node cluster, breadth first, within bounds.
  *
- * A message that was sent may be delivered at any time, any number of times, in any order, or
- * never: so the network is a set that only grows, and loss, repetition and reordering need no steps
- * of their own. Only messages that can do nothing any more are taken out.
+ * A sent message may be delivered at any time, any number of times, or never. The network is
+ * therefore a growing set, and loss, duplication and reordering need no steps of their own. A
+ * message is removed only once it can have no further effect.
  */
 import { processorMs } from "../../src/process/event-loop-monitor.ts";
 import { assert } from "../../src/lib/assert.ts";
@@ -26,41 +26,41 @@ import { describeEntry } from "./values.ts";
 import { nothingSeen, observe, type Witness } from "./witness.ts";
 
 export interface Bounds {
-  /** No election begins beyond this term. */
+  /** No election starts beyond this term. */
   readonly terms: number;
-  /** How often a node stands for election, altogether. */
+  /** The total number of elections. */
   readonly elections: number;
-  /** How often a leader takes commands of clients, altogether, … */
+  /** The total number of proposals. */
   readonly proposals: number;
-  /** … and how many at once. */
+  /** The number of commands in each proposal. */
   readonly commandsAtOnce: number;
   readonly crashes: number;
-  /** Heartbeats with everything that is sent again. */
+  /** The total number of heartbeat rounds, including their retransmissions. */
   readonly beats: number;
-  /** Leaders that step down because they hear nobody. */
+  /** How often a leader may step down because it has lost contact with a quorum. */
   readonly silences: number;
 }
 
 export interface ExplorerOptions extends Omit<NodeModelOptions, "beats"> {
   readonly bounds: Bounds;
-  /** What is on the disks at first. */
+  /** The initial contents of the disks. */
   readonly disks: readonly Disk[];
 }
 
-/** What was found, and how much was gone through. */
+/** The result and statistics of an exploration. */
 export interface Exploration {
   readonly states: number;
   readonly steps: number;
-  /** The most steps from the start to a state that was gone through. */
+  /** The greatest distance from the initial state, in steps. */
   readonly depth: number;
   readonly nodeStates: number;
   readonly messages: number;
-  /** The most entries that were ever committed, and the most terms that ever had a leader. */
+  /** The maximum number of committed entries, and of terms with a leader, in any state. */
   readonly committed: number;
   readonly leaders: number;
-  /** Everything within the bounds was seen. */
+  /** Whether every state within the bounds was visited. */
   readonly complete: boolean;
-  /** The shortest way to something wrong, the last line saying what. Null: there is none. */
+  /** The shortest trace to a violation, which the last line describes; null if there is none. */
   readonly violation: readonly string[] | null;
 }
 
@@ -68,14 +68,14 @@ const BUDGET = ["elections", "proposals", "crashes", "beats", "silences"] as con
 type Budget = Record<(typeof BUDGET)[number], number>;
 const COUNT_MAX = 16;
 const [NET, WITNESS, LEFT] = [3, 4, 5];
-/** How often the time is looked at, in states. */
+/** The number of states between checks of the time limit. */
 const LOOK = 1_024;
 
 export class Explorer {
   private readonly bounds: Bounds;
   private readonly model: NodeModel;
   private readonly table = new StateTable(6);
-  /** How each state was reached: the state before it, what happened there, and the new names. */
+  /** How each state was reached: its parent, the transition, and the permutation of node names. */
   private readonly parents: number[] = [];
   private readonly ways: number[] = [];
   private readonly permutations: number[] = [];
@@ -99,7 +99,7 @@ export class Explorer {
     this.permutations.push(0);
   }
 
-  /** Explores for so many seconds of processor time at most, and so many states. */
+  /** Explores until done, or until the limit on CPU seconds or on states is reached. */
   run({ seconds = Infinity, states = Infinity }: Limits): Exploration {
     const endsAt = processorMs() + seconds * 1_000;
     let at = 0;
@@ -143,7 +143,7 @@ export class Explorer {
     }
   }
 
-  /** What can happen to a node by itself. */
+  /** The events other than message deliveries that can happen to a node. */
   private eventsOf(node: NodeState, left: Budget): Event[] {
     const events: Event[] = [];
     const leads = node.role === "leader";
@@ -213,7 +213,7 @@ export class Explorer {
     return this.model.states[this.table.at(at, node)] as NodeState;
   }
 
-  /** Tells the way to where something is wrong, with the names that the nodes had at first. */
+  /** Records the trace to a violation, using the nodes' original names. */
   private report(from: number, last: number, what: string): void {
     if (this.violation !== null) return;
     const way: number[] = [];
@@ -262,8 +262,8 @@ interface Place {
 }
 
 /**
- * Whether a message can do nothing any more, whatever happens: its receiver is past its term, even
- * after a crash, and would not answer, or only say what its sender knows already.
+ * Whether a message can have no further effect. That is the case if its receiver is durably past
+ * its term, and would either not respond or tell the sender nothing new.
  */
 function isSpent(m: Message, nodes: readonly NodeState[], terms: number): boolean {
   const to = nodes[NODES.indexOf(m.to)] as NodeState;
@@ -286,7 +286,7 @@ function isSpent(m: Message, nodes: readonly NodeState[], terms: number): boolea
       return isPast;
     case "vote":
       if (isPast) return from.diskTerm === terms;
-      // The vote is given for good, and nobody counts votes any more.
+      // The receiver's vote is durable, and the sender is no longer counting votes.
       return to.diskVote !== null && from.diskTerm >= m.term && !isCandidate(from, m.term);
     case "append":
     case "heartbeat":
@@ -298,7 +298,7 @@ function isSpent(m: Message, nodes: readonly NodeState[], terms: number): boolea
   }
 }
 
-/** Whether it may make a difference to `isSpent`. */
+/** Whether the change can affect the result of `isObsolete`. */
 function changesWhatCounts(before: NodeState, after: NodeState): boolean {
   return (
     before.term !== after.term ||

@@ -1,7 +1,7 @@
 /**
- * The model checker from the command line: `make model SECONDS=600` goes through all scenarios, and
- * `node test/model/main.ts --scenario "two elections, a crash"` through one of them. Exits with 1
- * where something is wrong, after telling how it comes to that.
+ * Runs the model checker: `make model SECONDS=600` explores all scenarios, and `node
+ * test/model/main.ts --scenario NAME` explores one. On a violation, prints its trace and exits with
+ * 1.
  */
 import { parseArgs } from "node:util";
 import { Explorer } from "./explorer.ts";

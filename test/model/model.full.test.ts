@@ -1,6 +1,6 @@
 /**
- * Everything that can happen to three nodes within small bounds: no two leaders, no lost or
- * different entries, no broken promise (I1, I3, I4, I5, I6, I7, I8), and every planted bug found.
+ * Explores three nodes exhaustively within small bounds. Raft's safety invariants (I1, I3 to I8)
+ * must hold, and every planted bug must be found.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { spawnSync } from "node:child_process";
@@ -12,9 +12,9 @@ import { type Exploration, Explorer } from "./explorer.ts";
 import type { Plant } from "./node-model.ts";
 import { type Scenario, scenarios } from "./scenarios.ts";
 
-/** About twice what the largest scenario has. */
+/** About twice the size of the largest scenario. */
 const STATES_MAX = 1_000_000;
-/** For a busy machine. */
+/** Generous enough for a busy machine. */
 const TIMEOUT_MS = 600_000;
 const root = join(import.meta.dirname, "../..");
 
@@ -25,7 +25,7 @@ function scenario(name: string): Scenario {
   );
 }
 
-describe("within the bounds nothing goes wrong", () => {
+describe("the safety invariants hold in every reachable state", () => {
   test.each(scenarios)(
     "$name",
     ({ name, options }) => {
@@ -33,7 +33,7 @@ describe("within the bounds nothing goes wrong", () => {
       console.info(`${name}: ${found.states} states, ${found.steps} steps, depth ${found.depth}`);
       expect(found.violation).toBeNull();
       expect(found.complete).toBe(true);
-      // Otherwise nothing much has happened in all these states.
+      // Guards against an exploration that is too shallow to prove anything.
       expect(found.leaders).toBeGreaterThanOrEqual(2);
       expect(found.committed).toBeGreaterThanOrEqual(2);
     },
@@ -41,30 +41,30 @@ describe("within the bounds nothing goes wrong", () => {
   );
 });
 
-describe("a bug in how messages wait for the disk is found", () => {
+describe("the checker finds messages sent before their state is durable", () => {
   const plant = (planted: Plant, promises: boolean): Exploration => {
     const { options } = scenario("two elections, a crash");
     return new Explorer({ ...options, promises, plant: planted }).run({ states: STATES_MAX });
   };
 
-  test("a vote that leaves at once: by what it promises, and by its consequence", () => {
+  test("an early vote breaks durability, and leads to two leaders", () => {
     expect(plant("votes at once", true).violation?.at(-1)).toMatch(/may (vote|forget)/);
     expect(plant("votes at once", false).violation?.at(-1)).toMatch(/two leaders/);
   });
 
-  test("an acknowledgement that leaves at once", () => {
+  test("an early acknowledgement breaks durability, and commits without a quorum", () => {
     expect(plant("acknowledges at once", true).violation?.at(-1)).toMatch(/may forget/);
     expect(plant("acknowledges at once", false).violation?.at(-1)).toMatch(/^I6: .* on \d disks/);
   });
 });
 
-describe("a bug in the core is found", () => {
+describe("the checker finds a bug planted in the Raft core", () => {
   const copies: string[] = [];
   afterAll(() => {
     for (const copy of copies) rmSync(copy, { recursive: true });
   });
 
-  /** What the model says of a copy of the sources with one line changed. */
+  /** Runs the checker on a copy of the sources with one line changed, and returns its output. */
   function explore(name: string, file: string, change: readonly [string, string]): string {
     const copy = mkdtempSync(join(tmpdir(), "quorate-model-"));
     copies.push(copy);
@@ -83,7 +83,7 @@ describe("a bug in the core is found", () => {
   }
 
   test(
-    "an older leader's entry that is committed by counting (§5.4.2)",
+    "committing an older term's entry by counting replicas (§5.4.2)",
     () => {
       const change = [" && log.termAt(index) === core.term", ""] as const;
       const told = explore("figure 8", "src/raft/leader.ts", change);
@@ -93,7 +93,7 @@ describe("a bug in the core is found", () => {
   );
 
   test(
-    "a vote for the longer log, whatever its last term (§5.4.1)",
+    "voting for the longer log regardless of its last term (§5.4.1)",
     () => {
       const change = [
         "if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;",

@@ -1,14 +1,13 @@
 /**
- * One node of the model: the production core with its disk, frozen between two steps.
+ * One node of the model: the production Raft core and its disk, frozen between two steps.
  *
- * Equal nodes are one object, and what an event makes of a node is worked out once: the core runs
- * only for what was never seen before.
+ * Equal node states are interned, and each transition is memoized, so the core runs only for new
+ * pairs of a state and an event.
  *
- * Time is abstracted: between any two steps as much of it passes as anybody likes. No lease holds
- * (a vote is never refused because a leader was heard), an election may start whenever no more
- * leaders' terms are allowed than the bounds say, and an answer is overdue when a beat says so. So
- * all deadlines are set to one fixed moment after every step. Pre-votes are always granted: they
- * promise nothing, and without them more can happen.
+ * Time is abstracted: any amount may pass between steps, and all deadlines are reset to a fixed
+ * instant after each one. No leader lease ever holds, an election may start whenever the bounds
+ * allow, and a response is overdue whenever a heartbeat event occurs. Pre-votes are always granted:
+ * they promise nothing, and granting them only adds behaviors.
  */
 import { assert } from "../../src/lib/assert.ts";
 import type { Core } from "../../src/raft/core.ts";
@@ -29,22 +28,22 @@ const ELECTION_MS = 10;
 const HEARTBEAT_MS = 2;
 const LARGE = 1_000_000;
 
-/** What can happen to a node. */
+/** An event at one node. */
 export type Event =
   | { readonly type: "deliver"; readonly message: number }
-  /** The oldest write is on disk. */
+  /** The oldest pending write becomes durable. */
   | { readonly type: "persist" }
-  /** The node stands for election. */
+  /** The node starts an election. */
   | { readonly type: "timeout" }
-  /** The leader has heard no quorum for long. */
+  /** The leader has lost contact with a quorum. */
   | { readonly type: "silence" }
-  /** The leader's heartbeat is due, and everything that is sent again. */
+  /** The leader's heartbeat and retransmissions are due. */
   | { readonly type: "beat" }
   | { readonly type: "propose"; readonly commands: readonly number[] }
-  /** Of the writes under way, so many have reached the disk. */
+  /** The node crashes, and the first `kept` pending writes survive. */
   | { readonly type: "crash"; readonly kept: number };
 
-/** What the world sees of a node. */
+/** The part of a node's state that the invariants inspect. */
 export interface View {
   readonly term: number;
   readonly role: Core["role"]["kind"];
@@ -66,11 +65,11 @@ export interface NodeState extends View {
   readonly outcomes: Map<number, Outcome>;
 }
 
-/** What an event makes of a node, and the numbers of the messages that leave it. */
+/** The node's state after an event, and the ids of the messages that it sent. */
 export interface Outcome {
   readonly state: NodeState;
   readonly sent: readonly number[];
-  /** What is wrong with that; null: nothing. */
+  /** The violated invariant, or null. */
   readonly failure: string | null;
 }
 
@@ -83,24 +82,24 @@ interface PendingWrite extends Omit<Write, "reset"> {
   readonly after: readonly Message[];
 }
 
-/** A bug in the driver, to see whether it is found. */
+/** A bug planted in the driver, to test that the checker finds it. */
 export type Plant = "votes at once" | "acknowledges at once" | null;
 
 export interface NodeModelOptions {
   readonly appendEntriesMax: number;
-  /** How many messages with entries may be on their way to one follower. */
+  /** The maximum number of append messages in flight to one follower. */
   readonly windowMessages: number;
-  /** Whether there are beats: without, nobody is told of a commit but by appends. */
+  /** Whether heartbeats occur. Without them, followers learn of commits only from appends. */
   readonly beats: boolean;
   /**
-   * Whether to check, too, that no message promises what is not on disk. Without, only what follows
-   * from a broken promise is found: two leaders, lost entries.
+   * Whether to check that no message promises state that is not yet durable. Otherwise only the
+   * consequences are found, such as two leaders or lost entries.
    */
   readonly promises: boolean;
   readonly plant: Plant;
 }
 
-/** All nodes and messages that were ever seen. */
+/** Interns all node states and messages. */
 export class NodeModel {
   readonly messages: Message[] = [];
   readonly states: NodeState[] = [];
@@ -112,12 +111,12 @@ export class NodeModel {
     this.options = options;
   }
 
-  /** A node that starts from this disk. */
+  /** Returns the state of a node that starts from this disk. */
   start(id: NodeId, disk: Disk): NodeState {
     return this.intern(this.boot(id, disk), disk, []);
   }
 
-  /** What `event` makes of the node. */
+  /** Returns the memoized result of applying `event` to the node. */
   outcome(state: NodeState, event: Event): Outcome {
     const key = keyOf(event);
     let outcome = state.outcomes.get(key);
@@ -128,7 +127,7 @@ export class NodeModel {
     return outcome;
   }
 
-  /** The same node and history, with all names exchanged. */
+  /** Returns the same state with the node names permuted. */
   renamed(state: NodeState, names: ReadonlyMap<NodeId, NodeId>): NodeState {
     const { core } = renamed(state.raft, names);
     const options = { ...core.options, id: core.id };
@@ -222,7 +221,7 @@ export class NodeModel {
   }
 }
 
-/** A node while something happens to it. */
+/** A mutable copy of a node, on which one event runs. */
 class Life {
   readonly raft: Raft;
   readonly sent: Message[] = [];
@@ -301,7 +300,7 @@ class Life {
     }
   }
 
-  /** The planted bugs. */
+  /** Whether the planted bug sends this message before its write is durable. */
   private isHasty({ type }: Message): boolean {
     if (this.options.plant === "votes at once") return type === "voteResponse" || type === "vote";
     return this.options.plant === "acknowledges at once" && type === "appended";
@@ -314,7 +313,7 @@ class Life {
   }
 }
 
-/** I7, I8: what a message promises is on its sender's disk. */
+/** I7, I8: whatever a message promises must be durable on its sender. */
 function checkPromise(m: Message, { hardState, entries }: Disk): void {
   const { term, vote } = hardState;
   assert(term >= m.term, () => `may forget term ${m.term}`);
@@ -333,7 +332,7 @@ function written(disk: Disk, { hardState, entries }: Pick<Write, "hardState" | "
   };
 }
 
-/** The fields of a core that only say when, and what only counts. */
+/** The core's private timestamps and counters, which are normalized. */
 interface Clock {
   writes: { number: number; at: Millis }[];
   writeNumber: number;
@@ -344,7 +343,7 @@ interface Keeping {
   round: { target: Index; startedAt: Millis };
 }
 
-/** Sets everything that depends on time to one moment, so that it makes no difference. */
+/** Resets all timestamps and write numbers, so that they do not distinguish states. */
 function stopClock(core: Core, writes: readonly PendingWrite[]): readonly PendingWrite[] {
   const clock = core as unknown as Clock;
   core.now = NOW;
@@ -365,7 +364,7 @@ function stopClock(core: Core, writes: readonly PendingWrite[]): readonly Pendin
       progress.heardAt = NOW;
       progress.retryAt = NEVER;
       if (progress.commitDueAt !== null) progress.commitDueAt = NEVER;
-      // Who keeps up matters to changes of the members only, and here there are none.
+      // Replication lag matters only for membership changes, which the model omits.
       progress.keepsUp = false;
       (progress as unknown as Keeping).round = { target: asIndex(0), startedAt: NOW };
     }
@@ -375,13 +374,13 @@ function stopClock(core: Core, writes: readonly PendingWrite[]): readonly Pendin
   });
 }
 
-/** They wait for the same, and the network may repeat and reorder them anyway. */
+/** Sorts and deduplicates a write's messages, as the network may repeat and reorder them anyway. */
 function distinct(messages: readonly Message[]): readonly Message[] {
   const byText = new Map(messages.map((message) => [describe(message), message]));
   return [...byText.keys()].sort().map((text) => byText.get(text) as Message);
 }
 
-/** What followers were told of commits, and believe of them, matters only where there are beats. */
+/** Clears the tracking of commit notifications, which matters only if there are heartbeats. */
 function forgetTold(core: Core): void {
   const { role } = core;
   core.verified = asIndex(0);
@@ -404,7 +403,7 @@ function makeDue({ role }: Core, event: "beat" | "silence"): void {
 
 const EVENTS = ["deliver", "persist", "timeout", "silence", "beat", "propose", "crash"] as const;
 
-/** A number for each event. */
+/** Encodes an event as a number. */
 export function keyOf(event: Event): number {
   return detailOf(event) * EVENTS.length + EVENTS.indexOf(event.type);
 }
@@ -425,7 +424,7 @@ function detailOf(event: Event): number {
   }
 }
 
-/** The event of a number, as far as it must be told. */
+/** Decodes an event's number, in enough detail for a trace. */
 export function eventOf(key: number): { readonly type: Event["type"]; readonly detail: number } {
   const type = EVENTS[key % EVENTS.length] as Event["type"];
   return { type, detail: Math.floor(key / EVENTS.length) };

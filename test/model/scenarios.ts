@@ -1,4 +1,4 @@
-/** From where the model goes through everything, and within which bounds. */
+/** The model checker's scenarios: initial disks and bounds. */
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import type { Bounds, ExplorerOptions } from "./explorer.ts";
@@ -29,7 +29,7 @@ const options: ExplorerOptions = {
   plant: null,
 };
 
-/** A disk with a log of entries without commands, of these terms. */
+/** A disk whose log has one no-op entry for each of `terms`. */
 function diskOf(term: number, vote: string | null, terms: readonly number[]): Disk {
   const entries = terms.map((of, i): Entry => {
     const at = { index: asIndex(i + 1), term: asTerm(of), time: 0 as ClusterTime };
@@ -39,15 +39,15 @@ function diskOf(term: number, vote: string | null, terms: readonly number[]): Di
 }
 
 /**
- * Two leaders before have left different entries, none of them committed (§5.4.2, figure 8), the
- * older one so many.
+ * Two earlier leaders left conflicting uncommitted entries (§5.4.2, figure 8). `older` is the
+ * number of entries from the first leader.
  */
 function leftOvers(older: number): readonly Disk[] {
   const terms = Array.from({ length: older }, () => 1);
   return [diskOf(2, null, terms), diskOf(2, "n2", [2]), diskOf(2, "n2", [])];
 }
 
-/** Each is gone through in well under half a minute. */
+/** Each of these is explored in well under half a minute. */
 export const scenarios: readonly Scenario[] = [
   {
     name: "two elections, a crash",

@@ -1,6 +1,6 @@
-/** Millions of small tuples of numbers, each kept once, in the order in which they were found. */
+/** Compact storage for millions of distinct integer tuples, in insertion order. */
 
-/** A hash table of tuples; grows as it needs. */
+/** A growable hash set of tuples, with open addressing. */
 export class StateTable {
   private readonly width: number;
   private rows: Int32Array;
@@ -16,7 +16,7 @@ export class StateTable {
     return this.count;
   }
 
-  /** Adds a tuple. Returns its number, or -1 where it is known already. */
+  /** Adds a tuple. Returns its index, or -1 if it is already present. */
   add(row: readonly number[]): number {
     if (this.count * 2 > this.slots.length) this.rehash();
     const slot = this.slotOf(row);
@@ -36,7 +36,7 @@ export class StateTable {
     return this.rows[index * this.width + field] as number;
   }
 
-  /** Where the tuple is, or where it would be. */
+  /** The slot that holds the tuple, or the empty slot where it belongs. */
   private slotOf(row: ArrayLike<number>): number {
     const mask = this.slots.length - 1;
     let slot = hashOf(row) & mask;
@@ -71,7 +71,7 @@ function hashOf(row: ArrayLike<number>): number {
   return Math.imul(hash, 0x85ebca6b) >>> 1;
 }
 
-/** Gives each text a number, and each number its value. */
+/** Assigns consecutive ids to distinct keys, and stores a value for each id. */
 export class Interner<T> {
   readonly values: T[] = [];
   private readonly ids = new Map<string, number>();

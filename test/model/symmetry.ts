@@ -1,6 +1,6 @@
 /**
- * Nodes are alike: what can happen to one can happen to each. So of all states that differ only in
- * the nodes' names, one stands for all.
+ * Symmetry reduction. Nodes are interchangeable, so one canonical state represents all states that
+ * differ only in node names.
  */
 import type { NodeId } from "../../src/raft/types.ts";
 import { type NodeModel, NODES, type NodeState } from "./node-model.ts";
@@ -19,7 +19,7 @@ export const PERMUTATIONS: readonly Permutation[] = [
   [2, 1, 0],
 ];
 
-/** A state: three nodes, then the network and the witness, by their numbers. */
+/** A state as interned ids: three nodes, the network and the witness. */
 export type Row = readonly [number, number, number, number, number];
 
 export class Symmetry {
@@ -29,7 +29,7 @@ export class Symmetry {
   private readonly names = PERMUTATIONS.map((permutation) => {
     return new Map(NODES.map((id, i) => [id, NODES[permutation[i] as number] as NodeId]));
   });
-  /** For each permutation, what becomes of each node state, network and witness. */
+  /** Caches the image of each node state, network, witness and message under each permutation. */
   private readonly nodeImages: number[][] = PERMUTATIONS.map(() => []);
   private readonly netImages: number[][] = PERMUTATIONS.map(() => []);
   private readonly witnessImages: number[][] = PERMUTATIONS.map(() => []);
@@ -41,7 +41,7 @@ export class Symmetry {
     this.witnesses = witnesses;
   }
 
-  /** The state that stands for `row`, and the number of the permutation that leads to it. */
+  /** Returns the canonical form of `row`, and the index of the permutation that produces it. */
   canonical(row: Row): { readonly row: Row; readonly permutation: number } {
     let best = row;
     let by = 0;
@@ -54,7 +54,7 @@ export class Symmetry {
     return { row: best, permutation: by };
   }
 
-  /** The image of `row`, or null where it does not come before `best`. */
+  /** Returns the image of `row`, or null unless it sorts before `best`. */
   private image(row: Row, p: number, best: Row): Row | null {
     const permutation = PERMUTATIONS[p] as Permutation;
     const image: [number, number, number, number, number] = [0, 0, 0, 0, 0];

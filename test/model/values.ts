@@ -1,13 +1,13 @@
 /**
- * Copies and descriptions of whatever a node is made of, field by field, private ones too: nothing
- * that could decide what it does next is left out, and nothing has to be listed.
+ * Copies, renames and serializes a node's state by reflection, including private fields. No field
+ * that affects its behavior can be left out, and none has to be listed.
  */
 import type { Entry } from "../../src/raft/entry.ts";
 
-/** What never changes is shared by all copies. */
+/** Immutable fields that all copies share. */
 const SHARED: ReadonlySet<string> = new Set(["options"]);
 
-/** A copy that shares nothing with the original but what is immutable. */
+/** A deep copy that shares only immutable values with the original. */
 export function copyOf<T>(value: T): T {
   if (typeof value !== "object" || value === null || isEntry(value)) return value;
   if (Array.isArray(value)) return value.map((item: unknown) => copyOf(item)) as T;
@@ -22,7 +22,7 @@ export function copyOf<T>(value: T): T {
   return copy as T;
 }
 
-/** A copy in which every text that names a node names another one; lists and maps stay sorted. */
+/** A deep copy with the node names replaced. Lists and maps stay sorted. */
 export function renamed<T>(value: T, names: ReadonlyMap<unknown, unknown>): T {
   if (typeof value !== "object" || value === null) return (names.get(value) ?? value) as T;
   if (isEntry(value)) return value;
@@ -56,7 +56,7 @@ function byText(a: unknown, b: unknown): number {
   return String(a) < String(b) ? -1 : 1;
 }
 
-/** A text that is equal for equal values, and for no others. */
+/** Serializes a value to a string that is equal exactly for equal values. */
 export function describe(value: unknown): string {
   if (typeof value !== "object" || value === null) return String(value);
   if (isEntry(value)) return describeEntry(value);
@@ -75,7 +75,7 @@ export function describe(value: unknown): string {
   return `${text}}`;
 }
 
-/** Entries of one index and term may differ only where something is wrong: so say what is in it. */
+/** Includes the content, because a bug can create different entries with one index and term. */
 export function describeEntry({ term, kind, data }: Entry): string {
   return kind === "noop" ? `${term}` : `${term}${kind.charAt(0)}${data.join(".")}`;
 }

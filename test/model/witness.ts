@@ -1,20 +1,20 @@
-/** What somebody who sees everything remembers, and what must hold between nodes because of it. */
+/** The model's history variables, and the invariants across nodes that are checked with them. */
 import { majority } from "../../src/raft/quorum.ts";
 import type { View } from "./node-model.ts";
 
-/** Of the past, as far as it binds the future. */
+/** The facts about the past that constrain future states. */
 export interface Witness {
-  /** Who leads or led each term; -1: nobody so far. */
+  /** The index of each term's leader; -1 if it has had none. */
   readonly leaders: readonly number[];
-  /** What was ever committed, in order. */
+  /** All entries ever committed, in order. */
   readonly committed: readonly string[];
-  /** The term of the node that knew first, for each. */
+  /** For each committed entry, the term of the first node that saw it committed. */
   readonly seenIn: readonly number[];
 }
 
 export const nothingSeen: Witness = { leaders: [], committed: [], seenIn: [] };
 
-/** What is known after something happened to node `at`, or what is wrong. */
+/** Returns the updated witness after an event at node `at`, or a violation message. */
 export function observe(witness: Witness, nodes: readonly View[], at: number): Witness | string {
   const node = nodes[at] as View;
   return (
@@ -27,7 +27,7 @@ function asFailure<T>(result: T | string, next: (value: T) => T | string): T | s
   return typeof result === "string" ? result : next(result);
 }
 
-/** I1, I4. */
+/** I1: a term has at most one leader. I4: a leader has all committed entries. */
 function observeLeader(witness: Witness, node: View, at: number): Witness | string {
   if (node.role !== "leader") return witness;
   const { leaders, committed, seenIn } = witness;
@@ -45,7 +45,7 @@ function observeLeader(witness: Witness, node: View, at: number): Witness | stri
   return { ...witness, leaders: next };
 }
 
-/** I5, I6. */
+/** I5: an index has one committed entry. I6: a committed entry is durable on a quorum. */
 function observeCommits(witness: Witness, nodes: readonly View[], node: View): Witness | string {
   const { committed } = witness;
   for (let i = 0; i < Math.min(node.committed, committed.length); i++) {
@@ -66,7 +66,7 @@ function observeCommits(witness: Witness, nodes: readonly View[], node: View): W
   };
 }
 
-/** I3: where two logs hold an entry of the same term, they are equal up to there. */
+/** I3: if two logs have the same term at an index, they are equal up to that index. */
 function logsMatch(nodes: readonly View[], node: View): string | null {
   for (const other of nodes) {
     if (other === node) continue;
