@@ -3,6 +3,7 @@
  * only read until the point of no return, and an interrupted conversion resumes.
  */
 import type { Config } from "../config/config.ts";
+import { collectGarbage } from "../process/v8-flags.ts";
 import type { Disk } from "../storage/disk.ts";
 import { earlierConversionIn } from "./earlier-conversion.ts";
 import { comparePositions } from "./etcd-agreement.ts";
@@ -34,6 +35,8 @@ export async function convertEtcdData(options: ConversionOptions): Promise<void>
   } catch (error) {
     throw explainEtcdError(error, paths);
   }
+  // A replay leaves a copy of all data in memory, and the node is about to load another.
+  collectGarbage();
 }
 
 async function convert(disk: Disk, paths: MemberPaths, options: ConversionOptions): Promise<void> {

@@ -56,7 +56,11 @@ export async function openEtcdSource(
       memberId: hexId(cluster.memberId),
       members: swapMembersOf(membersOf(cluster, options.config.forcesNewCluster)),
       revision: database.keys.revision,
-      ...{ term, last, applied, isComplete, keysHash },
+      term,
+      last,
+      applied,
+      isComplete,
+      keysHash,
     };
     const checkUnchanged = () => {
       if (stampOf(paths) === stamp) return;

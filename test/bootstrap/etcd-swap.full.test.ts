@@ -90,10 +90,17 @@ describe.skipIf(version === "")("replacing real etcd", { timeout: 240_000 }, () 
     const members = await membersOf(3);
     await (await members.startAll(ETCD)).put("a", "1");
     await members.stop(0);
-    members.start(0, QUORATE);
+    const notified = join(members.folder, "notified");
+    const script = `#!/bin/sh\necho "$@" >>${notified}\n`;
+    writeFileSync(join(members.folder, "systemd-notify"), script, { mode: 0o755 });
+    writeFileSync(notified, "");
+    members.start(0, ["env", `PATH=${members.folder}`, "NOTIFY_SOCKET=unused", ...QUORATE]);
     await members.stop(1);
     members.start(1, QUORATE);
     await logs(members, 0, "waiting for m2 (");
+    await until("systemd is notified", () =>
+      readFileSync(notified, "utf8").includes("--ready --status=waiting for m2 ("),
+    );
     expect((await fetch(`${members.url(0)}/livez`)).status).toBe(200);
     expect((await fetch(`${members.url(0)}/readyz`)).status).toBe(503);
     expect(members.logs[0]).not.toMatch(/--join|ready to serve/);
