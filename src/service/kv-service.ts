@@ -190,13 +190,8 @@ export class KvService {
     const propagation = new Propagation({ ...deps, guard });
     this.users = new UserAdmin({ ...shared, authenticator: this.authenticator, propagation });
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
-    this.consistencyCheck = new ConsistencyCheck({
-      store,
-      scheduler,
-      term: () => node.status().term,
-      capacity,
-      timeouts,
-    });
+    const term = () => node.status().term;
+    this.consistencyCheck = new ConsistencyCheck({ store, scheduler, term, capacity, timeouts });
     this.quota = new QuotaKeeper({
       ...deps,
       keepsHistory: limits.retention === null,
