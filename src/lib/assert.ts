@@ -1,6 +1,9 @@
-/** Assertions that stay on in production: a broken invariant never reaches the data. */
+/** Assertions that stay enabled in production, so that a broken invariant cannot corrupt data. */
 
-/** A bug in this program. In the core it stops the node, elsewhere one request: see guard.ts. */
+/**
+ * A bug in this program. It stops the node if the core throws it, and otherwise fails one request.
+ * See guard.ts.
+ */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }
@@ -19,7 +22,7 @@ export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${JSON.stringify(value)}`);
 }
 
-/** `value`, which cannot be null or undefined unless there is a bug. */
+/** Returns `value`, and asserts that it is neither null nor undefined. */
 export function must<T>(value: T | null | undefined, message: string): T {
   if (value === null || value === undefined) throw new AssertionError(message);
   return value;

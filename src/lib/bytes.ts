@@ -1,12 +1,12 @@
 /** Reading and writing bytes: fixed big-endian numbers, variable-length numbers, byte strings. */
 import { assert, AssertionError } from "./assert.ts";
 
-/** The bytes are not in the expected format. Anything from a disk or a network can be so. */
+/** The bytes are not in the expected format. Any input from disk or the network can cause this. */
 export class MalformedError extends Error {
   override readonly name: string = "MalformedError";
 }
 
-/** Runs `read`, and returns the MalformedError that it throws; null: it throws none. */
+/** Runs `read`, and returns the MalformedError that it throws, or null if it succeeds. */
 export function malformedIn(read: () => void): MalformedError | null {
   try {
     read();
@@ -17,7 +17,7 @@ export function malformedIn(read: () => void): MalformedError | null {
   }
 }
 
-/** A newer version has written the bytes. They are not damaged, and must not be treated so. */
+/** The bytes were written by a newer version. They must not be treated as corrupt. */
 export class NewerError extends MalformedError {
   override readonly name = "NewerError";
 
@@ -27,7 +27,6 @@ export class NewerError extends MalformedError {
   }
 }
 
-/** Two digits a byte. */
 export function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
 }
@@ -43,14 +42,14 @@ export function bytesOfHex(text: string): Uint8Array {
 const TWO_32 = 0x1_0000_0000;
 const GROWTH_MIN = 64;
 const POOL_BYTES = 64 * 1024;
-/** A shared buffer has room for at least so many parts. Larger ones get their own. */
+/** Only arrays that fit this many times into a shared buffer are pooled. */
 const POOL_PARTS_MIN = 16;
-/** Strings up to here are copied character by character. */
+/** Strings up to this length are copied character by character. */
 const SHORT_CHARS = 32;
 
 /**
- * A whole number below 2^64. It is a bigint only if a number would not be exact, so `===` and `<`
- * work for all.
+ * An unsigned 64-bit integer. It is a bigint only above MAX_SAFE_INTEGER, so each value has one
+ * representation and `===` works.
  */
 export type Uint64 = number | bigint;
 
@@ -64,9 +63,9 @@ export function compareUint64(a: Uint64, b: Uint64): number {
 }
 
 /**
- * Makes small byte arrays as parts of large buffers: a buffer of its own takes longer to make, and
- * to collect, than a few hundred bytes to fill. A buffer lives as long as any of its parts, so all
- * parts should be needed for about the same time.
+ * Allocates small byte arrays as slices of large buffers, because allocating and collecting a
+ * buffer costs more than filling a few hundred bytes. A buffer stays in memory while any slice
+ * does, so all slices should have a similar lifetime.
  */
 export class BytePool {
   private readonly bufferBytes: number;
@@ -77,7 +76,7 @@ export class BytePool {
     this.bufferBytes = bufferBytes;
   }
 
-  /** Zeros, which nobody else has. */
+  /** Returns a zero-filled array that overlaps no other. */
   take(length: number): Uint8Array {
     if (length * POOL_PARTS_MIN > this.bufferBytes) return new Uint8Array(length);
     if (this.used + length > this.buffer.byteLength) {
@@ -90,7 +89,7 @@ export class BytePool {
   }
 }
 
-/** Writes a number of 32 bits, or the lower ones of a larger number. */
+/** Writes the low 32 bits of `value`, big-endian. */
 export function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at] = value >>> 24;
   bytes[at + 1] = value >>> 16;
@@ -98,7 +97,7 @@ export function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 3] = value;
 }
 
-/** Reads what `putU32` wrote. A DataView takes longer to make than several numbers to read. */
+/** Reads a big-endian 32-bit number. Avoids DataView, which is slow to create. */
 export function getU32(bytes: Uint8Array, at: number): number {
   const high = ((bytes[at] ?? 0) << 24) | ((bytes[at + 1] ?? 0) << 16);
   return (high | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0)) >>> 0;
@@ -126,13 +125,13 @@ function checkUnsigned(value: number): void {
   throw new AssertionError(`not an unsigned number: ${value}`);
 }
 
-/** An append-only buffer that grows. Numbers are unsigned and at most 2^53 - 1. */
+/** A growable, append-only buffer. Numbers are unsigned and at most 2^53 - 1. */
 export class ByteWriter {
   private buffer: Uint8Array;
   private used = 0;
   private readonly allocate: (length: number) => Uint8Array;
 
-  /** `buffer` is where to begin, or its length. The memory from `allocate` need not be zeros. */
+  /** `buffer` is the initial buffer or its length. `allocate` may return uninitialized memory. */
   constructor(buffer: Uint8Array | number = GROWTH_MIN, allocate = newBytes) {
     this.buffer = typeof buffer === "number" ? allocate(buffer) : buffer;
     this.allocate = allocate;
@@ -142,7 +141,7 @@ export class ByteWriter {
     return this.used;
   }
 
-  /** Begins again in the same memory: what `finish` returned before is overwritten. */
+  /** Reuses the buffer. Later writes overwrite the bytes that `finish` has returned. */
   reset(): void {
     this.used = 0;
   }
@@ -165,7 +164,7 @@ export class ByteWriter {
     this.used += 8;
   }
 
-  /** Seven bits a byte, the lowest first. */
+  /** Writes LEB128: seven bits per byte, least significant first. */
   varint(value: number): void {
     checkUnsigned(value);
     this.reserve(8);
@@ -179,7 +178,7 @@ export class ByteWriter {
     this.used = at + 1;
   }
 
-  /** As `varint`, up to 2^64 - 1. */
+  /** Like `varint`, for values up to 2^64 - 1. */
   varint64(value: Uint64): void {
     if (typeof value === "number") return this.varint(value);
     let rest = value;
@@ -199,7 +198,7 @@ export class ByteWriter {
     this.bytes(bytes);
   }
 
-  /** A byte string (each character one byte), with its length before it. */
+  /** Writes a length-prefixed byte string (one character per byte). */
   sizedString(text: string): void {
     this.varint(text.length);
     this.reserve(text.length);
@@ -218,7 +217,7 @@ export class ByteWriter {
     return this.buffer.subarray(0, this.used);
   }
 
-  /** Makes room for so many more bytes at once. */
+  /** Ensures capacity for `count` more bytes. */
   reserve(count: number): void {
     if (this.used + count > this.buffer.length) this.grow(count);
   }
@@ -231,9 +230,9 @@ export class ByteWriter {
   }
 }
 
-/** Numbers of so many bytes are below 2^53. */
+/** A varint of up to this many bytes is below 2^53. */
 const VARINT_EXACT_BYTES = 7;
-/** The length of 2^64 - 1. */
+/** The encoded length of 2^64 - 1. */
 const VARINT64_BYTES_MAX = 10;
 
 /** Reads what a ByteWriter wrote. Every method throws MalformedError past the end. */
@@ -323,13 +322,13 @@ interface ByteArrays {
 }
 
 /**
- * The only functions of the platform in the core. They are pure, and take less than 0.1 µs for a
- * value of 256 bytes, where `String.fromCharCode` takes 1.4 µs, and `charCodeAt` 0.5 µs.
+ * Buffer's latin1 methods are the only Node.js APIs that the core uses. They are pure, and convert
+ * 256 bytes in under 0.1 µs, while `String.fromCharCode` takes 1.4 µs and `charCodeAt` 0.5 µs.
  */
 // oxlint-disable-next-line no-restricted-globals
 const { prototype } = (globalThis as unknown as { readonly Buffer: ByteArrays }).Buffer;
 
-/** Bytes as a string of one character a byte; such strings compare bytewise with `<`. */
+/** Converts bytes to a string with one character per byte. Such strings compare bytewise. */
 export function byteString(bytes: Uint8Array, start = 0, end = bytes.length): string {
   return prototype.latin1Slice.call(bytes, start, end);
 }
@@ -341,10 +340,10 @@ export function bytesOf(text: string): Uint8Array {
   return bytes;
 }
 
-/** A new byte array for each string would take ten times as long as the copy. */
+/** Reused, because allocating an array for each string takes ten times as long as the copy. */
 const scratch = new Uint8Array(4096);
 
-/** An equal byte string that shares nothing with `text`. */
+/** Copies a byte string, so that the result shares no memory with `text`. */
 export function copyOfString(text: string): string {
   if (text.length > scratch.length) return byteString(bytesOf(text));
   prototype.latin1Write.call(scratch, text, 0, text.length);
@@ -353,12 +352,12 @@ export function copyOfString(text: string): string {
 
 /** Writes a byte string. Characters above 255 are a bug. */
 function putString(bytes: Uint8Array, at: number, text: string): void {
-  // The platform takes as long for a short one.
+  // For short strings, a loop is as fast as the native call.
   if (text.length > SHORT_CHARS) prototype.latin1Write.call(bytes, text, at, text.length);
   else for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
 }
 
-/** The least byte string above all that begin with `prefix`. Null: there is no upper bound. */
+/** The exclusive upper bound of all byte strings with this prefix, or null if there is none. */
 export function endOfPrefix(prefix: string): string | null {
   let length = prefix.length;
   while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--;

@@ -1,24 +1,24 @@
-/** Time, timers and turns of a node. Production has the event loop, the simulator its own queue. */
+/** The clock and timer interfaces. Production uses the event loop, and the simulator a queue. */
 import type { Brand } from "./brand.ts";
 
 /** Milliseconds of the node's own monotonic clock. Those of two nodes cannot be compared. */
 export type Millis = Brand<number, "Millis">;
 
 export interface Clock {
-  /** Not affected by changes of the wall clock. It may stand still while the machine sleeps. */
+  /** Monotonic time. It may stop while the machine is suspended. */
   now(): Millis;
-  /** Runs `run` once after `ms`, unless the returned function is called before. */
+  /** Calls `run` once after `ms`. Returns a function that cancels the timer. */
   after(ms: number, run: () => void): () => void;
-  /** Runs `run` soon, after the input that is already waiting has been delivered. */
+  /** Calls `run` soon, after pending I/O has been delivered. */
   defer(run: () => void): void;
 }
 
-/** What drives a node, besides its clock. */
+/** A clock with the additional timers and hooks that a running node needs. */
 export interface Runtime extends Clock {
-  /** As `now`, from another beginning, but it goes on while the machine sleeps. */
+  /** Monotonic time, including suspend. Its origin differs from that of `now`. */
   awakeAndAsleep(): number;
-  /** Runs `run` every `ms` until the returned function is called. */
+  /** Calls `run` every `ms`. Returns a function that cancels the timer. */
   every(ms: number, run: () => void): () => void;
-  /** Names the work that begins now, to explain later what blocked the event loop. */
+  /** Labels the work that starts now, so that event loop stalls can be attributed to it. */
   doing(what: string): void;
 }

@@ -23,11 +23,11 @@ type Variants<Table> = {
   [Type in keyof Table]: { readonly type: Type } & ValueOf<Table[Type]>;
 }[keyof Table];
 
-/** `tag` is the codec of the numbers that stand for names and variants. */
+/** `tag` encodes the index that identifies an enum value or a union variant. */
 export function combinators<Out, In>(tag: Codec<number, Out, In>) {
   type Of<Value> = Codec<Value, Out, In>;
 
-  /** An object, as its fields in the order of the shape. */
+  /** Encodes an object as its fields, in the order of `shape`. */
   function fields<Shape extends Record<string, Of<unknown>>>(shape: Shape): Of<Fields<Shape>> {
     const parts = Object.entries(shape).map(([name, codec]) => ({ name, codec }));
     return {
@@ -42,7 +42,9 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     };
   }
 
-  /** One of these values, as its position. New ones go to the end. `what` names an unknown one. */
+  /**
+   * Encodes an enum as its index, so append new values. `what` describes an unknown one in errors.
+   */
   const oneOf = <const Item>(items: readonly Item[], what = "a part of kind"): Of<Item> => ({
     encode(out, item) {
       const at = items.indexOf(item);
@@ -56,7 +58,7 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     },
   });
 
-  /** A union by `type`: its position in the table, then its fields. New types go to the end. */
+  /** Encodes a tagged union as the index of its `type`, then its fields. Append new types. */
   function variants<Table extends Record<string, Of<object>>>(table: Table): Of<Variants<Table>> {
     const types = oneOf(Object.keys(table));
     return {
@@ -73,7 +75,7 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     };
   }
 
-  /** A union without a `type`: 0 and the first form, or 1 and the second. */
+  /** Encodes an untagged union as 0 or 1, followed by the first or the second form. */
   function either<A, B>(first: Of<A>, second: Of<B>, isSecond: (value: A | B) => boolean) {
     const forms = oneOf<Of<A | B>>([first, second]);
     const codec: Of<A | B> = {
@@ -116,7 +118,7 @@ export function mapped<Stored, Value, Out, In>(
   };
 }
 
-/** A format that contains itself. Refuses to read it more than `depthMax` levels deep. */
+/** A recursive format. Decoding fails beyond `depthMax` levels. */
 export function recursive<Value, Out, In>(
   depthMax: number,
   make: (nested: Codec<Value, Out, In>) => Codec<Value, Out, In>,
@@ -137,7 +139,7 @@ export function recursive<Value, Out, In>(
   return codec;
 }
 
-/** Refuses to read a value that is not valid, with `problem` as the message. */
+/** Validates decoded values. An invalid one throws MalformedError with the message `problem`. */
 export function checked<Value, Out, In>(
   codec: Codec<Value, Out, In>,
   isValid: (value: NoInfer<Value>) => boolean,

@@ -7,21 +7,21 @@
  * byte and no table. The loop is in WebAssembly, as JavaScript has no vector instructions.
  */
 
-/** How many bytes the other terms of the multiple are from its first one. */
+/** The distance in bytes from the polynomial's leading term to each other term. */
 const DISTANCES = [65, 155, 170, 195, 209];
 const REMAINDER_BYTES = 209;
 const VECTOR_BYTES = 16;
-/** The zeros before and after the quotient: more than the longest distance. */
+/** Zero padding before and after the quotient. It must exceed the longest distance. */
 const GAP_BYTES = 256;
 
-/** A shorter input takes less time with tables alone. */
+/** For shorter inputs, the table-based CRC alone is faster. */
 export const REDUCED_BYTES_MIN = 512;
-/** Fits into the first-level cache, and holds a usual chunk of a snapshot. */
+/** Fits in the L1 cache, and holds a typical snapshot chunk. */
 export const REDUCED_BYTES_MAX = 40 * 1024;
 
 /**
- * Returns bytes whose CRC from a register of zeros is that of `bytes` after `seed`. They are valid
- * until the next call.
+ * Returns a short remainder. Its CRC with a zero initial register equals the CRC of `bytes` with
+ * `seed`. The result is valid until the next call.
  */
 export type Reducer = (bytes: Uint8Array, seed: number) => Uint8Array;
 
@@ -39,7 +39,7 @@ interface Engine {
   readonly Instance: new (module: object) => { readonly exports: Exports };
 }
 
-/** Null: this process cannot run the WebAssembly, as with `--jitless` or a very old processor. */
+/** Returns null if WebAssembly SIMD is unavailable, as with `--jitless` or a very old CPU. */
 export function createReducer(): Reducer | null {
   const exports = instantiate();
   if (exports === null) return null;
@@ -54,7 +54,7 @@ export function createReducer(): Reducer | null {
     const remainder = end + GAP_BYTES;
     memory.set(bytes, GAP_BYTES);
     words.setInt32(GAP_BYTES, words.getInt32(GAP_BYTES, true) ^ ~seed, true);
-    // The remainder depends on the quotient alone, so zeros take its place.
+    // The remainder is computed from the quotient alone, so move the tail away and zero its place.
     memory.copyWithin(remainder, end, end + rest);
     memory.fill(0, end, remainder);
     divide(0, GAP_BYTES, count);

@@ -8,7 +8,7 @@ import crc from "crc-32/crc32c.js";
 import { createReducer, REDUCED_BYTES_MAX, REDUCED_BYTES_MIN } from "./crc32c-reducer.ts";
 
 const reduce = createReducer();
-/** The seed that starts the checksum with a register of zeros. */
+/** The seed that sets the initial CRC register to zero. */
 const NO_SEED = -1;
 
 /** The checksum of `bytes`, as an unsigned 32-bit number; `seed` continues an earlier one. */

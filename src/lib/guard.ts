@@ -1,4 +1,6 @@
-/** Decides what an exception ends: the node if it comes from the core, else only one request. */
+/**
+ * Exception boundaries: an exception in the core stops the node, and any other fails one request.
+ */
 import type { Clock } from "./clock.ts";
 
 export interface GuardDeps {
@@ -16,8 +18,8 @@ export class Guard {
   }
 
   /**
-   * Runs work that changes Raft, the log or the state. An exception may leave them half changed, so
-   * it stops the node here, where no `catch` of a caller can hide it.
+   * Runs work that changes Raft, the log or the store. An exception may leave them inconsistent, so
+   * it stops the node here, before a caller can catch it.
    */
   critical<Result>(work: () => Result): Result {
     try {
@@ -42,7 +44,7 @@ export class Guard {
     return (error) => this.deps.report(error, what);
   }
 
-  /** A clock whose timers and deferred calls are contained. */
+  /** Wraps `clock` so that exceptions in its callbacks are reported instead of thrown. */
   containedClock(what: string, clock: Clock): Clock {
     return {
       now: () => clock.now(),
@@ -56,5 +58,5 @@ function rethrow(error: unknown): never {
   throw error;
 }
 
-/** Passes every exception on: for offline commands, tests and the simulator. */
+/** A guard that rethrows every exception, for offline commands, tests and the simulator. */
 export const UNGUARDED = new Guard({ failStop: rethrow, report: rethrow });

@@ -1,14 +1,14 @@
-/** Durations in buckets. To count one takes some nanoseconds: its bucket is an array index. */
+/** A latency histogram with log-linear buckets. Recording a value takes a few nanoseconds. */
 import { RecentCounts } from "./recent-counts.ts";
 
 /** Buckets for each doubling of the duration. */
 const STEPS = 4;
-/** A bound that Prometheus is told of has so many units. */
+/** The number of internal time units in the first Prometheus bucket. */
 const UNITS = 64;
-/** From one unit to 2^31 of them. */
+/** Covers durations from 1 to 2^31 units. */
 const BUCKETS = 30 * STEPS;
 
-/** How many durations were no longer than a bound. */
+/** A cumulative bucket: the number of durations up to `boundMs`. */
 export interface Bucket {
   readonly boundMs: number;
   readonly count: number;
@@ -23,7 +23,7 @@ export class Histogram {
   #sumMs = 0;
   #maxMs = 0;
 
-  /** `firstMs` is the first bound for `cumulative`. Shorter durations are told apart, too. */
+  /** `firstMs` is the first bound of `cumulative`. Quantiles also resolve shorter durations. */
   constructor(firstMs: number) {
     this.#firstMs = firstMs;
     this.#unitMs = firstMs / UNITS;
@@ -47,14 +47,14 @@ export class Histogram {
     if (ms > this.#maxMs) this.#maxMs = ms;
   }
 
-  /** The duration that this share of all since the start did not exceed, rounded up by a bucket. */
+  /** The quantile `share` (0 to 1) of all durations, rounded up to a bucket bound. */
   quantileMs(share: number): number {
     let sum = 0;
     const bucket = this.#counts.findIndex((count) => (sum += count) >= share * this.#count);
     return Math.min(this.#maxMs, boundOf(bucket) * this.#unitMs);
   }
 
-  /** How many durations there were since the start, up to each of `count` doubling bounds. */
+  /** Returns `count` cumulative buckets for Prometheus. Each bound is twice the previous one. */
   cumulative(count: number): readonly Bucket[] {
     let sum = 0;
     let next = 0;
@@ -65,7 +65,9 @@ export class Histogram {
     });
   }
 
-  /** The last seconds. `p99Ms` is rounded up, by a quarter at most; null: there were none. */
+  /**
+   * The rate and p99 in the sliding window. `p99Ms` is up to 25 % high, or null without samples.
+   */
   recent(now: number): { readonly perSecond: number; readonly p99Ms: number | null } {
     const rates = this.#recent.rates(now);
     const perSecond = rates.reduce((sum, rate) => sum + rate, 0);
@@ -78,7 +80,7 @@ export class Histogram {
   }
 }
 
-/** The bucket of so many units. Up to four, each has its own; then, each doubling has four. */
+/** The bucket index for a duration. Buckets are linear up to 4 units, then four per doubling. */
 function bucketOf(units: number): number {
   const whole = Math.min(Math.max(Math.ceil(units) - 1, 0), 2 ** 31 - 1);
   if (whole < STEPS) return whole;

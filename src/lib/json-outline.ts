@@ -1,10 +1,10 @@
 /** Estimates the cost of parsing a JSON text, and refuses what would take too long. */
 
-/** Properties and items in a request: several times what the largest transaction needs. */
+/** The limit on properties and array items: several times what the largest transaction needs. */
 const JSON_PARTS_MAX = 10_000;
-/** Bytes of a request outside of strings and whitespace, which take longest to parse. */
+/** The limit on bytes outside strings and whitespace, which are the slowest to parse. */
 export const JSON_OUTSIDE_BYTES_MAX = 256 * 1024;
-/** The nesting of arrays and objects: several times what any request needs. */
+/** The nesting limit: several times what any request needs. */
 const JSON_DEPTH_MAX = 16;
 const OUTLINE_MAX = {
   parts: JSON_PARTS_MAX,
@@ -12,7 +12,7 @@ const OUTLINE_MAX = {
   outside: JSON_OUTSIDE_BYTES_MAX,
 };
 
-/** Why a request must not be parsed: a million parts would hold the event loop for seconds. */
+/** Returns the limit that `text` exceeds, or null. Parsing a huge structure blocks for seconds. */
 export function excessOf(text: Uint8Array, most: Outline = OUTLINE_MAX): string | null {
   const { parts, depth, outside } = outlineOf(text, most.outside);
   if (outside > most.outside) return `more than ${most.outside} bytes are outside of strings`;
@@ -26,7 +26,7 @@ const SPACE = 0x20;
 
 /** The structure of a JSON text, without its strings. */
 export interface Outline {
-  /** The number of colons and commas, which is about that of properties and items. */
+  /** The number of colons and commas, which approximates the number of properties and items. */
   readonly parts: number;
   /** The greatest depth of nested arrays and objects. */
   readonly depth: number;
@@ -35,8 +35,8 @@ export interface Outline {
 }
 
 /**
- * Accepts any text in UTF-8, also if it is no valid JSON. Takes bytes, as to scan characters is
- * several times slower. Stops after `outsideMax` bytes outside of strings.
+ * Measures any UTF-8 text, valid JSON or not. It scans bytes, which is several times faster than
+ * scanning characters, and stops after `outsideMax` bytes outside strings.
  */
 function outlineOf(text: Uint8Array, outsideMax: number): Outline {
   let parts = 0;
@@ -70,11 +70,11 @@ function outlineOf(text: Uint8Array, outsideMax: number): Outline {
   return { parts, depth: deepest, outside };
 }
 
-/** Where the quote is that ends a string, or the text if none does. */
+/** Returns the offset of the closing quote, or the text's length if the string is unterminated. */
 function endOfString(text: Uint8Array, from: number): number {
   const quote = text.indexOf(QUOTE, from);
   if (quote !== -1 && text[quote - 1] !== BACKSLASH) return quote;
-  // Very many quotes may be escaped, and to search for each of them would take much longer.
+  // With many escaped quotes, one loop is much faster than repeated calls to `indexOf`.
   for (let at = from; at < text.length; at++) {
     const byte = text[at];
     if (byte === QUOTE) return at;

@@ -1,11 +1,11 @@
-/** The clock of production, on Node's event loop. */
+/** The production clock, based on the Node.js event loop. */
 import { uptime } from "node:os";
 import type { Clock, Millis, Runtime } from "./clock.ts";
 
 /**
- * After a pause (a stopped process, a long collection) libuv runs timers that are due before it
- * reads the sockets, so an election timer would fire although the heartbeats are there, unread. So
- * `every` lets one poll phase pass between the timer and its work.
+ * After a pause (SIGSTOP, a long garbage collection), libuv runs due timers before it reads
+ * sockets. An election timer would then fire while heartbeats wait unread. So `every` lets one poll
+ * phase pass between the timer and its callback.
  */
 export const nodeClock: Clock & Runtime = {
   now() {
@@ -17,12 +17,12 @@ export const nodeClock: Clock & Runtime = {
   },
 
   after(ms, run) {
-    // A deadline may have passed while the process stood still.
+    // `ms` can be negative if a deadline passed while the process was paused.
     const timer = setTimeout(run, Math.max(0, ms));
     return () => clearTimeout(timer);
   },
 
-  /** Immediates run after the poll phase: what the sockets hold is delivered before. */
+  /** Immediates run after the poll phase, so pending socket data is delivered first. */
   defer(run) {
     setImmediate(run);
   },

@@ -1,7 +1,7 @@
 /** File operations that the server and the command line share. */
 import { open } from "node:fs/promises";
 
-/** Makes the new name of a file in this directory survive a power failure. */
+/** Syncs a directory, so that files created or renamed in it survive a power failure. */
 export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(path, "r");
   try {

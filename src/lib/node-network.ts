@@ -1,15 +1,15 @@
-/** Who a client is, as far as its address tells. */
+/** Identifies clients by their IP address. */
 import { isIPv6, type Socket } from "node:net";
 
-/** The groups of an IPv6 address that identify its network. One client can use all of it. */
+/** The 16-bit groups in an IPv6 /64 prefix. A single client can use any address in its /64. */
 const NETWORK_GROUPS = 4;
 
-/** Clients of a Unix socket have no address, and neither have those that are gone. */
+/** The remote address. Unix sockets and closed sockets have none. */
 export function addressOf(socket: Socket): string {
   return socket.remoteAddress ?? "unknown";
 }
 
-/** An IPv4 address itself, or the network of an IPv6 address. */
+/** Returns an IPv4 address unchanged, and the /64 prefix of an IPv6 address. */
 export function networkOf(address: string): string {
   // An IPv6 socket shows IPv4 clients as `::ffff:` and their IPv4 address.
   if (!isIPv6(address) || address.includes(".")) return address;

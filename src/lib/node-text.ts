@@ -1,6 +1,6 @@
 /**
- * Reads the text that people supply. A byte order mark, CRLF, UTF-16 and a missing final line feed
- * all give the same result as a clean UTF-8 file. Invalid bytes are reported, never replaced.
+ * Reads user-supplied text. A byte order mark, CRLF, UTF-16 and a missing final line feed all give
+ * the same result as a clean UTF-8 file. Invalid bytes are reported, never replaced.
  */
 import { Buffer, isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
@@ -13,7 +13,7 @@ export class InputError extends Error {
   override readonly name: string = "InputError";
 }
 
-/** Without a byte order mark, UTF-16 shows by the zero byte of its first character. */
+/** Without a byte order mark, UTF-16 is detected by a zero byte in the first character. */
 function encodingOf([first, second]: Uint8Array): "UTF-8" | "UTF-16LE" | "UTF-16BE" {
   if (first === undefined || second === undefined) return "UTF-8";
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "UTF-16LE";
@@ -21,7 +21,7 @@ function encodingOf([first, second]: Uint8Array): "UTF-8" | "UTF-16LE" | "UTF-16
   return "UTF-8";
 }
 
-/** The same memory as a Buffer, which `Buffer.from(bytes)` would copy. */
+/** Wraps the bytes in a Buffer without copying them, unlike `Buffer.from(bytes)`. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
@@ -84,7 +84,7 @@ export function endsWithLineFeed(bytes: Uint8Array): boolean {
 }
 
 /**
- * The lines of a stream of any length. Null stands for a line that is not UTF-8. Unlike
+ * Splits a stream of any length into lines, and yields null for a line that is not UTF-8. Unlike
  * node:readline, it does not split at U+2028 and U+2029, which JSON leaves unescaped.
  */
 export async function* decodeLines(
@@ -132,7 +132,7 @@ async function* utf8Chunks(
   yield uncheckedUtf8(Buffer.concat(held), source);
 }
 
-/** The value of a variable that came from a file, without the file's BOM and line ending. */
+/** Strips the BOM and line ending from an environment variable that was read from a file. */
 export function variableText(value: string): string {
   return value.replace(/^\ufeff|[\r\n]+$/g, "");
 }

@@ -1,4 +1,6 @@
-/** What servers know of the TLS below them: who the client is, and whether it may say anything. */
+/**
+ * Tracks the TLS state of connections: the client's certificate, and whether to refuse requests.
+ */
 import type { X509Certificate } from "node:crypto";
 import { isIP, type Socket } from "node:net";
 
@@ -8,11 +10,11 @@ export interface TlsRefusal {
   readonly text: string;
 }
 
-/** What was found out about a connection before its first request. */
+/** The result of the TLS checks, which run before the connection's first request. */
 interface TlsConnection {
-  /** The connection that TLS is on, or the connection itself. */
+  /** The underlying TCP socket. Without TLS, this is the connection itself. */
   readonly tcp: Socket;
-  /** Null: the server may answer. */
+  /** Null if the server may serve requests. */
   readonly refusal: TlsRefusal | null;
   /** The certificate of the client, if it was verified. */
   readonly certificate: X509Certificate | null;
@@ -24,15 +26,15 @@ export function noteTlsConnection(socket: Socket, connection: TlsConnection): vo
   connections.set(socket, connection);
 }
 
-/** Null: the port has no TLS. */
+/** Returns null if the listener does not use TLS. */
 export function tlsConnectionOf(socket: Socket): TlsConnection | null {
   return connections.get(socket) ?? null;
 }
 
-/** A cache, as it takes long to parse a certificate. */
+/** A cache, because parsing a certificate is slow. */
 const commonNames = new WeakMap<X509Certificate, string | undefined>();
 
-/** The common name in the verified certificate of the client; undefined: it has shown none. */
+/** The common name in the client's verified certificate, or undefined if there is none. */
 export function commonNameOf(socket: Socket): string | undefined {
   const { refusal = null, certificate = null } = tlsConnectionOf(socket) ?? {};
   if (refusal !== null || certificate === null) return undefined;
@@ -44,8 +46,8 @@ export function commonNameOf(socket: Socket): string | undefined {
 }
 
 /**
- * Whether the certificate is for one of these names and IP addresses. Its common name does not
- * count, as that is the name of a user.
+ * Whether the certificate is valid for one of these host names or IP addresses. The common name is
+ * ignored, because it holds a user name.
  */
 export function isFor(certificate: X509Certificate, hosts: readonly string[]): boolean {
   return hosts.some((host) => {
@@ -53,14 +55,14 @@ export function isFor(certificate: X509Certificate, hosts: readonly string[]): b
     const name = host.replace(/\.$/, "");
     if (name === "") return false;
     if (certificate.checkHost(name, { subject: "never" }) !== undefined) return true;
-    // OpenSSL wants two labels after a wildcard. As in Go, `*.etcd` also matches `m1.etcd`.
+    // OpenSSL requires two labels after a wildcard. Like Go, also match `m1.etcd` with `*.etcd`.
     const [, parent] = /^[\w-]+\.(.+)$/.exec(name) ?? [];
     const literal = { subject: "never", wildcards: false } as const;
     return parent !== undefined && certificate.checkHost(`*.${parent}`, literal) !== undefined;
   });
 }
 
-/** The host of a URL, as certificates write it: without brackets. */
+/** The host name of a URL, without IPv6 brackets, as it appears in certificates. */
 export function hostIn(url: string): string {
   return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
 }

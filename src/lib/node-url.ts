@@ -1,8 +1,8 @@
 /** Reads and checks the URLs of nodes. */
 
 /**
- * Normalizes an HTTP URL, so that equal ones are equal as text: without a slash at the end. Null:
- * it is invalid, or has a password, query or fragment.
+ * Normalizes an HTTP URL and strips trailing slashes, so that URLs can be compared as strings.
+ * Returns null if the URL is invalid, or has credentials, a query or a fragment.
  */
 export function urlIn(text: string): string | null {
   const url = URL.parse(text);
@@ -11,7 +11,7 @@ export function urlIn(text: string): string | null {
   return url.href === whole ? whole.replace(/\/+$/, "") : null;
 }
 
-/** As `urlIn`, for a URL without a path. */
+/** Like `normalizeUrl`, but also returns null if the URL has a path. */
 export function originIn(text: string): string | null {
   const url = urlIn(text);
   return url !== null && URL.parse(url)?.origin === url ? url : null;
@@ -28,10 +28,10 @@ export function withScheme(text: string, scheme: string, defaultPort = CLIENT_PO
   });
 }
 
-/** URL.parse ignores spaces and line ends, which must not get into headers. */
+/** URL.parse ignores spaces and line breaks, which must not end up in headers. */
 const VISIBLE = /^[\x21-\x7e]+$/;
 
-/** Names of hosts are not longer, and every node keeps the URL of each member in its log. */
+/** Enough for any host name. The length is limited because member URLs are stored in the log. */
 export const PEER_URL_CHARS_MAX = 300;
 
 /** A peer URL has no path. */

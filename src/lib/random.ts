@@ -1,4 +1,4 @@
-/** Random numbers from a seed. The core and the simulator use no others. */
+/** Seeded random numbers: the only source of randomness in the core and the simulator. */
 
 export interface Random {
   /** A number in `[0, bound)`; `bound` is a whole number from 1 to 2^32. */

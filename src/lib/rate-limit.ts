@@ -1,28 +1,28 @@
-/** Limits how often each client may do something (the generic cell rate algorithm, ITU-T I.371). */
+/** A per-client rate limiter that uses the generic cell rate algorithm (GCRA, ITU-T I.371). */
 
-/** With fewer clients, none is forgotten. */
+/** Idle clients are evicted only once the table has this many entries. */
 const CLIENTS_MIN = 10_000;
 
 export class RateLimit {
   readonly #intervalMs: number;
   readonly #burstMs: number;
-  /** When each client has no more debts. */
+  /** Each client's theoretical arrival time (GCRA). */
   readonly #paidAt = new Map<string, number>();
-  /** With so many clients, those without debts are forgotten. */
+  /** The table size that triggers the next eviction of idle clients. */
   #full = CLIENTS_MIN;
 
-  /** `burst`: so many at once, after a pause. */
+  /** `burst` is the number of requests that an idle client may make at once. */
   constructor({ perSecond, burst }: { readonly perSecond: number; readonly burst: number }) {
     this.#intervalMs = 1_000 / perSecond;
     this.#burstMs = (burst - 1) * this.#intervalMs;
   }
 
-  /** In how many milliseconds the client may do it again; 0: now. */
+  /** How long the client must wait before its next request, or 0 if it is allowed now. */
   waitMs(client: string, now: number): number {
     return Math.max(0, (this.#paidAt.get(client) ?? now) - now - this.#burstMs);
   }
 
-  /** The client does it, `count` times. */
+  /** Records `count` requests by the client. */
   take(client: string, now: number, count = 1): void {
     if (this.#paidAt.size >= this.#full) this.#forget(now);
     const from = Math.max(this.#paidAt.get(client) ?? now, now);
@@ -31,7 +31,7 @@ export class RateLimit {
 
   #forget(now: number): void {
     for (const [client, paidAt] of this.#paidAt) if (paidAt <= now) this.#paidAt.delete(client);
-    // All may have debts, and looking at each of them again would take long.
+    // Raise the threshold, so that a table of active clients is not scanned on every call.
     this.#full = Math.max(CLIENTS_MIN, 2 * this.#paidAt.size);
   }
 }

@@ -1,19 +1,19 @@
-/** Counts what happened in each of the last seconds. No timer runs, so idle ones cost nothing. */
+/** Event rates over a sliding window of a few seconds. It uses no timers, so idling is free. */
 import { must } from "./assert.ts";
 
-/** Rates are those of so many whole seconds. */
+/** The rate window, in seconds. */
 const WINDOW_S = 3;
 
 interface Second {
-  /** The whole seconds of the clock. */
+  /** The clock time, in whole seconds. */
   at: number;
   readonly counts: Float64Array;
 }
 
-/** Each column is counted for itself. */
+/** A set of independent counters (columns) that share one window. */
 export class RecentCounts {
   readonly #columns: number;
-  /** The present second, and those before, in a ring. */
+  /** A ring buffer of the current second and the previous ones. */
   readonly #seconds: readonly Second[];
   #now: Second;
 
@@ -33,7 +33,7 @@ export class RecentCounts {
     counts[column] = (counts[column] ?? 0) + count;
   }
 
-  /** How often each column was counted in a second. */
+  /** Each column's average count per second, over the complete seconds in the window. */
   rates(now: number): Float64Array {
     const end = Math.floor(now / 1_000);
     const sums = new Float64Array(this.#columns);
@@ -53,7 +53,7 @@ export class RecentCounts {
   }
 }
 
-/** Counts one thing, since the start and in the last seconds. */
+/** A counter with a total and a recent rate. */
 export class Meter {
   readonly #recent = new RecentCounts(1);
   #total = 0;

@@ -1,14 +1,14 @@
-/** The requests of one kind: how many began, how they ended, and after how long. */
+/** Metrics for one kind of request: the number started, their status codes and their latencies. */
 import { Histogram } from "./histogram.ts";
 
-/** The first bound that Prometheus is told of. */
+/** The upper bound of the first Prometheus bucket. */
 export const FIRST_MS = 1;
 
 export class RequestStats {
-  /** By the code with which they ended. */
+  /** The number of finished requests, by status code. */
   readonly ended = new Map<number, number>();
   started = 0;
-  /** Null: none has ended. Most kinds never come. */
+  /** Allocated when the first request finishes, because most kinds are never used. */
   durations: Histogram | null = null;
 
   /** `startedAt` and `now` are in milliseconds of a monotonic clock. */

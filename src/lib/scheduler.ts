@@ -6,14 +6,14 @@
 import type { Clock } from "./clock.ts";
 import { type Guard, UNGUARDED } from "./guard.ts";
 
-/** The part of the guard that protocols may have: it cannot stop the process. */
+/** A guard for request handlers, which must not be able to stop the process. */
 export type Containment = Omit<Guard, "critical">;
 
-/** No slice begins after this time in an iteration. A slice should take about a millisecond. */
+/** The time budget for slices per event loop iteration. One slice should take about 1 ms. */
 const SLICES_MS = 2;
-/** The most slices in an iteration. It is the only limit where the clock is simulated. */
+/** The maximum number of slices per iteration. With a simulated clock, this is the only limit. */
 const SLICES_MAX = 64;
-/** No inline work begins after this time in an iteration. */
+/** The time budget for inline work per iteration. */
 const INLINE_MS = 20;
 
 /**
@@ -21,19 +21,19 @@ const INLINE_MS = 20;
  * slice begins, and their time counts against the budget.
  */
 export class Scheduler {
-  /** For requests: an exception in its timers is contained, as one in a slice is. */
+  /** The clock for requests. Exceptions in its timers are reported and do not stop the node. */
   readonly clock: Clock;
   readonly guard: Containment;
   private readonly loop: Clock;
-  /** Names the work that begins, to explain later what blocked the event loop. */
+  /** Labels the work that starts, so that event loop stalls can be attributed to it. */
   readonly onWork: (what: string) => void;
-  /** By the kind of work. The first kind is next, and no queue is empty. */
+  /** Non-empty queues of slices by kind of work, in round-robin order. */
   private readonly queues = new Map<string, (() => void)[]>();
   private size = 0;
-  /** Raft's work for the next iteration, and for this one. */
+  /** Raft's callbacks for the next iteration (`urgent`) and for the current one (`due`). */
   private readonly urgent: (() => void)[] = [];
   private due: (() => void)[] = [];
-  /** The deferred calls for the next iteration, and those left in this one. */
+  /** The number of deferred calls for the next iteration (`posted`) and still to run (`left`). */
   private posted = 0;
   private left = 0;
   private slicesEndAt: number | null = null;
@@ -50,7 +50,7 @@ export class Scheduler {
     this.onWork = onWork;
   }
 
-  /** Queues a slice. Kinds of work take turns, so a crowd of one kind does not delay the others. */
+  /** Queues a slice. Kinds of work are served round-robin, so that none can starve the others. */
   defer(what: string, run: () => void): void {
     const queue = this.queues.get(what);
     if (queue === undefined) this.queues.set(what, [run]);
@@ -59,14 +59,14 @@ export class Scheduler {
     if (this.posted < SLICES_MAX) this.post();
   }
 
-  /** As `Clock.defer`, but ahead of all slices. For Raft. */
+  /** Like `Clock.defer`, but runs before all slices. Used for Raft. */
   first(run: () => void): void {
     if (this.posted === 0) return this.loop.defer(run);
     this.urgent.push(run);
     this.post();
   }
 
-  /** Whether small work may still begin at once in this iteration. If not, use `defer`. */
+  /** Whether this iteration has time left to run small work inline. If not, use `defer`. */
   hasTime(): boolean {
     const now = this.loop.now();
     if (this.inlineEndsAt !== null) return now < this.inlineEndsAt;

@@ -1,10 +1,7 @@
-/** Answers that many callers ask for at about the same time. */
+/** Time-limited memoization, for results that many callers request at about the same time. */
 import type { Clock } from "./clock.ts";
 
-/**
- * Returns a function that calls `make` at most once in `ms` milliseconds. Other calls in that time
- * get the answer of the last one.
- */
+/** Wraps `make` so that its result is cached for `ms` milliseconds. */
 export function sharedFor<T>(ms: number, clock: Clock, make: () => T): () => T {
   let last: { readonly at: number; readonly answer: T } | null = null;
   return () => {

@@ -1,7 +1,7 @@
 /**
- * Shares a limited resource among clients. A client can take more only if a tenth of its own share
- * stays free. So a single client, such as a balancer, can have ten elevenths of the resource, and
- * the rest is left for others.
+ * Divides a limited resource fairly among clients. A client may take more only if the free amount
+ * stays above a tenth of what it holds. So a single client, such as a load balancer, can hold 10/11
+ * of the resource, and the rest remains for others.
  */
 const FREE_PART = 1 / 10;
 

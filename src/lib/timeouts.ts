@@ -1,29 +1,29 @@
 /**
- * The timeouts of everything that waits for another member. The election timeout is the operator's
- * measure of how slow the network and the disks can be, so they all follow from it.
+ * Timeouts for operations that wait for another member. All are derived from the election timeout,
+ * which is the operator's estimate of how slow the network and the disks can be.
  *
- * Other constants of time are polling intervals, rate limits for the log, limits for clients, or
- * time slices. A slow cluster makes none of those fail. Any other one must state its reason.
+ * Time constants elsewhere are polling intervals, log rate limits, client limits or time slices,
+ * which a slow cluster cannot break. Any other fixed timeout needs a comment that justifies it.
  */
 
 export interface Timeouts {
   /** For a few round trips to a peer: one call, or one commit. */
   readonly peerMs: number;
-  /** For a member to apply all that is committed, or to take over the leadership. */
+  /** For a member to apply all committed entries, or to complete a leadership transfer. */
   readonly catchUpMs: number;
-  /** For a request that sets no timeout. It outlasts an election. */
+  /** The default request timeout. It is longer than an election. */
   readonly requestMs: number;
-  /** A member or a leader that is silent for so long is not just slow. */
+  /** After this long without a message, a member is considered unreachable rather than slow. */
   readonly silenceMs: number;
   /** For the largest message between members, or a chunk of a snapshot. */
   readonly transferMs: number;
-  /** A member that is silent for so long is not just restarting. */
+  /** After this long without a message, a member is considered down rather than restarting. */
   readonly absenceMs: number;
 }
 
 /** The longest time that a request may take. */
 export const TIMEOUT_MAX_MS = 60_000;
-/** The timeouts do not shrink further, as a shorter election timeout makes no disk faster. */
+/** The floor for the base unit, because a shorter election timeout does not make disks faster. */
 const UNIT_MIN_MS = 1_000;
 
 export function timeoutsFor(electionMs: number): Timeouts {

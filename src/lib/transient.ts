@@ -1,19 +1,19 @@
 /**
- * A map and a set for entries that last as long as one request.
+ * A map and a set for short-lived entries, such as requests in flight.
  *
- * When V8 rebuilds the table of a `Map` or `Set`, the old table keeps its entries and points to the
- * new one. Once a table is in the old generation, all later ones therefore survive until the next
- * full collection, with every request that they held. These classes end that chain by moving to a
- * new `Map` now and then.
+ * When V8 rehashes a `Map` or `Set`, the old table keeps its entries and points to the new one.
+ * Once a table is in the old generation, all later tables, and the requests in them, survive until
+ * the next full garbage collection. These classes break that chain by periodically copying their
+ * entries to a new `Map`.
  */
 
-/** The entries move after as many deletes as there are entries, and at least this many. */
+/** The map is copied after as many deletes as it has entries, but at least this many. */
 const DELETES_MIN = 64;
 
 export class TransientMap<Key, Value> {
   private map = new Map<Key, Value>();
   private deletes = 0;
-  /** Entries do not move during an iteration, which must see all changes. */
+  /** The number of open iterators. Copying waits for them, because they must see all changes. */
   private iterations = 0;
 
   get size(): number {

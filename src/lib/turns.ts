@@ -1,9 +1,9 @@
-/** Measures which work blocks the event loop. Each part of the program names its work. */
+/** Attributes event loop time to labeled work, to report what caused a stall. */
 
-/** Shorter pieces of work are measured together, as the measurement takes time, too. */
+/** The minimum time between samples, because reading the CPU time is itself slow. */
 const FINE_MS = 5;
 
-/** A piece of work, with its processor time. */
+/** A label, and the CPU time spent under it. */
 export interface Piece {
   readonly what: string;
   readonly ms: number;
@@ -15,7 +15,7 @@ export interface Round {
   readonly longest: Piece;
 }
 
-/** Work for which `begin` was not called. */
+/** The label for work that did not call `begin`. */
 const UNNAMED = "something else";
 const NOTHING: Piece = { what: UNNAMED, ms: 0 };
 
@@ -29,8 +29,8 @@ export class Turns {
   #longest = NOTHING;
 
   /**
-   * `now` is monotonic. `worked` is the processor time of this thread: time in which the machine
-   * did other work does not count. Both are in milliseconds.
+   * `now` returns monotonic time, and `cpuTime` the CPU time of this thread, which excludes time
+   * spent on other processes. Both are in milliseconds.
    */
   constructor(now: () => number, worked: () => number) {
     this.#now = now;
@@ -39,14 +39,14 @@ export class Turns {
     this.#workedMs = worked();
   }
 
-  /** The event loop begins with this work. */
+  /** Marks the start of work with this label. */
   begin(what: string): void {
     const now = this.#now();
     if (now - this.#measuredAt >= FINE_MS) this.#measure(now);
     this.#what = what;
   }
 
-  /** Returns the work since the last call, of which the last few milliseconds may be missing. */
+  /** Returns the work since the previous call. The last few milliseconds may be missing. */
   endRound(): Round {
     this.begin(UNNAMED);
     const round = { ms: this.#ms, longest: this.#longest };
