@@ -4,7 +4,7 @@ import type { Readable } from "node:stream";
 import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
 import { openFile, spool } from "../etcd-data/files.ts";
 import { UnsupportedError } from "../etcd-data/obstacles.ts";
-import { MalformedError, NewerError } from "../lib/bytes.ts";
+import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { reason } from "../storage/node-files.ts";
 import { SLICE_BYTES } from "../storage/snapshot-files.ts";
 import { isS3, openTarget } from "./open-target.ts";
@@ -34,7 +34,7 @@ export async function readBackup(from: string, options: ReadOptions = {}): Promi
     return { file, ...(await readEtcdBackup(source, options)) };
   } catch (cause) {
     if (cause instanceof StartError) throw cause;
-    if (cause instanceof UnsupportedError || cause instanceof NewerError) {
+    if (cause instanceof UnsupportedError || cause instanceof NewerFormatError) {
       throw new StartError(`cannot restore ${file}: ${cause.message}`, { cause });
     }
     if (!(cause instanceof MalformedError)) {

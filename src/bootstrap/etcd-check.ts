@@ -8,7 +8,7 @@ import type { EtcdDatabase } from "../etcd-data/database.ts";
 import { inSlices, openFile, readSnapshot } from "../etcd-data/files.ts";
 import type { Steps } from "../etcd-data/key-scan.ts";
 import { UnsupportedError } from "../etcd-data/obstacles.ts";
-import { MalformedError, NewerError } from "../lib/bytes.ts";
+import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { reason } from "../storage/node-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
@@ -66,7 +66,7 @@ function* reportOn(file: ByteSource): Steps<EtcdSnapshotReport> {
     return { needs, content: contentOf(database), warnings: database.warnings, problem: null };
   } catch (error) {
     const refused = { content: null, warnings: [] };
-    if (error instanceof UnsupportedError || error instanceof NewerError) {
+    if (error instanceof UnsupportedError || error instanceof NewerFormatError) {
       return { ...refused, needs, problem: error.message };
     }
     if (!(error instanceof MalformedError)) throw error;

@@ -3,7 +3,7 @@ import { distinctNodeId, nodeIdAt, nodeIdFor } from "../cluster/member-names.ts"
 import { hexId } from "../cluster/node-member-ids.ts";
 import type { EtcdCluster } from "../etcd-data/data-dir.ts";
 import type { EtcdMember } from "../etcd-data/member-records.ts";
-import { originIn } from "../lib/node-url.ts";
+import { normalizeOrigin } from "../lib/node-url.ts";
 import { printable } from "../lib/text.ts";
 import type { NodeIdentity } from "../node/identity.ts";
 import { configurationOf, MEMBERS_MAX, sortedById } from "../raft/membership.ts";
@@ -47,7 +47,7 @@ export function foundingConfiguration(members: readonly EtcdMember[]): Configura
 }
 
 function founderOf({ id, name, clientUrls, ...member }: EtcdMember): Member {
-  const peerUrls = member.peerUrls.toSorted().flatMap((url) => originIn(url) ?? []);
+  const peerUrls = member.peerUrls.toSorted().flatMap((url) => normalizeOrigin(url) ?? []);
   const [peerUrl] = peerUrls;
   if (peerUrl === undefined) {
     const given = printable(member.peerUrls.join(), URL_CHARS_MAX);

@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { SnapshotReader } from "../kv/snapshot/reader.ts";
 import { must } from "../lib/assert.ts";
-import { MalformedError, NewerError } from "../lib/bytes.ts";
+import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { QUARANTINE_FILE, type NodeIdentity, readIdentity } from "../node/identity.ts";
 import type { Entry } from "../raft/entry.ts";
 import { decodeConfiguration } from "../raft/membership.ts";
@@ -63,7 +63,7 @@ export function inspectDisk(disk: ReadableDisk, path: string): Inspected {
     try {
       return read();
     } catch (error) {
-      if (error instanceof NewerError) throw new StorageError(`${name}: ${error.message}`);
+      if (error instanceof NewerFormatError) throw new StorageError(`${name}: ${error.message}`);
       if (!(error instanceof MalformedError || error instanceof DamageError)) throw error;
       problems.push(error instanceof DamageError ? error.message : `${name}: ${error.message}`);
       return null;

@@ -1,7 +1,7 @@
 /** Makes a cluster of one from a surviving node, if a majority is lost permanently. */
 import { existsSync } from "node:fs";
 import { decodeCommand, decodeType } from "../kv/commands/command.ts";
-import { malformedIn } from "../lib/bytes.ts";
+import { catchMalformed } from "../lib/bytes.ts";
 import {
   QUARANTINE_FILE,
   type NodeIdentity,
@@ -111,13 +111,13 @@ function before(saved: Saved, index: number): Saved {
 /** The revision of the snapshot or of a later bump: the log is not applied, as that may fail. */
 function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): number {
   let revision = 0;
-  const problem = malformedIn(() => {
+  const problem = catchMalformed(() => {
     if (snapshotName !== null) ({ revision } = inspectSnapshot(disk, snapshotName));
   });
   if (problem !== null)
     throw new StorageError(`${snapshotName} cannot be read: ${problem.message}`);
   for (const { kind, data } of saved.entries) {
-    malformedIn(() => {
+    catchMalformed(() => {
       const command =
         kind === "command" && decodeType(data) === "bump" ? decodeCommand(data) : null;
       if (command?.type === "bump") revision = Math.max(revision, command.revision);

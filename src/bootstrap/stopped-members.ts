@@ -6,7 +6,7 @@
  * of voters, the most up-to-date log has every committed entry (Raft §5.4.1).
  */
 import { KvStore } from "../kv/store.ts";
-import { malformedIn } from "../lib/bytes.ts";
+import { catchMalformed } from "../lib/bytes.ts";
 import { ApplyError } from "../node/apply-error.ts";
 import { type NodeIdentity, QUARANTINE_FILE, readIdentity } from "../node/identity.ts";
 import { decodeConfiguration, memberOf } from "../raft/membership.ts";
@@ -134,7 +134,7 @@ function replay({ disk, saved, snapshotName }: OpenMember): KvStore {
   const store = new KvStore();
   if (snapshotName !== null) {
     const restorer = store.restorer();
-    const problem = malformedIn(() => {
+    const problem = catchMalformed(() => {
       verifySnapshot(disk, snapshotName, { onChunk: (chunk) => restorer.feed(chunk) });
       restorer.commit();
     });

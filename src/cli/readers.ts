@@ -3,7 +3,7 @@ import { Argument, InvalidArgumentError, Option } from "commander";
 import { endpointOf } from "../client/endpoint.ts";
 import type { WatchEventKind } from "../client/index.ts";
 import { leaseIdOf } from "../client/values.ts";
-import { originIn, withScheme } from "../lib/node-url.ts";
+import { normalizeOrigin, withScheme } from "../lib/node-url.ts";
 import { parseChoice, parseDuration, parseList, UNIT_MS } from "../lib/parse.ts";
 
 /** The shortest time to live that the servers accept. */
@@ -28,7 +28,7 @@ export function readMember(text: string): string {
 
 /** The peer URL of a member. */
 export function readUrl(text: string): string {
-  const url = originIn(text);
+  const url = normalizeOrigin(text);
   if (url !== null) return url;
   throw new InvalidArgumentError("Use a URL such as http://10.0.0.4:5001.");
 }

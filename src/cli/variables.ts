@@ -1,6 +1,6 @@
 /** The `QUORATE_*` environment variables: prepares those of the client, and finds unknown ones. */
 import type { Command } from "commander";
-import { variableText } from "../lib/node-text.ts";
+import { trimEnvValue } from "../lib/node-text.ts";
 import { nearestName } from "../lib/parse.ts";
 
 type Environment = Record<string, string | undefined>;
@@ -24,7 +24,7 @@ const OF_KUBERNETES = /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP
 /** Removes line endings, and unsets what is empty. config.ts does the same for settings. */
 export function normalizeVariables(env: Environment): void {
   for (const name of NORMALIZED) {
-    const text = variableText(env[name] ?? "");
+    const text = trimEnvValue(env[name] ?? "");
     if (text === "") delete env[name];
     else env[name] = text;
   }

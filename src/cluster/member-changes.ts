@@ -1,5 +1,5 @@
 /** Validates changes of the members, and explains why the leader has refused one. */
-import { isPeerUrl, originIn, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
+import { isPeerUrl, normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isPlainName, PLAIN_NAME } from "../lib/text.ts";
 import type { ChangeProblem, MemberChange } from "../raft/change.ts";
 import { fittedProfile } from "../raft/profile.ts";
@@ -52,7 +52,7 @@ export function memberName(text: string): NodeId {
 
 /** The URL in its normal form, so that equal URLs are equal as text. */
 function peerUrlIn(text: string): string {
-  const url = text.length <= PEER_URL_CHARS_MAX && isPeerUrl(text) ? originIn(text) : null;
+  const url = text.length <= PEER_URL_CHARS_MAX && isPeerUrl(text) ? normalizeOrigin(text) : null;
   if (url !== null) return url;
   throw wrong('"peer_url" must be a URL without a path, such as http://10.0.0.4:5001');
 }

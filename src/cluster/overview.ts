@@ -3,7 +3,7 @@
  * only while somebody looks.
  */
 import type { Clock, Millis } from "../lib/clock.ts";
-import { sharedFor } from "../lib/shared.ts";
+import { memoizeFor } from "../lib/memoize.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import { majority } from "../raft/quorum.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
@@ -76,7 +76,7 @@ export class Overviews {
 
   constructor(deps: OverviewDeps) {
     this.#deps = deps;
-    this.read = sharedFor(ROUND_MS, deps.clock, () => this.#make());
+    this.read = memoizeFor(ROUND_MS, deps.clock, () => this.#make());
   }
 
   async #make(): Promise<Overview> {

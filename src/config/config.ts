@@ -4,8 +4,8 @@
  */
 import { existsSync } from "node:fs";
 import { type Command, Option } from "commander";
-import { InputError, lineAt, parseJson, variableText } from "../lib/node-text.ts";
-import { urlIn, withScheme } from "../lib/node-url.ts";
+import { InputError, lineAt, parseJson, trimEnvValue } from "../lib/node-text.ts";
+import { normalizeUrl, withScheme } from "../lib/node-url.ts";
 import { nearestName } from "../lib/parse.ts";
 import type { NodeId } from "../raft/types.ts";
 import {
@@ -130,10 +130,10 @@ function givenTo(command: Command, file: ConfigFile | null): (key: Key) => Given
     const text = command.getOptionValue(key) as string;
     const source = command.getOptionValueSource(key);
     if (source === "cli") return { text, where: `--${flag}` };
-    if (source === "env" && variableText(text) !== "") {
+    if (source === "env" && trimEnvValue(text) !== "") {
       // A data directory whose name ends in a carriage return must not be left for an empty one.
       const isExact = key === "dataDir" && existsSync(text);
-      return { text: isExact ? text : variableText(text), where: variableOf(flag) };
+      return { text: isExact ? text : trimEnvValue(text), where: variableOf(flag) };
     }
     const fromFile = inFile?.get(flag);
     return fromFile === undefined ? null : { text: fromFile, where: `"${flag}" in ${file?.path}` };
@@ -175,7 +175,7 @@ function addressesOf(values: Values): Derived & Pick<Values, "join"> {
   const metricsListen = values.metricsListen.map((at) => ({ ...at, isTls: at.isTls ?? false }));
   // While a cluster migrates to TLS, its URLs stay as they are.
   const schemeOf = (isTls: boolean) => (isTls && !allowPlain ? "https" : "http");
-  const complete = (url: string) => urlIn(withScheme(url, schemeOf(hasTls.clients))) ?? url;
+  const complete = (url: string) => normalizeUrl(withScheme(url, schemeOf(hasTls.clients))) ?? url;
   const listed = initialCluster?.get(name);
   const [clientUrl = urlOf(clientListen, schemeOf, "--client-url"), ...moreClientUrls] =
     values.clientUrl.map(complete);

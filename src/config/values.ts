@@ -1,7 +1,7 @@
 /** Parsers for the values of settings. */
 import { resolve } from "node:path";
 import { z } from "zod";
-import { originIn, urlIn, withScheme } from "../lib/node-url.ts";
+import { normalizeOrigin, normalizeUrl, withScheme } from "../lib/node-url.ts";
 import {
   parseBoolean,
   parseChoice,
@@ -165,12 +165,12 @@ export function isLoopback(host: string): boolean {
 
 /** Reads URLs without a path. */
 export function peerUrls() {
-  return list(originIn, "use URLs without a path, such as http://127.0.0.1:5001");
+  return list(normalizeOrigin, "use URLs without a path, such as http://127.0.0.1:5001");
 }
 
 /** A URL without a scheme stays as it is: config.ts adds the scheme that the TLS settings imply. */
 function clientUrlIn(text: string): string | null {
-  return urlIn(withScheme(text, "http")) === null ? null : text;
+  return normalizeUrl(withScheme(text, "http")) === null ? null : text;
 }
 
 /** Reads URLs that may have a path, as a node may be behind a proxy. */
@@ -184,7 +184,7 @@ export function clientUrls() {
 }
 
 export function allowedOrigins() {
-  const read = (text: string) => (text === "*" ? text : originIn(text));
+  const read = (text: string) => (text === "*" ? text : normalizeOrigin(text));
   return list(read, "use * or origins such as https://app.example.com, separated by commas");
 }
 
@@ -237,6 +237,6 @@ export function cluster() {
 
 function memberIn(text: string): readonly [NodeId, string] | null {
   const [, id = "", address = ""] = /^([^=\s]*)\s*=\s*(\S*)$/.exec(text) ?? [];
-  const url = originIn(address);
+  const url = normalizeOrigin(address);
   return isNodeId(id) && url !== null ? [id, url] : null;
 }

@@ -14,7 +14,7 @@ import { leaseCodec } from "../kv/commands/result.ts";
 import { encodeSnapshot, type FrozenFields, type KeysView } from "../kv/snapshot/writer.ts";
 import { KvStore } from "../kv/store.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
-import { ByteReader, ByteWriter, NewerError } from "../lib/bytes.ts";
+import { ByteReader, ByteWriter, NewerFormatError } from "../lib/bytes.ts";
 import type { BoltReader } from "./bolt-reader.ts";
 import { type NewRecords, recordOf } from "./bolt-writer.ts";
 import { uint64String } from "./records.ts";
@@ -82,7 +82,7 @@ export function readExtras(bolt: BoltReader): Extras {
     const name = key.toString("latin1");
     const source = new ByteReader(value);
     if (name === "about") {
-      if (source.u8() > VERSION) throw new NewerError("this snapshot");
+      if (source.u8() > VERSION) throw new NewerFormatError("this snapshot");
       about = { revision: source.varint(), bumpRevision: source.varint() };
     } else if (name.startsWith(EXPIRY)) {
       expiries.add(new ByteReader(key.subarray(EXPIRY.length)).u64());

@@ -5,7 +5,7 @@ import { newMemberId } from "../cluster/node-member-ids.ts";
 import type { Handlers } from "./exchange.ts";
 import { failure } from "./errors.ts";
 import { type RpcError } from "../grpc/status.ts";
-import { originIn, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
+import { normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isAnnounced, type MemberChange, peerUrlsOf } from "../raft/change.ts";
 import { memberOf } from "../raft/membership.ts";
 import { fittedProfile } from "../raft/profile.ts";
@@ -149,7 +149,9 @@ function mustBeFree(members: readonly Member[], peerUrls: readonly string[]): vo
 
 /** The URLs in their normal form, and sorted as in etcd. Nodes connect to the first one. */
 function peerUrlsIn(given: readonly string[]): readonly [string, ...string[]] {
-  const urls = given.map((url) => (url.length <= PEER_URL_CHARS_MAX && originIn(url.trim())) || "");
+  const urls = given.map(
+    (url) => (url.length <= PEER_URL_CHARS_MAX && normalizeOrigin(url.trim())) || "",
+  );
   const peerUrls = [...new Set(urls)].toSorted();
   const [first] = peerUrls;
   const fits = fittedProfile({ peerUrls }).peerUrls.length === peerUrls.length;

@@ -4,7 +4,7 @@ import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../grpc/call.ts";
 import { Code, RpcError } from "../grpc/status.ts";
 import { ByteWriter } from "../lib/bytes.ts";
-import { excessOf, QUOTE } from "../lib/json-outline.ts";
+import { checkJsonLimits, QUOTE } from "../lib/json-limits.ts";
 import { toUtf8 } from "../lib/node-text.ts";
 import type { EtcdCall } from "./call.ts";
 import { failure } from "./errors.ts";
@@ -33,7 +33,7 @@ export function requestIn(
 ): unknown {
   const message = refusingInvalid(() => {
     const bytes = toUtf8(body, "the body");
-    const excess = excessOf(bytes, { ...OUTLINE_MAX, parts: PARTS_PER_FIELD * fieldsMax });
+    const excess = checkJsonLimits(bytes, { ...OUTLINE_MAX, parts: PARTS_PER_FIELD * fieldsMax });
     if (excess !== null) throw new Error(excess);
     const splitter = new ObjectSplitter();
     const [first] = splitter.push(bytes);

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/mvcc/key.ts";
-import { excessOf } from "../lib/json-outline.ts";
+import { checkJsonLimits } from "../lib/json-limits.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";
@@ -186,7 +186,7 @@ function utf8Of(body: Buffer): Buffer {
 
 /** Parses JSON within limits. */
 function parseJson(text: Buffer): unknown {
-  const excess = excessOf(text);
+  const excess = checkJsonLimits(text);
   if (excess !== null) throw noJson(excess);
   try {
     return JSON.parse(text.toString());

@@ -325,7 +325,7 @@ export class KvStore {
 
   /**
    * Applies a command. One that cannot be read was written by a newer version (then the `cause` of
-   * the AssertionError is a NewerError), or is a bug.
+   * the AssertionError is a NewerFormatError), or is a bug.
    */
   apply(bytes: Uint8Array, time: number): KvResult {
     assert(time >= this.time, "cluster time goes back");

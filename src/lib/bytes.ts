@@ -7,7 +7,7 @@ export class MalformedError extends Error {
 }
 
 /** Runs `read`, and returns the MalformedError that it throws, or null if it succeeds. */
-export function malformedIn(read: () => void): MalformedError | null {
+export function catchMalformed(read: () => void): MalformedError | null {
   try {
     read();
     return null;
@@ -18,8 +18,8 @@ export function malformedIn(read: () => void): MalformedError | null {
 }
 
 /** The bytes were written by a newer version. They must not be treated as corrupt. */
-export class NewerError extends MalformedError {
-  override readonly name = "NewerError";
+export class NewerFormatError extends MalformedError {
+  override readonly name = "NewerFormatError";
 
   /** `what` names the unknown part. */
   constructor(what: string) {

@@ -16,9 +16,9 @@ export interface Clock {
 /** A clock with the additional timers and hooks that a running node needs. */
 export interface Runtime extends Clock {
   /** Monotonic time, including suspend. Its origin differs from that of `now`. */
-  awakeAndAsleep(): number;
+  nowWithSuspend(): number;
   /** Calls `run` every `ms`. Returns a function that cancels the timer. */
   every(ms: number, run: () => void): () => void;
   /** Labels the work that starts now, so that event loop stalls can be attributed to it. */
-  doing(what: string): void;
+  labelWork(what: string): void;
 }

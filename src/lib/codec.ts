@@ -7,7 +7,7 @@ import {
   type ByteReader,
   type ByteWriter,
   MalformedError,
-  NewerError,
+  NewerFormatError,
   type Uint64,
 } from "./bytes.ts";
 
@@ -53,7 +53,7 @@ export function combinators<Out, In>(tag: Codec<number, Out, In>) {
     },
     decode(source) {
       const at = tag.decode(source);
-      if (at >= items.length) throw new NewerError(`${what} ${at}`);
+      if (at >= items.length) throw new NewerFormatError(`${what} ${at}`);
       return items[at] as Item;
     },
   });

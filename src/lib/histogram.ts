@@ -1,5 +1,5 @@
 /** A latency histogram with log-linear buckets. Recording a value takes a few nanoseconds. */
-import { RecentCounts } from "./recent-counts.ts";
+import { SlidingWindow } from "./sliding-window.ts";
 
 /** Buckets for each doubling of the duration. */
 const STEPS = 4;
@@ -18,7 +18,7 @@ export class Histogram {
   readonly #unitMs: number;
   readonly #firstMs: number;
   readonly #counts = new Float64Array(BUCKETS);
-  readonly #recent = new RecentCounts(BUCKETS);
+  readonly #recent = new SlidingWindow(BUCKETS);
   #count = 0;
   #sumMs = 0;
   #maxMs = 0;

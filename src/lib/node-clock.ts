@@ -12,7 +12,7 @@ export const nodeClock: Clock & Runtime = {
     return performance.now() as Millis;
   },
 
-  awakeAndAsleep() {
+  nowWithSuspend() {
     return uptime() * 1_000;
   },
 
@@ -42,5 +42,5 @@ export const nodeClock: Clock & Runtime = {
     };
   },
 
-  doing() {},
+  labelWork() {},
 };

@@ -133,7 +133,7 @@ async function* utf8Chunks(
 }
 
 /** Strips the BOM and line ending from an environment variable that was read from a file. */
-export function variableText(value: string): string {
+export function trimEnvValue(value: string): string {
   return value.replace(/^\ufeff|[\r\n]+$/g, "");
 }
 

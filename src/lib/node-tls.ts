@@ -22,7 +22,7 @@ interface TlsConnection {
 
 const connections = new WeakMap<Socket, TlsConnection>();
 
-export function noteTlsConnection(socket: Socket, connection: TlsConnection): void {
+export function registerTlsConnection(socket: Socket, connection: TlsConnection): void {
   connections.set(socket, connection);
 }
 
@@ -49,7 +49,7 @@ export function commonNameOf(socket: Socket): string | undefined {
  * Whether the certificate is valid for one of these host names or IP addresses. The common name is
  * ignored, because it holds a user name.
  */
-export function isFor(certificate: X509Certificate, hosts: readonly string[]): boolean {
+export function isValidForAnyHost(certificate: X509Certificate, hosts: readonly string[]): boolean {
   return hosts.some((host) => {
     if (isIP(host) !== 0) return certificate.checkIP(host) !== undefined;
     const name = host.replace(/\.$/, "");
@@ -63,6 +63,6 @@ export function isFor(certificate: X509Certificate, hosts: readonly string[]): b
 }
 
 /** The host name of a URL, without IPv6 brackets, as it appears in certificates. */
-export function hostIn(url: string): string {
+export function urlHostname(url: string): string {
   return new URL(url).hostname.replace(/^\[(.*)\]$/, "$1");
 }

@@ -4,7 +4,7 @@
  * Normalizes an HTTP URL and strips trailing slashes, so that URLs can be compared as strings.
  * Returns null if the URL is invalid, or has credentials, a query or a fragment.
  */
-export function urlIn(text: string): string | null {
+export function normalizeUrl(text: string): string | null {
   const url = URL.parse(text);
   if (url === null || !/^https?:$/.test(url.protocol)) return null;
   const whole = url.origin + url.pathname;
@@ -12,8 +12,8 @@ export function urlIn(text: string): string | null {
 }
 
 /** Like `normalizeUrl`, but also returns null if the URL has a path. */
-export function originIn(text: string): string | null {
-  const url = urlIn(text);
+export function normalizeOrigin(text: string): string | null {
+  const url = normalizeUrl(text);
   return url !== null && URL.parse(url)?.origin === url ? url : null;
 }
 
@@ -36,10 +36,10 @@ export const PEER_URL_CHARS_MAX = 300;
 
 /** A peer URL has no path. */
 export function isPeerUrl(url: string): boolean {
-  return VISIBLE.test(url) && originIn(url) !== null;
+  return VISIBLE.test(url) && normalizeOrigin(url) !== null;
 }
 
 /** A client URL can have a path, as the node can be behind a proxy. */
 export function isClientUrl(url: string): boolean {
-  return VISIBLE.test(url) && urlIn(url) !== null;
+  return VISIBLE.test(url) && normalizeUrl(url) !== null;
 }

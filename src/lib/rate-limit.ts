@@ -7,9 +7,9 @@ export class RateLimit {
   readonly #intervalMs: number;
   readonly #burstMs: number;
   /** Each client's theoretical arrival time (GCRA). */
-  readonly #paidAt = new Map<string, number>();
+  readonly #arrivalTimes = new Map<string, number>();
   /** The table size that triggers the next eviction of idle clients. */
-  #full = CLIENTS_MIN;
+  #evictAtSize = CLIENTS_MIN;
 
   /** `burst` is the number of requests that an idle client may make at once. */
   constructor({ perSecond, burst }: { readonly perSecond: number; readonly burst: number }) {
@@ -19,19 +19,20 @@ export class RateLimit {
 
   /** How long the client must wait before its next request, or 0 if it is allowed now. */
   waitMs(client: string, now: number): number {
-    return Math.max(0, (this.#paidAt.get(client) ?? now) - now - this.#burstMs);
+    return Math.max(0, (this.#arrivalTimes.get(client) ?? now) - now - this.#burstMs);
   }
 
   /** Records `count` requests by the client. */
   take(client: string, now: number, count = 1): void {
-    if (this.#paidAt.size >= this.#full) this.#forget(now);
-    const from = Math.max(this.#paidAt.get(client) ?? now, now);
-    this.#paidAt.set(client, from + count * this.#intervalMs);
+    if (this.#arrivalTimes.size >= this.#evictAtSize) this.#evictIdle(now);
+    const from = Math.max(this.#arrivalTimes.get(client) ?? now, now);
+    this.#arrivalTimes.set(client, from + count * this.#intervalMs);
   }
 
-  #forget(now: number): void {
-    for (const [client, paidAt] of this.#paidAt) if (paidAt <= now) this.#paidAt.delete(client);
+  #evictIdle(now: number): void {
+    for (const [client, time] of this.#arrivalTimes)
+      if (time <= now) this.#arrivalTimes.delete(client);
     // Raise the threshold, so that a table of active clients is not scanned on every call.
-    this.#full = Math.max(CLIENTS_MIN, 2 * this.#paidAt.size);
+    this.#evictAtSize = Math.max(CLIENTS_MIN, 2 * this.#arrivalTimes.size);
   }
 }

@@ -2,7 +2,7 @@
 import { Histogram } from "./histogram.ts";
 
 /** The upper bound of the first Prometheus bucket. */
-export const FIRST_MS = 1;
+export const FIRST_BUCKET_MS = 1;
 
 export class RequestStats {
   /** The number of finished requests, by status code. */
@@ -14,7 +14,7 @@ export class RequestStats {
   /** `startedAt` and `now` are in milliseconds of a monotonic clock. */
   end(code: number, startedAt: number, now: number): void {
     this.ended.set(code, (this.ended.get(code) ?? 0) + 1);
-    this.durations ??= new Histogram(FIRST_MS);
+    this.durations ??= new Histogram(FIRST_BUCKET_MS);
     this.durations.observe(now, now - startedAt);
   }
 }

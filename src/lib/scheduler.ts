@@ -7,7 +7,7 @@ import type { Clock } from "./clock.ts";
 import { type Guard, UNGUARDED } from "./guard.ts";
 
 /** A guard for request handlers, which must not be able to stop the process. */
-export type Containment = Omit<Guard, "critical">;
+export type RequestGuard = Omit<Guard, "critical">;
 
 /** The time budget for slices per event loop iteration. One slice should take about 1 ms. */
 const SLICES_MS = 2;
@@ -23,7 +23,7 @@ const INLINE_MS = 20;
 export class Scheduler {
   /** The clock for requests. Exceptions in its timers are reported and do not stop the node. */
   readonly clock: Clock;
-  readonly guard: Containment;
+  readonly guard: RequestGuard;
   private readonly loop: Clock;
   /** Labels the work that starts, so that event loop stalls can be attributed to it. */
   readonly onWork: (what: string) => void;
@@ -42,7 +42,7 @@ export class Scheduler {
   constructor(
     clock: Clock,
     onWork: (what: string) => void = () => {},
-    guard: Containment = UNGUARDED,
+    guard: RequestGuard = UNGUARDED,
   ) {
     this.loop = clock;
     this.clock = guard.containedClock("a timer", clock);
@@ -60,7 +60,7 @@ export class Scheduler {
   }
 
   /** Like `Clock.defer`, but runs before all slices. Used for Raft. */
-  first(run: () => void): void {
+  deferUrgent(run: () => void): void {
     if (this.posted === 0) return this.loop.defer(run);
     this.urgent.push(run);
     this.post();

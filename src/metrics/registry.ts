@@ -5,7 +5,7 @@
 import { type Metric, Registry } from "prom-client";
 import type { Histogram } from "../lib/histogram.ts";
 import { nodeClock } from "../lib/node-clock.ts";
-import { sharedFor } from "../lib/shared.ts";
+import { memoizeFor } from "../lib/memoize.ts";
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -44,7 +44,7 @@ const SHARED_MS = 500;
 export class Metrics {
   readonly #registry = new Registry();
   /** In UTF-8. */
-  readonly text = sharedFor(SHARED_MS, nodeClock, async (): Promise<Uint8Array> => {
+  readonly text = memoizeFor(SHARED_MS, nodeClock, async (): Promise<Uint8Array> => {
     return Buffer.from(await this.#registry.metrics());
   });
 

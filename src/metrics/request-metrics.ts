@@ -5,7 +5,7 @@ import type { RpcMethod } from "../grpc/rpc.ts";
 import { Code } from "../grpc/status.ts";
 import type { ClientServerOptions } from "../http/server.ts";
 import { Histogram } from "../lib/histogram.ts";
-import { FIRST_MS, RequestStats } from "../lib/request-stats.ts";
+import { FIRST_BUCKET_MS, RequestStats } from "../lib/request-stats.ts";
 import {
   counter,
   histogram,
@@ -22,7 +22,7 @@ interface Kind {
 }
 
 const GRPC_CODES = Object.values(Code).map((code) => [code, nameOfCode(code)] as const);
-const NO_DURATIONS = new Histogram(FIRST_MS);
+const NO_DURATIONS = new Histogram(FIRST_BUCKET_MS);
 
 const GRPC_METRICS: MetricTable<{ kinds: readonly Kind[]; server: GrpcServer }> = {
   grpc_server_started_total: counter("The number of gRPC calls started.", ({ kinds }) =>

@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { addressOf, networkOf } from "../lib/node-network.ts";
-import type { Containment } from "../lib/scheduler.ts";
+import type { RequestGuard } from "../lib/scheduler.ts";
 
 const clients = new WeakMap<Socket, Client>();
 
@@ -72,7 +72,11 @@ export function abortResponse(response: ServerResponse): void {
 }
 
 /** Runs a listener of a connection outside any request. An exception closes the connection. */
-export function guardConnection(guard: Containment, socket: Duplex, listener: () => unknown): void {
+export function guardConnection(
+  guard: RequestGuard,
+  socket: Duplex,
+  listener: () => unknown,
+): void {
   const run = () => {
     listener();
     return true;

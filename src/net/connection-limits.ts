@@ -1,7 +1,7 @@
 /** The policies that bound the number of connections: one for clients, one for peers. */
 import type { Socket } from "node:net";
 import { tlsConnectionOf } from "../lib/node-tls.ts";
-import { Shares } from "../lib/shares.ts";
+import { FairShares } from "../lib/fair-shares.ts";
 import { Client } from "./client.ts";
 
 export interface ConnectionLimit {
@@ -22,7 +22,7 @@ export function refusedMax(connectionsMax: number): number {
  * `refusal` before any request is read, unless they expect TLS and could not read them.
  */
 export function clientLimit(max: number, refusal: (why: string) => string): ConnectionLimit {
-  const shares = new Shares(max);
+  const shares = new FairShares(max);
   let refused = 0;
   const refuse = (socket: Socket) => {
     const timer = setTimeout(() => socket.destroy(), REFUSED_MS);
@@ -40,7 +40,7 @@ export function clientLimit(max: number, refusal: (why: string) => string): Conn
       const { address } = Client.of(socket);
       if (shares.hasRoom(address)) {
         shares.take(address);
-        socket.once("close", () => shares.give(address));
+        socket.once("close", () => shares.release(address));
         return true;
       }
       if (expects === "tls" || refused >= refusedMax(max)) socket.destroy();

@@ -10,7 +10,7 @@
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { Shares } from "../lib/shares.ts";
+import { FairShares } from "../lib/fair-shares.ts";
 import { Client, guardConnection } from "./client.ts";
 import { stopParser } from "./node-internals.ts";
 
@@ -62,7 +62,7 @@ export function limitPipelines(server: Server, limits: PipelineLimits, scheduler
   server.removeAllListeners("request");
   const pipelines = new WeakMap<Socket, Pipeline>();
   const begin = (response: ServerResponse) => handle?.call(server, response.req, response);
-  const room = { ...limits, scheduler, waiting: new Shares(limits.waitingMax), begin };
+  const room = { ...limits, scheduler, waiting: new FairShares(limits.waitingMax), begin };
   server.on("request", (request, response) => {
     if (limits.admit?.(response) === false) return;
     const { socket } = request;
@@ -78,7 +78,7 @@ export function limitPipelines(server: Server, limits: PipelineLimits, scheduler
 interface Room extends PipelineLimits {
   readonly scheduler: Budget;
   /** By addresses of clients. */
-  readonly waiting: Shares;
+  readonly waiting: FairShares;
   /** Handles the request of this response. */
   readonly begin: (response: ServerResponse) => void;
 }
@@ -131,7 +131,7 @@ class Pipeline {
     if (this.#socket.destroyed) return this.#forget();
     const next = this.#waiting.shift();
     const { length } = this.#waiting;
-    if (length > 0) this.#room.waiting.give(this.#address);
+    if (length > 0) this.#room.waiting.release(this.#address);
     if (length === 1) this.#socket.off("resume", this.#stayPaused).resume();
     if (next !== undefined) this.#begin(next);
     this.#queueUp();
@@ -157,7 +157,7 @@ class Pipeline {
   /** Only closed connections give their room back, or one could take all of it in a turn. */
   #forget(): void {
     const { length } = this.#waiting.splice(0);
-    if (length > 1) this.#room.waiting.give(this.#address, length - 1);
+    if (length > 1) this.#room.waiting.release(this.#address, length - 1);
   }
 }
 

@@ -10,8 +10,8 @@ import { encodeFields } from "../http2/hpack.ts";
 import { ErrorCode } from "../http2/protocol.ts";
 import type { Stream } from "../http2/stream.ts";
 import { ByteWriter } from "../lib/bytes.ts";
-import { noteTlsConnection, tlsConnectionOf } from "../lib/node-tls.ts";
-import type { Containment, Scheduler } from "../lib/scheduler.ts";
+import { registerTlsConnection, tlsConnectionOf } from "../lib/node-tls.ts";
+import type { RequestGuard, Scheduler } from "../lib/scheduler.ts";
 import { guardConnection } from "./client.ts";
 
 const CRLF = "\r\n";
@@ -28,14 +28,14 @@ type Done = (error?: Error | null) => void;
 export function socketOf(stream: Stream, carrier: Socket, scheduler: Deferrer): Socket {
   const socket = new StreamSocket(stream, carrier.remoteAddress, scheduler) as Duplex as Socket;
   const tls = tlsConnectionOf(carrier);
-  if (tls !== null) noteTlsConnection(socket, tls);
+  if (tls !== null) registerTlsConnection(socket, tls);
   return socket;
 }
 
 class StreamSocket extends Duplex {
   readonly remoteAddress: string | undefined;
   readonly #stream: Stream;
-  readonly #guard: Containment;
+  readonly #guard: RequestGuard;
   readonly #isChunked: boolean;
   #receivedBytes = 0;
   #widenAt = 0;

@@ -3,9 +3,9 @@ import { constants, type X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { certificateProblem } from "../client/tls-problem.ts";
-import { goOnlyProblem } from "../lib/node-certificate-limits.ts";
+import { explainOpenSslRejection } from "../lib/node-openssl-quirks.ts";
 import { addressOf } from "../lib/node-network.ts";
-import { noteTlsConnection, type TlsRefusal } from "../lib/node-tls.ts";
+import { registerTlsConnection, type TlsRefusal } from "../lib/node-tls.ts";
 import { socketBelow } from "./node-internals.ts";
 
 interface Credentials {
@@ -55,7 +55,7 @@ export function handshaker(
     const refusal =
       shown === null ? refusalOfNone(options) : refusalOfShown(socket, shown, options);
     const certificate = refusal === null && options.identifies ? shown : null;
-    noteTlsConnection(socket, { tcp, refusal, certificate });
+    registerTlsConnection(socket, { tcp, refusal, certificate });
     // Health checks often show no certificate, which is not worth a warning.
     if (refusal !== null && shown !== null) options.onRefused(addressOf(socket), refusal.text);
     onSecure(socket, tcp);
@@ -66,7 +66,7 @@ export function handshaker(
 /** Records that a client of a TLS address has not started a handshake. */
 export function notePlain(tcp: Socket, { allowPlain }: TlsOptions): void {
   const refusal = { code: "TLS_REQUIRED", text: "this port requires TLS: use https://" } as const;
-  noteTlsConnection(tcp, { tcp, refusal: allowPlain ? null : refusal, certificate: null });
+  registerTlsConnection(tcp, { tcp, refusal: allowPlain ? null : refusal, certificate: null });
 }
 
 function refusalOfNone({ clientCertificates }: TlsOptions): TlsRefusal | null {
@@ -87,7 +87,7 @@ function refusalOfShown(
 }
 
 function verificationProblem(code: string, shown: X509Certificate): string {
-  return goOnlyProblem(code, shown) ?? certificateProblem(code);
+  return explainOpenSslRejection(code, shown) ?? certificateProblem(code);
 }
 
 /**

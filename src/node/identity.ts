@@ -6,7 +6,7 @@
  * incarnation of a peer before it accepts the peer's first message, and then rejects messages of
  * any other incarnation under the same node name.
  */
-import { byteString, bytesOf, bytesOfHex, hexOf, NewerError } from "../lib/bytes.ts";
+import { byteString, bytesOf, bytesOfHex, hexOf, NewerFormatError } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import type { Random } from "../lib/random.ts";
 import { majority } from "../raft/quorum.ts";
@@ -66,7 +66,8 @@ function readMembers(text: string): Configuration {
   try {
     return decodeConfiguration(bytesOfHex(text));
   } catch (cause) {
-    if (cause instanceof NewerError) throw new StorageError(`${IDENTITY_FILE}: ${cause.message}`);
+    if (cause instanceof NewerFormatError)
+      throw new StorageError(`${IDENTITY_FILE}: ${cause.message}`);
     throw new DamageError(`${IDENTITY_FILE} is damaged`, { cause });
   }
 }
@@ -75,7 +76,7 @@ function readMembers(text: string): Configuration {
 function checkKnown(file: string, unknown: Readonly<Record<string, unknown>>): void {
   const [field] = Object.keys(unknown);
   if (field === undefined) return;
-  throw new StorageError(`${file}: ${new NewerError(`the field "${field}"`).message}`);
+  throw new StorageError(`${file}: ${new NewerFormatError(`the field "${field}"`).message}`);
 }
 
 /** Calls `done` when the identity is durable. */

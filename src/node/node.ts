@@ -1,5 +1,5 @@
 /** Drives one Raft core: queues its inputs, and executes its outputs. */
-import { MalformedError, NewerError } from "../lib/bytes.ts";
+import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import type { Guard } from "../lib/guard.ts";
 import type { MemberChange } from "../raft/change.ts";
 import type { Entry } from "../raft/entry.ts";
@@ -312,7 +312,7 @@ export class RaftNode<Result> {
     this.inbox = [];
     if (this.isRetired) return this.answerAll();
     const { raft, runtime } = this.deps;
-    runtime.doing("consensus");
+    runtime.labelWork("consensus");
     const now = runtime.now();
     for (const input of inputs) raft.step(input, now);
     if (this.requests.length > 0 && !this.isGathering) this.answerRequests();
@@ -320,11 +320,11 @@ export class RaftNode<Result> {
     this.carryOut(raft.drain());
     if (this.requests.length > 0 && !this.isGathering) this.wake();
     this.commitRecorder.afterTurn(now);
-    runtime.doing("snapshots");
+    runtime.labelWork("snapshots");
     this.deps.snapshots.afterTurn(raft);
     this.notifyConfiguration();
     this.notifyChange();
-    runtime.doing("something else");
+    runtime.labelWork("something else");
   }
 
   private answerAll(): void {
@@ -410,7 +410,7 @@ export class RaftNode<Result> {
   }
 
   private apply(ready: Ready): void {
-    this.deps.runtime.doing("apply");
+    this.deps.runtime.labelWork("apply");
     const { raft, runtime } = this.deps;
     const { log } = raft.core;
     const start = runtime.now();
@@ -455,7 +455,7 @@ export class RaftNode<Result> {
   /** Wraps the error in an ApplyError, unless the command is valid but needs a newer version. */
   private blamed(error: unknown): unknown {
     const entry = this.lastCommand;
-    if (entry === null || (error instanceof Error && error.cause instanceof NewerError))
+    if (entry === null || (error instanceof Error && error.cause instanceof NewerFormatError))
       return error;
     return new ApplyError(entry, this.deps.machine.typeOf(entry.data), error);
   }

@@ -1,6 +1,6 @@
 /** Opens a data directory: repairs the log, restores the snapshot, and creates the node. */
 import { must } from "../lib/assert.ts";
-import { NewerError } from "../lib/bytes.ts";
+import { NewerFormatError } from "../lib/bytes.ts";
 import type { Random } from "../lib/random.ts";
 import type { RaftOptions } from "../raft/options.ts";
 import { Raft } from "../raft/raft.ts";
@@ -126,7 +126,8 @@ function load<Result>(
     onChunk: (chunk) => restorer.feed(chunk),
     onEnd: (problem, file) => {
       if (problem === null) done({ file, restorer });
-      else if (problem instanceof NewerError) done(new StorageError(`${name}: ${problem.message}`));
+      else if (problem instanceof NewerFormatError)
+        done(new StorageError(`${name}: ${problem.message}`));
       else done(new DamageError(`${name} cannot be read: ${problem.message}`));
     },
   });
@@ -162,7 +163,7 @@ function assemble<Result>(
     now: () => runtime.now(),
     defer: (run) =>
       runtime.defer(() => {
-        runtime.doing("a received snapshot");
+        runtime.labelWork("a received snapshot");
         guard.critical(run);
       }),
     wal,

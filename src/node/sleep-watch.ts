@@ -8,14 +8,14 @@ import type { Millis, Runtime } from "../lib/clock.ts";
 const TOLERANCE_MS = 50;
 
 export class SleepWatch {
-  private readonly runtime: Pick<Runtime, "now" | "awakeAndAsleep">;
+  private readonly runtime: Pick<Runtime, "now" | "nowWithSuspend">;
   private readonly holdMs: number;
   /** How far the clock that includes sleep is ahead of the monotonic one. */
   private aheadMs: number;
   private distrustUntil = Number.NEGATIVE_INFINITY;
 
   /** `holdMs`: no lease lasts longer than this. */
-  constructor(runtime: Pick<Runtime, "now" | "awakeAndAsleep">, holdMs: number) {
+  constructor(runtime: Pick<Runtime, "now" | "nowWithSuspend">, holdMs: number) {
     this.runtime = runtime;
     this.holdMs = holdMs;
     this.aheadMs = this.read(runtime.now());
@@ -30,6 +30,6 @@ export class SleepWatch {
   }
 
   private read(now: Millis): number {
-    return this.runtime.awakeAndAsleep() - now;
+    return this.runtime.nowWithSuspend() - now;
   }
 }

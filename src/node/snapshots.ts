@@ -1,6 +1,6 @@
 /** Takes snapshots, sends them to other nodes, receives them, and repairs the disk with them. */
 import { assert, must } from "../lib/assert.ts";
-import { MalformedError, malformedIn } from "../lib/bytes.ts";
+import { MalformedError, catchMalformed } from "../lib/bytes.ts";
 import type { Core } from "../raft/core.ts";
 import { neededAfterSnapshots } from "../raft/leader.ts";
 import type { Input, SnapshotTransfer } from "../raft/message.ts";
@@ -327,7 +327,7 @@ export class Snapshots {
     const restorer = machine.restorer();
     const name = snapshotName(meta);
     const onChunk = (chunk: Uint8Array) => restorer.feed(chunk);
-    const problem = malformedIn(() => verifySnapshot(disk, name, { onChunk }));
+    const problem = catchMalformed(() => verifySnapshot(disk, name, { onChunk }));
     // There is no state to continue with. The next start finds the damage.
     assert(problem === null, () => `${name} cannot be read: ${problem?.message}`);
     return restorer;

@@ -5,7 +5,7 @@
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { Histogram } from "../lib/histogram.ts";
-import type { Piece, Round, Turns } from "../lib/turns.ts";
+import type { WorkSample, LoopIteration, WorkProfiler } from "../lib/work-profiler.ts";
 import type { Log } from "./log.ts";
 
 /** The time between two checks. A check is late if the event loop was blocked. */
@@ -27,7 +27,7 @@ export interface LongTurn {
 }
 
 export class LongTurns {
-  readonly #turns: Turns;
+  readonly #turns: WorkProfiler;
   readonly #log: Pick<Log, "warn">;
   readonly #roundMs: number;
   #longest: LongTurn | null = null;
@@ -39,7 +39,7 @@ export class LongTurns {
   /** How late the checks are, and so all timers. */
   readonly delay = new Histogram(1);
 
-  constructor(turns: Turns, log: Pick<Log, "warn">, electionMs: number) {
+  constructor(turns: WorkProfiler, log: Pick<Log, "warn">, electionMs: number) {
     this.#turns = turns;
     this.#log = log;
     this.#roundMs = Math.max(PIECE_MS, electionMs / 2);
@@ -57,7 +57,7 @@ export class LongTurns {
       for (const { duration } of list.getEntries()) this.#collectingMs += duration;
     });
     observer.observe({ entryTypes: ["gc"] });
-    this.#turns.endRound();
+    this.#turns.endIteration();
     this.#turns.begin("the start");
     this.#roundAt = performance.now();
     const stopRounds = inEachIteration(() => this.#endRound());
@@ -76,7 +76,7 @@ export class LongTurns {
   }
 
   #endRound(): void {
-    const held = this.#heldBy(this.#turns.endRound());
+    const held = this.#heldBy(this.#turns.endIteration());
     const from = this.#roundAt;
     this.#roundAt = performance.now();
     if (held === null || held.ms <= (this.#open?.ms ?? 0)) return;
@@ -87,7 +87,7 @@ export class LongTurns {
    * Many small pieces in one turn, such as after a pause of the machine, delay heartbeats too. They
    * may take half of the election timeout. The other half is for the network.
    */
-  #heldBy({ ms, longest }: Round): Piece | null {
+  #heldBy({ ms, longest }: LoopIteration): WorkSample | null {
     if (longest.ms >= PIECE_MS) return longest;
     return ms >= this.#roundMs ? { what: `many tasks at once, such as ${longest.what}`, ms } : null;
   }

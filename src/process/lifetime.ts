@@ -1,6 +1,6 @@
 /** Runs the server until a signal or an error ends it: exit codes, and the last line of the log. */
 import { exitCodeOf, ENDING_SIGNALS } from "./signals.ts";
-import { NewerError } from "../lib/bytes.ts";
+import { NewerFormatError } from "../lib/bytes.ts";
 import { ApplyError } from "../node/apply-error.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import type { Log } from "./log.ts";
@@ -79,7 +79,8 @@ function leaveThreads(code: number): void {
 /** Logs the error and ends the process, as nothing may be acknowledged after it. */
 export function failStop(log: Log, error: unknown): never {
   if (error instanceof StartError || error instanceof StorageError) log.fatal(error.message);
-  else if (error instanceof Error && error.cause instanceof NewerError) log.fatal(error.message);
+  else if (error instanceof Error && error.cause instanceof NewerFormatError)
+    log.fatal(error.message);
   else if (error instanceof ApplyError)
     log.fatal({ err: error.cause, ...error.entry }, adviceOn(error));
   else

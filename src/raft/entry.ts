@@ -23,7 +23,7 @@ import {
   getU32,
   getU64,
   MalformedError,
-  NewerError,
+  NewerFormatError,
   putU32,
   putU64,
 } from "../lib/bytes.ts";
@@ -97,7 +97,7 @@ export function entryLength(source: Uint8Array, offset: number): number | null {
 /**
  * Reads the entry that fills `bytes` exactly. The entry keeps `bytes`, which must never change.
  * Throws MalformedError if the checksum, the length, a field or the data is wrong,
- * and NewerError if the kind is unknown.
+ * and NewerFormatError if the kind is unknown.
  */
 export function decodeEntry(bytes: Uint8Array): Entry {
   if (entryLength(bytes, 0) !== bytes.length) throw new MalformedError("entry length is wrong");
@@ -105,7 +105,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
     throw new MalformedError("entry checksum is wrong");
   }
   const kind = KINDS[bytes[8] ?? 0];
-  if (kind === undefined) throw new NewerError(`an entry of kind ${bytes[8]}`);
+  if (kind === undefined) throw new NewerFormatError(`an entry of kind ${bytes[8]}`);
   const data = bytes.subarray(ENTRY_HEADER_BYTES);
   if (kind === "config") decodeConfiguration(data);
   if (kind === "recovery") decodeRecoveryRequest(data);

@@ -3,7 +3,7 @@
  * here, then read change.ts (computes the next configuration), reconfigure.ts (the leader's steps)
  * and configuration-history.ts (which configuration each node uses).
  */
-import { ByteReader, ByteWriter, MalformedError, NewerError } from "../lib/bytes.ts";
+import { ByteReader, ByteWriter, MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import { profileCodec } from "./profile.ts";
 import {
   asIndex,
@@ -121,13 +121,13 @@ function flagsOf(config: Configuration, { id, isJoining, profile }: Member): num
 }
 
 /**
- * Throws MalformedError if the bytes are invalid or name no voters, and NewerError if the format is
- * unknown.
+ * Throws MalformedError if the bytes are invalid or name no voters, and NewerFormatError if the
+ * format is unknown.
  */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const source = new ByteReader(bytes);
   const format = source.u8();
-  if (format > FORMAT) throw new NewerError(`a configuration of format ${format}`);
+  if (format > FORMAT) throw new NewerFormatError(`a configuration of format ${format}`);
   if (format < FORMAT_WITHOUT_PROFILES)
     throw new MalformedError(`unknown configuration format ${format}`);
   const count = source.varint();

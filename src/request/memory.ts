@@ -8,7 +8,7 @@
  */
 import { must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
-import { Shares } from "../lib/shares.ts";
+import { FairShares } from "../lib/fair-shares.ts";
 import { TransientMap, TransientSet } from "../lib/transient.ts";
 import { ServiceError } from "./errors.ts";
 
@@ -55,7 +55,7 @@ export interface SharedBytes {
 export class MemoryBudget {
   readonly clock: Clock;
   readonly #limits: MemoryLimits;
-  readonly #pools: Readonly<Record<Pool, Shares>>;
+  readonly #pools: Readonly<Record<Pool, FairShares>>;
   readonly #holders = new TransientSet<Reservation>();
   /** The requests that were granted memory, and do not wait for more. They end by themselves. */
   readonly #working = new TransientSet<Reservation>();
@@ -72,7 +72,7 @@ export class MemoryBudget {
   constructor(limits: MemoryLimits, clock: Clock) {
     this.clock = clock;
     this.#limits = limits;
-    const of = (pool: Pool) => new Shares(this.sizeOf(pool));
+    const of = (pool: Pool) => new FairShares(this.sizeOf(pool));
     this.#pools = {
       work: of("work"),
       buffers: of("buffers"),
@@ -95,7 +95,7 @@ export class MemoryBudget {
     if (shares.hasRoom(client, bytes)) return true;
     if (pool === "kept") return false;
     // One large amount of another client must not shut out a client that holds nothing.
-    if (shares.of(client) === 0 && shares.taken < 2 * this.sizeOf(pool)) return true;
+    if (shares.heldBy(client) === 0 && shares.taken < 2 * this.sizeOf(pool)) return true;
     if (pool === "buffers") this.#refused.add(client);
     this.#evictLater();
     return false;
@@ -108,7 +108,7 @@ export class MemoryBudget {
     if (held.work + held.buffers + held.unread > 0) this.#holders.add(reservation);
     else this.#holders.delete(reservation);
     if (bytes > 0) return this.#pools[pool].take(client, bytes);
-    this.#pools[pool].give(client, -bytes);
+    this.#pools[pool].release(client, -bytes);
     if (pool === "unread") this.#resume();
   }
 
@@ -257,9 +257,9 @@ export class MemoryBudget {
       (one) => one.held[pool] > 0 && one.stalledAt <= until,
     );
     for (const victim of stalled.toSorted((a, b) => a.stalledAt - b.stalledAt)) {
-      const share = shares.of(victim.client);
+      const share = shares.heldBy(victim.client);
       const isInTheWay = (client: string) =>
-        shares.of(client) <= share && !this.hasRoom(pool, client);
+        shares.heldBy(client) <= share && !this.hasRoom(pool, client);
       if (clients.some(isInTheWay)) victim.evict();
     }
   }

@@ -5,7 +5,7 @@
  */
 import type { Millis } from "../lib/clock.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
-import { Shares } from "../lib/shares.ts";
+import { FairShares } from "../lib/fair-shares.ts";
 import { ServiceError } from "./errors.ts";
 import { SMALL_BYTES, TIMEOUT_DEFAULT_MS, UNCOUNTED_BYTES } from "./limits.ts";
 import { MemoryBudget, type MemoryLimits, noMemory, Reservation } from "./memory.ts";
@@ -30,7 +30,7 @@ export class RequestLayer {
   readonly scheduler: Scheduler;
   readonly memory: MemoryBudget;
   /** The requests in progress, by address. */
-  readonly open: Shares;
+  readonly open: FairShares;
   /** The number of unexpected exceptions since the start. */
   errorCount = 0;
   readonly #onError: RequestLayerOptions["onError"];
@@ -38,7 +38,7 @@ export class RequestLayer {
   constructor({ scheduler, memory, onError }: RequestLayerOptions) {
     this.scheduler = scheduler;
     this.memory = new MemoryBudget(memory, scheduler.clock);
-    this.open = new Shares(memory.bytesMax / REQUEST_BYTES);
+    this.open = new FairShares(memory.bytesMax / REQUEST_BYTES);
     this.#onError = onError;
   }
 
@@ -316,7 +316,7 @@ export class RequestScope {
     if (this.#isReleased) return;
     this.#isReleased = true;
     const { open, memory } = this.layer;
-    open.give(this.#handler.client);
+    open.release(this.#handler.client);
     this.settle();
     this.#onRelease?.();
     const held = this.#reservation;

@@ -143,7 +143,7 @@ function foundedAt(parts: Pick<Parts, "self" | "book" | "opened" | "store">): nu
 
 /** Raft's turns come before the sliced work for clients. */
 function runtimeOf({ requests: { scheduler } }: Context): Runtime {
-  return { ...nodeClock, defer: (run) => scheduler.first(run), doing: scheduler.onWork };
+  return { ...nodeClock, defer: (run) => scheduler.deferUrgent(run), labelWork: scheduler.onWork };
 }
 
 function sharedWithService({ requests: { scheduler }, signedTokens }: Context) {

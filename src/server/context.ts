@@ -4,7 +4,7 @@ import type { BackupTarget } from "../backup/target.ts";
 import type { Config } from "../config/config.ts";
 import { connectionsFor, largeQuotaLine } from "../config/sizing.ts";
 import { clientServerLimits } from "../http/limits.ts";
-import { Turns } from "../lib/turns.ts";
+import { WorkProfiler } from "../lib/work-profiler.ts";
 import { affordable, fewFilesLine, filesMax } from "../process/descriptors.ts";
 import { processorMs } from "../process/event-loop-monitor.ts";
 import { Jobs } from "../process/jobs.ts";
@@ -33,7 +33,7 @@ export interface Context extends StartOptions {
   readonly backupTarget: BackupTarget | null;
   /** The connection limits of the two ports. */
   readonly connections: { readonly clients: number; readonly peers: number };
-  readonly turns: Turns;
+  readonly turns: WorkProfiler;
   readonly monitoring: Monitoring;
   readonly requests: RequestLayer;
   readonly jobs: Jobs;
@@ -52,7 +52,7 @@ export async function createContext(options: StartOptions): Promise<Context> {
   };
   const warnings = [unreachableLine(config), fewFilesLine(wanted, files), largeQuotaLine(config)];
   for (const warning of warnings) if (warning !== null) log.warn(warning);
-  const turns = new Turns(() => performance.now(), processorMs);
+  const turns = new WorkProfiler(() => performance.now(), processorMs);
   const monitoring = new Monitoring({ config, log, security }, turns);
   return {
     ...options,

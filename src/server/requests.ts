@@ -3,7 +3,7 @@ import { clientServerLimits } from "../http/limits.ts";
 import { Guard, type GuardDeps } from "../lib/guard.ts";
 import { nodeClock } from "../lib/node-clock.ts";
 import { Scheduler } from "../lib/scheduler.ts";
-import type { Turns } from "../lib/turns.ts";
+import type { WorkProfiler } from "../lib/work-profiler.ts";
 import { RequestLayer } from "../request/scope.ts";
 import { failStop } from "../process/lifetime.ts";
 import { clientMemoryBytes } from "../config/sizing.ts";
@@ -34,7 +34,7 @@ export function guardOf(log: Log, report: GuardDeps["report"]): Guard {
   return new Guard({ failStop: (error) => failStop(log, error), report });
 }
 
-export function createRequestLayer(log: Log, turns: Turns, metrics: Metrics): RequestLayer {
+export function createRequestLayer(log: Log, turns: WorkProfiler, metrics: Metrics): RequestLayer {
   const bytesMax = clientMemoryBytes();
   const guard = guardOf(log, (error, what) => requests.report(error, what));
   const requests: RequestLayer = new RequestLayer({

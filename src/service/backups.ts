@@ -2,7 +2,7 @@
 import { FIRST_KEY } from "../kv/mvcc/key.ts";
 import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
-import { Shares } from "../lib/shares.ts";
+import { FairShares } from "../lib/fair-shares.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { SavedSnapshot } from "../node/snapshots.ts";
 import type { Permissions } from "./auth/permissions.ts";
@@ -49,7 +49,7 @@ export interface BackupDeps {
 
 export class Backups {
   readonly #deps: BackupDeps;
-  readonly #shares = new Shares(BACKUPS_MAX);
+  readonly #shares = new FairShares(BACKUPS_MAX);
   /** The newest in the place for backups, whichever node made it. Null: this node knows none. */
   last: LastBackup | null = null;
 
@@ -85,7 +85,7 @@ export class Backups {
         return backup;
       });
     } catch (error) {
-      this.#shares.give(client);
+      this.#shares.release(client);
       throw error;
     }
   }
@@ -134,7 +134,7 @@ export class Backups {
       release: () => {
         if (!isOpen) return;
         isOpen = false;
-        this.#shares.give(client);
+        this.#shares.release(client);
         frozen.release();
       },
     };

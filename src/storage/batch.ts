@@ -31,8 +31,8 @@ import {
   ByteReader,
   ByteWriter,
   MalformedError,
-  malformedIn,
-  NewerError,
+  catchMalformed,
+  NewerFormatError,
   putU32,
   putU64,
 } from "../lib/bytes.ts";
@@ -190,7 +190,7 @@ export function readStart(
   if (head === null) return null;
   const stateLength = viewOf(sector).getUint32(TAG_BYTES + STATE_LENGTH_AT);
   let position = null as Position | null;
-  malformedIn(() => {
+  catchMalformed(() => {
     const state = decodeState(sector.subarray(HEAD_BYTES, HEAD_BYTES + stateLength));
     position = state.reset ?? state.position;
   });
@@ -219,7 +219,7 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
     return { kind: "whole", batch: { ...state, entries, commit }, end, checksum };
   } catch (error) {
     if (!(error instanceof MalformedError)) throw error;
-    if (error instanceof NewerError) return { kind: "newer", offset, what: error.message };
+    if (error instanceof NewerFormatError) return { kind: "newer", offset, what: error.message };
     return damaged(offset, error.message);
   }
 }
@@ -301,7 +301,7 @@ function decodeState(bytes: Uint8Array): Omit<Batch, "entries" | "commit"> {
   const reader = new ByteReader(bytes);
   const flags = reader.u8();
   if (flags > (WITH_HARD_STATE | WITH_POSITION | WITH_RESET)) {
-    throw new NewerError(`a batch of the log with flags ${flags}`);
+    throw new NewerFormatError(`a batch of the log with flags ${flags}`);
   }
   const hardState = flags & WITH_HARD_STATE ? decodeHardState(reader) : null;
   const position = flags & WITH_POSITION ? decodePosition(reader) : null;

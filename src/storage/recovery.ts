@@ -7,7 +7,7 @@
  * it. See docs/STORAGE.md.
  */
 import { must } from "../lib/assert.ts";
-import { MalformedError, malformedIn } from "../lib/bytes.ts";
+import { MalformedError, catchMalformed } from "../lib/bytes.ts";
 import type { Entry } from "../raft/entry.ts";
 import { asIndex, type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
 import { type Batch, readBatch } from "./batch.ts";
@@ -203,7 +203,7 @@ class Replay {
 
   /** Applies the batch. Returns an error message if it is invalid, otherwise null. */
   take(batch: Batch, isFirstOfSegment: boolean): string | null {
-    const problem = malformedIn(() => {
+    const problem = catchMalformed(() => {
       this.takeHardState(batch, isFirstOfSegment);
       this.takePosition(batch, isFirstOfSegment);
       if (batch.reset !== null) {

@@ -5,7 +5,7 @@
  * The scrub reads one slice at a time, so that an append to the same file never waits long.
  */
 import { assert } from "../lib/assert.ts";
-import { malformedIn } from "../lib/bytes.ts";
+import { catchMalformed } from "../lib/bytes.ts";
 import type { Disk } from "./disk.ts";
 import { type Segment, segmentName } from "./segment.ts";
 import { SegmentScanner } from "./segment-scanner.ts";
@@ -173,7 +173,7 @@ export class Scrub {
       this.isBusy = false;
       reading.offset += slice.length;
       const isLast = slice.length < length || reading.offset === bytes;
-      const problem = malformedIn(() => {
+      const problem = catchMalformed(() => {
         reading.push(slice);
         if (isLast) reading.finish();
       });

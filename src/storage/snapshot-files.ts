@@ -1,5 +1,5 @@
 /** The snapshot files in the data directory: their names, and how they are read. */
-import { MalformedError, malformedIn, NewerError } from "../lib/bytes.ts";
+import { MalformedError, catchMalformed, NewerFormatError } from "../lib/bytes.ts";
 import { asIndex, asTerm, type Position, type SnapshotMeta } from "../raft/types.ts";
 import type { Disk, ReadableDisk } from "./disk.ts";
 import { type SnapshotEvents, SnapshotScanner } from "./snapshot-format.ts";
@@ -66,7 +66,7 @@ export function newestSnapshot(disk: Disk, checked: SnapshotFile | null = null):
       return { newest, older: names.slice(at + 1), damaged };
     } catch (error) {
       if (!(error instanceof MalformedError)) throw error;
-      if (error instanceof NewerError) throw new StorageError(`${name}: ${error.message}`);
+      if (error instanceof NewerFormatError) throw new StorageError(`${name}: ${error.message}`);
       damaged.push({ name, what: error.message });
     }
   }
@@ -88,7 +88,7 @@ export function readSnapshotChunks(disk: Disk, name: string, events: SnapshotRea
       const bytes = offset + part.length;
       const isLast = part.length < READ_BYTES;
       if (!isLast) readFrom(bytes);
-      const problem = malformedIn(() => {
+      const problem = catchMalformed(() => {
         scanner.push(part);
         if (isLast) finish(scanner, name);
       });

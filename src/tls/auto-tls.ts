@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { hostIn, isFor } from "../lib/node-tls.ts";
+import { urlHostname, isValidForAnyHost } from "../lib/node-tls.ts";
 import type { Config } from "../config/config.ts";
 import { asAddress } from "../config/values.ts";
 import type { TlsFiles } from "./credentials.ts";
@@ -32,7 +32,8 @@ async function ownPair(config: Config): Promise<Pair> {
   const files = ownPaths(config);
   const hosts = advertisedHosts(config);
   const certificate = certificateIn(files, LEFT_DAYS);
-  const isUsable = certificate !== null && hosts.every((host) => isFor(certificate, [host]));
+  const isUsable =
+    certificate !== null && hosts.every((host) => isValidForAnyHost(certificate, [host]));
   if (!isUsable) await create(files, hosts, config);
   return files;
 }
@@ -51,7 +52,7 @@ async function etcdPair(config: Config, port: "client" | "peer"): Promise<Pair> 
 
 function advertisedHosts({ name, clientUrls, peerUrls }: Config): readonly string[] {
   return [
-    ...new Set([...[...clientUrls, ...peerUrls].map(hostIn), name, "localhost", "127.0.0.1"]),
+    ...new Set([...[...clientUrls, ...peerUrls].map(urlHostname), name, "localhost", "127.0.0.1"]),
   ];
 }
 

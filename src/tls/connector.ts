@@ -3,8 +3,8 @@ import { X509Certificate } from "node:crypto";
 import { type PeerCertificate, TLSSocket } from "node:tls";
 import { buildConnector } from "undici";
 import { isPlainAnswer, tlsProblem } from "../client/tls-problem.ts";
-import { TAKEN_FOR_SELF_SIGNED } from "../lib/node-certificate-limits.ts";
-import { isFor } from "../lib/node-tls.ts";
+import { SELF_SIGNED_ERROR_CODE } from "../lib/node-openssl-quirks.ts";
+import { isValidForAnyHost } from "../lib/node-tls.ts";
 import type { LiveCredentials } from "./live-credentials.ts";
 import type { CertificateCheck } from "./trust.ts";
 
@@ -72,7 +72,7 @@ function withTls(target: buildConnector.Options): buildConnector.Options {
 
 /** The certificate is not available after a failed handshake, so both causes are named. */
 function handshakeProblem(error: NodeJS.ErrnoException): string | null {
-  const hint = error.code === TAKEN_FOR_SELF_SIGNED ? ", or has the same subject as its CA" : "";
+  const hint = error.code === SELF_SIGNED_ERROR_CODE ? ", or has the same subject as its CA" : "";
   const problem = tlsProblem(error);
   return problem && problem + hint;
 }
@@ -88,7 +88,8 @@ function identityError(
   [host, name]: readonly [string, string | undefined],
   { raw }: PeerCertificate,
 ): Error | undefined {
-  if (isFor(new X509Certificate(raw), name === undefined ? [host] : [host, name])) return undefined;
+  if (isValidForAnyHost(new X509Certificate(raw), name === undefined ? [host] : [host, name]))
+    return undefined;
   const error = new Error(`the certificate is not for ${host}`);
   return Object.assign(error, { code: "ERR_TLS_CERT_ALTNAME_INVALID", host });
 }

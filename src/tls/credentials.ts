@@ -3,10 +3,10 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {
   cannotSignAsClient,
-  isTakenForSelfSigned,
-  NO_SIGNATURE_USAGE,
-  SAME_SUBJECT,
-} from "../lib/node-certificate-limits.ts";
+  isMistakenForSelfSigned,
+  NO_SIGNATURE_USAGE_MESSAGE,
+  SAME_SUBJECT_MESSAGE,
+} from "../lib/node-openssl-quirks.ts";
 import { type PemKind, readPemFile } from "../lib/node-pem.ts";
 import { InputError, readFileBytes } from "../lib/node-text.ts";
 import { StartError } from "../process/lifetime.ts";
@@ -99,8 +99,8 @@ interface Use {
 
 function problemsOf(file: string, certificate: X509Certificate, use: Use): string[] {
   const problems = [
-    isTakenForSelfSigned(certificate, use.authorities ?? []) && SAME_SUBJECT,
-    use.isClient && cannotSignAsClient(certificate) && NO_SIGNATURE_USAGE,
+    isMistakenForSelfSigned(certificate, use.authorities ?? []) && SAME_SUBJECT_MESSAGE,
+    use.isClient && cannotSignAsClient(certificate) && NO_SIGNATURE_USAGE_MESSAGE,
   ];
   const lines = problems.filter((problem) => problem !== false);
   return lines.map(

@@ -2,7 +2,7 @@
 import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { certificateProblem } from "../client/tls-problem.ts";
-import { isFor } from "../lib/node-tls.ts";
+import { isValidForAnyHost } from "../lib/node-tls.ts";
 import type { Revocations } from "./revocations.ts";
 
 /** An empty list allows every name. */
@@ -23,7 +23,8 @@ export function certificateCheck(
       const name: unknown = certificate.toLegacyObject().subject["CN"];
       if (!commonNames.some((allowed) => allowed === name)) return "has no allowed common name";
     }
-    if (hosts.length > 0 && !isFor(certificate, hosts)) return "is not valid for any allowed host";
+    if (hosts.length > 0 && !isValidForAnyHost(certificate, hosts))
+      return "is not valid for any allowed host";
     return revocations.admit(socket, certificate) ? null : certificateProblem("CERT_REVOKED");
   };
 }

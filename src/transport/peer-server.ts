@@ -7,7 +7,7 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import { assert, must } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { nodeClock } from "../lib/node-clock.ts";
-import { hostIn, isFor, tlsConnectionOf } from "../lib/node-tls.ts";
+import { urlHostname, isValidForAnyHost, tlsConnectionOf } from "../lib/node-tls.ts";
 import { Scheduler } from "../lib/scheduler.ts";
 import { isPlainName } from "../lib/text.ts";
 import { timeoutsFor } from "../lib/timeouts.ts";
@@ -195,8 +195,8 @@ function checkCertificate(
   const certificate = tlsConnectionOf(socket)?.certificate ?? null;
   if (certificate === null) return null;
   const known = urlsOf(from);
-  const hosts = (known.length > 0 ? known : [peerUrl]).map(hostIn);
-  if (isFor(certificate, [from, ...hosts])) return null;
+  const hosts = (known.length > 0 ? known : [peerUrl]).map(urlHostname);
+  if (isValidForAnyHost(certificate, [from, ...hosts])) return null;
   const text = `received a certificate that is for neither ${[from, ...hosts].join(" nor ")}`;
   return { code: "CERTIFICATE_REFUSED", text };
 }

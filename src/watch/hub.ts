@@ -1,8 +1,8 @@
 /** Serves all watches of a node from its local store, as commands are applied. */
 import type { KvStore, StoreChange } from "../kv/store.ts";
 import type { Clock } from "../lib/clock.ts";
-import { Meter } from "../lib/recent-counts.ts";
-import { Shares } from "../lib/shares.ts";
+import { Meter } from "../lib/sliding-window.ts";
+import { FairShares } from "../lib/fair-shares.ts";
 import { CatchUp } from "./catch-up.ts";
 import { Groups } from "./groups.ts";
 import { GuardedSink } from "./guarded-sink.ts";
@@ -64,7 +64,7 @@ export class WatchHub {
   readonly #groups = new Groups();
   readonly #watchers = new Set<Watcher>();
   readonly #unsynced = new Set<Watcher>();
-  readonly #shares: Shares;
+  readonly #shares: FairShares;
   readonly #live: Live;
   readonly #catchUp: CatchUp;
   readonly #stopListening: () => void;
@@ -84,7 +84,7 @@ export class WatchHub {
     const context = { ...shared, store, limits, now: () => clock.now() };
     this.#deps = deps;
     this.#limits = limits;
-    this.#shares = new Shares(limits.watchersMax);
+    this.#shares = new FairShares(limits.watchersMax);
     this.#live = new Live(context);
     this.#catchUp = new CatchUp(context, this.#live);
     this.#stopListening = store.listen((change) => this.#guarded(() => this.#onChange(change)));
@@ -299,7 +299,7 @@ export class WatchHub {
 
   #close(watcher: Watcher): void {
     if (!this.#watchers.delete(watcher)) return;
-    this.#shares.give(watcher.client);
+    this.#shares.release(watcher.client);
     watcher.state = "closed";
     watcher.partial = null;
     this.#unsynced.delete(watcher);

@@ -1,5 +1,5 @@
 /** The state of one watcher, its sink interface, and the groups in which watchers share events. */
-import type { Meter } from "../lib/recent-counts.ts";
+import type { Meter } from "../lib/sliding-window.ts";
 import type { Batch, Fragment } from "./batch.ts";
 import type { EventRun } from "./delete-run.ts";
 import type { Selection } from "./selection.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { AssertionError, must } from "../../src/lib/assert.ts";
-import { ByteWriter, bytesOf, NewerError } from "../../src/lib/bytes.ts";
+import { ByteWriter, bytesOf, NewerFormatError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { Prng } from "../support/prng.ts";
 import { decodeCommand } from "../../src/kv/commands/command.ts";
@@ -99,7 +99,7 @@ describe("U4: bytes of the future", () => {
       },
     ],
   ])("%s is refused, and not as damage", (_what, read) => {
-    expect(read).toThrow(NewerError);
+    expect(read).toThrow(NewerFormatError);
     expect(read).toThrow(UPGRADE);
   });
 

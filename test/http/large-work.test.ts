@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
-import { JSON_OUTSIDE_BYTES_MAX } from "../../src/lib/json-outline.ts";
+import { JSON_NON_STRING_BYTES_MAX } from "../../src/lib/json-limits.ts";
 import type { Lab } from "../service/lab.ts";
 import { sampled, sized } from "../support/sized.ts";
 import { failureIn, Site } from "./site.ts";
@@ -123,7 +123,7 @@ describe("over a network", () => {
 
   test("a body of very much beside its strings is refused before it is parsed", async () => {
     const headers = { "content-type": "application/json" };
-    const body = `{"value":"x","ttl":1.${"0".repeat(JSON_OUTSIDE_BYTES_MAX)}}`;
+    const body = `{"value":"x","ttl":1.${"0".repeat(JSON_NON_STRING_BYTES_MAX)}}`;
     const reply = await site.ask("/v1/kv/a", { method: "PUT", headers, body });
     expect(failureIn(reply)).toMatchObject({ status: 400, code: "INVALID_JSON" });
     expect(reply.text).toMatch(/outside of strings/);

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorateClient } from "../../src/client/index.ts";
 import { clientServerLimits } from "../../src/http/limits.ts";
-import { Shares } from "../../src/lib/shares.ts";
+import { FairShares } from "../../src/lib/fair-shares.ts";
 import { TIMEOUT_MAX_MS } from "../../src/lib/timeouts.ts";
 import { fromPathOf } from "../../src/http/request.ts";
 import type { Lab } from "../service/lab.ts";
@@ -72,7 +72,7 @@ test("a connection is never too old for another request, which would be lost", (
 });
 
 test("one address may have most connections, and leaves some to others", () => {
-  const shares = new Shares(clientServerLimits.connectionsMax);
+  const shares = new FairShares(clientServerLimits.connectionsMax);
   shares.take("balancer", 11_000);
   expect(shares.hasRoom("balancer")).toBe(true);
   shares.take("balancer", 200);

@@ -9,7 +9,7 @@ import { type Command, decodeCommand, encodeCommand } from "../../src/kv/command
 import { FORMAT, formatOf } from "../../src/kv/format.ts";
 import { FIXED, rulesOfFormat } from "../../src/kv/rules.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { NewerError } from "../../src/lib/bytes.ts";
+import { NewerFormatError } from "../../src/lib/bytes.ts";
 import { apply, chunksOf, key, put, restored } from "./fixtures.ts";
 
 const MIB = 1024 * 1024;
@@ -179,5 +179,5 @@ test.each<[string, readonly Command[], number]>([
 
 test("a node cannot read the command that raises the format beyond its own", () => {
   expect(formatOf(encodeCommand({ type: "format", format: FORMAT }))).toBe(FORMAT);
-  expect(() => decodeCommand(Uint8Array.of(2, 13, FORMAT + 1))).toThrow(NewerError);
+  expect(() => decodeCommand(Uint8Array.of(2, 13, FORMAT + 1))).toThrow(NewerFormatError);
 });

@@ -1,7 +1,7 @@
 /** Durations and counts, since the start and in the last seconds. */
 import { describe, expect, test } from "vitest";
 import { Histogram } from "../../src/lib/histogram.ts";
-import { Meter } from "../../src/lib/recent-counts.ts";
+import { Meter } from "../../src/lib/sliding-window.ts";
 
 describe("durations", () => {
   test("are counted up to each bound, and those that equal it too", () => {

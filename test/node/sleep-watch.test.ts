@@ -12,7 +12,7 @@ let watch: SleepWatch;
 
 beforeEach(() => {
   [now, sleptMs] = [1_000, 77_000];
-  const runtime = { now: () => now as Millis, awakeAndAsleep: () => now + sleptMs };
+  const runtime = { now: () => now as Millis, nowWithSuspend: () => now + sleptMs };
   watch = new SleepWatch(runtime, LEASE_MS);
 });
 

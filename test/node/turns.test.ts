@@ -53,11 +53,11 @@ class Alone {
         disk: new SimDisk(this.#pump.schedule),
         runtime: {
           now: () => this.now as Millis,
-          awakeAndAsleep: () => this.now,
+          nowWithSuspend: () => this.now,
           defer: (run) => void this.#deferred.push(run),
           after: () => () => {},
           every: () => () => {},
-          doing: (what) => void this.named.push(what),
+          labelWork: (what) => void this.named.push(what),
         },
         transport: { send: () => {}, sendSnapshot: () => {} },
         machine,

@@ -1,7 +1,7 @@
 /** Who held the event loop: measured by the processor time of this process alone. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import { Turns } from "../../src/lib/turns.ts";
+import { WorkProfiler } from "../../src/lib/work-profiler.ts";
 import { LongTurns, processorMs } from "../../src/process/event-loop-monitor.ts";
 import { eventually } from "../support/eventually.ts";
 import { collect } from "../support/memory-in-use.ts";
@@ -9,7 +9,7 @@ import { collect } from "../support/memory-in-use.ts";
 const ELECTION_MS = 400;
 const NEVER = new Int32Array(new SharedArrayBuffer(4));
 const warn = vi.fn<(fields: { during: Date[] }, line: string) => void>();
-let turns: Turns;
+let turns: WorkProfiler;
 let long: LongTurns;
 let stop = () => {};
 /** Only `work` adds to it, so a stall of the machine changes no result. */
@@ -20,7 +20,7 @@ function start(electionMs = ELECTION_MS, worked = () => workedMs): void {
   // A collection of older garbage would take the blame for the work of a test.
   collect();
   warn.mockClear();
-  turns = new Turns(() => performance.now(), worked);
+  turns = new WorkProfiler(() => performance.now(), worked);
   long = new LongTurns(turns, { warn } as never, electionMs);
   stop = long.start();
 }

@@ -85,11 +85,11 @@ function optionsOf(disk: SimDisk, voters: readonly NodeId[]) {
     disk,
     runtime: {
       now: () => 0 as Millis,
-      awakeAndAsleep: () => 0,
+      nowWithSuspend: () => 0,
       defer: () => {},
       after: () => () => {},
       every: () => () => {},
-      doing: () => {},
+      labelWork: () => {},
     },
     transport: { send: () => {}, sendSnapshot: () => {} },
     machine: new KvStore(),

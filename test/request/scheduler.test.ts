@@ -30,7 +30,7 @@ test("all kinds of work share one budget in each iteration, and take turns", () 
 test("Raft runs before the slices, and does not use up their budget", () => {
   const { scheduler, work, iterate } = loop();
   for (const name of ["a1", "a2"]) scheduler.defer("a", work(name, 0.5));
-  scheduler.first(work("raft", 10));
+  scheduler.deferUrgent(work("raft", 10));
   expect(iterate()).toBe("raft,a1,a2");
 });
 

@@ -170,7 +170,7 @@ export class Lab {
 
   #runtime(): Runtime {
     const { sleptMs = () => 0 } = this.#options;
-    return { ...nodeClock, now: () => this.#now(), awakeAndAsleep: () => this.#now() + sleptMs() };
+    return { ...nodeClock, now: () => this.#now(), nowWithSuspend: () => this.#now() + sleptMs() };
   }
 
   #isCut(a: NodeId, b: NodeId): boolean {

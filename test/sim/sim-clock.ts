@@ -57,13 +57,13 @@ export class SimClock {
     const { events } = this;
     return {
       now: () => (((this.asleepFrom ?? events.now) - this.sleptMs) * this.rate) as Millis,
-      awakeAndAsleep: () => events.now * this.rate,
+      nowWithSuspend: () => events.now * this.rate,
       defer: (turn) => events.after(0, () => run(turn)),
       after: (ms, action) => {
         events.after(ms / this.rate, () => run(action));
         return () => {};
       },
-      doing: () => {},
+      labelWork: () => {},
       every: (ms, action) => {
         const again = () => {
           if (!isAlive()) return;

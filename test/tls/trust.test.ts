@@ -8,7 +8,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { type ConnectionOptions, connect } from "node:tls";
 import { expect, onTestFinished, test } from "vitest";
-import { commonNameOf, isFor, tlsConnectionOf } from "../../src/lib/node-tls.ts";
+import { commonNameOf, isValidForAnyHost, tlsConnectionOf } from "../../src/lib/node-tls.ts";
 import { handshaker, type TlsOptions } from "../../src/net/tls.ts";
 import { openSecurity } from "../../src/tls/security.ts";
 import { configWith } from "../config/configuration.ts";
@@ -156,7 +156,7 @@ test.for<[string, string, boolean]>([
   ["*", "m1", false],
 ])("a certificate for %s is valid for %s: %s", async ([name, host, isValid]) => {
   const { pem } = await certify("wild", ours, [forHost(name)]);
-  expect(isFor(new X509Certificate(pem), [host])).toBe(isValid);
+  expect(isValidForAnyHost(new X509Certificate(pem), [host])).toBe(isValid);
 });
 
 const usage = (flags: number, isCritical = false) => new x509.KeyUsagesExtension(flags, isCritical);

@@ -1,7 +1,7 @@
 /** Translates etcd's URLs: where a member listens, what it advertises, and who its peers are. */
 import { networkInterfaces } from "node:os";
 import { nodeIdAt, nodeIdFor } from "../../cluster/member-names.ts";
-import { originIn } from "../../lib/node-url.ts";
+import { normalizeOrigin } from "../../lib/node-url.ts";
 import { parseList } from "../../lib/parse.ts";
 import { ConfigError, type Given, invalidValue } from "../config.ts";
 import type { Translation } from "./translation.ts";
@@ -140,7 +140,7 @@ function membersOf(given: Given | null): Map<string, readonly string[]> | null {
   if (given === null) return null;
   const pairs = parseList(given.text, (item) => {
     const [, name, url = ""] = /^([^=]*)=(.*)$/.exec(item) ?? [];
-    if (name === undefined || originIn(url) === null) return null;
+    if (name === undefined || normalizeOrigin(url) === null) return null;
     return [name === "" ? nodeIdAt(url) : nodeIdFor(name), url] as const;
   });
   if (pairs === null) {

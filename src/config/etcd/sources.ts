@@ -1,5 +1,5 @@
 /** Reads etcd's flags and variables, in Go's syntax and with etcd's precedence. */
-import { variableText } from "../../lib/node-text.ts";
+import { trimEnvValue } from "../../lib/node-text.ts";
 import { nearestName, parseBoolean, parseDuration } from "../../lib/parse.ts";
 import { ConfigError, type Given, invalidValue } from "../config.ts";
 import { etcdFlags, etcdVariableOf, type FlagType, isObsolete } from "./flags.ts";
@@ -87,7 +87,7 @@ export function flagVariables(env: Environment): ReadonlyMap<string, Given> {
   for (const name of etcdFlags.keys()) {
     const where = etcdVariableOf(name);
     // The first name in a file may start with a byte order mark.
-    const text = variableText(env[where] ?? env[`\ufeff${where}`] ?? "");
+    const text = trimEnvValue(env[where] ?? env[`\ufeff${where}`] ?? "");
     // Images set ETCD_VERSION to say what they contain.
     if (text !== "" && name !== "version") values.set(name, { text, where });
   }

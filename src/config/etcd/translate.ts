@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import { nodeIdFor } from "../../cluster/member-names.ts";
 import { VALUE_BYTES_MAX } from "../../kv/mvcc/key.ts";
 import { LONG_TXN_LENGTH_MAX } from "../../kv/commands/operation.ts";
-import { readTextFile, variableText } from "../../lib/node-text.ts";
+import { readTextFile, trimEnvValue } from "../../lib/node-text.ts";
 import { UNIT_MS } from "../../lib/parse.ts";
 import { ETCD_BEHAVIOR } from "../compatibility.ts";
 import { type Config, ConfigError, configFrom, type Given, invalidValue } from "../config.ts";
@@ -48,7 +48,7 @@ export function translate(flags: ReadonlyMap<string, Given>, env: Environment): 
   const to = new Translation(input);
   const own = (key: Key): Given | null => {
     const where = variableOf(flagOf(key));
-    const text = variableText(env[where] ?? "");
+    const text = trimEnvValue(env[where] ?? "");
     return text === "" ? null : { text, where };
   };
   const name = to.get("name")?.text ?? "default";

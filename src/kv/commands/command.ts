@@ -31,7 +31,13 @@
  * op or format. A node refuses an unknown command, and never skips it.
  */
 import { AssertionError, unreachable } from "../../lib/assert.ts";
-import { BytePool, ByteReader, ByteWriter, MalformedError, NewerError } from "../../lib/bytes.ts";
+import {
+  BytePool,
+  ByteReader,
+  ByteWriter,
+  MalformedError,
+  NewerFormatError,
+} from "../../lib/bytes.ts";
 import { alarmChangeCodec } from "../alarms.ts";
 import { changeCodec } from "../auth/codec.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
@@ -232,8 +238,8 @@ function encodeChange(
 }
 
 /**
- * Reads a command; its values share the memory of `bytes`. Throws NewerError where anything is
- * unknown, and MalformedError where it is out of bounds, missing or too much.
+ * Decodes a command, whose values share memory with `bytes`. Throws NewerFormatError for anything
+ * unknown, and MalformedError if the bytes are truncated, too long or out of range.
  */
 export function decodeCommand(bytes: Uint8Array): Command {
   const source = new ByteReader(bytes);
@@ -266,11 +272,11 @@ function decodePlainOrOnce(
 
 function decodeOp(source: ByteReader): Command["type"] {
   const format = source.u8();
-  if (format > FORMAT) throw new NewerError(`a command of format ${format}`);
+  if (format > FORMAT) throw new NewerFormatError(`a command of format ${format}`);
   if (format === 0) throw new MalformedError("a command of no format");
   const code = source.u8();
   const type = OPS[code - 1];
-  if (code > OPS.length) throw new NewerError(`a command of op ${code}`);
+  if (code > OPS.length) throw new NewerFormatError(`a command of op ${code}`);
   if (type === undefined) throw new MalformedError(`unknown op ${code}`);
   return type;
 }
@@ -321,7 +327,7 @@ function decodeImport(source: ByteReader): PlainCommand {
 
 function decodeFormat(source: ByteReader): PlainCommand {
   const format = source.varint();
-  if (format > FORMAT) throw new NewerError(`a command of format ${format}`);
+  if (format > FORMAT) throw new NewerFormatError(`a command of format ${format}`);
   const clusterIds = decodeClusterIds(source, format);
   return { type: "format", format, ...(clusterIds !== null && { clusterIds }) };
 }
@@ -336,7 +342,7 @@ export function encodeQuota(out: ByteWriter, quota: Quota): void {
 
 export function decodeQuota(source: ByteReader): Quota {
   const [bytes, flags] = [source.varint(), source.u8()];
-  if (flags > 15) throw new NewerError(`a quota of flags ${flags}`);
+  if (flags > 15) throw new NewerFormatError(`a quota of flags ${flags}`);
   return {
     bytes,
     isDiskLow: (flags & 1) !== 0,

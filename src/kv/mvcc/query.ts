@@ -9,7 +9,7 @@
  * bounds = the least and the greatest mod revision, and the same of the create revision (varints)
  * ```
  */
-import { type ByteReader, MalformedError, NewerError } from "../../lib/bytes.ts";
+import { type ByteReader, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import type { CommandWriter } from "../format.ts";
 import { isKeySize, type Key, keyAfter, keyOf, prefixEnd } from "./key.ts";
 
@@ -170,7 +170,7 @@ function decodeBounds(source: ByteReader): Bounds {
 
 export function decodeFlags(source: ByteReader, known: number): number {
   const flags = source.u8();
-  if ((flags & ~known) !== 0) throw new NewerError(`an operation with flags ${flags}`);
+  if ((flags & ~known) !== 0) throw new NewerFormatError(`an operation with flags ${flags}`);
   return flags;
 }
 
@@ -182,7 +182,7 @@ export function decodeRange(source: ByteReader): KeyRange {
     return { key };
   }
   if (kind === FROM) return { key, end: null };
-  if (kind !== UP_TO) throw new NewerError(`a range of kind ${kind}`);
+  if (kind !== UP_TO) throw new NewerFormatError(`a range of kind ${kind}`);
   return { key, end: keyOf(source.sized()) };
 }
 
@@ -192,9 +192,9 @@ export function decodeKey(source: ByteReader): Key {
   return keyOf(key);
 }
 
-/** The item with this number. Throws NewerError if this version does not know it. */
+/** The item with this number. Throws NewerFormatError if this version does not know it. */
 export function oneOf<Item>(items: readonly Item[], at: number): Item {
   const item = items[at];
-  if (item === undefined) throw new NewerError(`a part of a command of kind ${at}`);
+  if (item === undefined) throw new NewerFormatError(`a part of a command of kind ${at}`);
   return item;
 }

@@ -1,5 +1,5 @@
 /** A state from the chunks of a snapshot, built beside the present one. */
-import { ByteReader, bytesOf, MalformedError, NewerError } from "../../lib/bytes.ts";
+import { ByteReader, bytesOf, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import { type RaisedAlarm, raisedAlarmCodec } from "../alarms.ts";
 import { loadRecord, recordCodec } from "../auth/codec.ts";
 import { Users } from "../auth/users.ts";
@@ -136,7 +136,7 @@ export class SnapshotReader {
 
   private readHeader(source: ByteReader): void {
     const format = source.u8();
-    if (format > FORMAT_RAISED) throw new NewerError(`a state of format ${format}`);
+    if (format > FORMAT_RAISED) throw new NewerFormatError(`a state of format ${format}`);
     if (format < FORMAT) throw new MalformedError(`unknown snapshot format ${format}`);
     const revision = source.varint();
     const compactRevision = source.varint();
@@ -148,7 +148,7 @@ export class SnapshotReader {
     if (format >= FORMAT_QUOTA) this.quota = decodeQuota(source);
     if (format === FORMAT_RAISED) this.commandFormat = source.varint();
     if (this.commandFormat > COMMAND_FORMAT) {
-      throw new NewerError(`a state with commands of format ${this.commandFormat}`);
+      throw new NewerFormatError(`a state with commands of format ${this.commandFormat}`);
     }
     if (this.commandFormat < 1) throw new MalformedError("a state with commands of no format");
     this.clusterIds = decodeClusterIds(source, this.commandFormat);

@@ -2,7 +2,7 @@
 import type { Config } from "../../config/config.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
 import type { Jobs } from "../../process/jobs.ts";
-import { hostIn } from "../../lib/node-tls.ts";
+import { urlHostname } from "../../lib/node-tls.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { MemberView } from "../../cluster/cluster-view.ts";
 import type { Parts } from "../parts.ts";
@@ -89,7 +89,7 @@ export function awaitLeader(
 
 /** A warning if the settings say that other nodes cannot reach this one. */
 export function unreachableLine({ peerListen, peerUrl }: Config): string | null {
-  const host = hostIn(peerUrl);
+  const host = urlHostname(peerUrl);
   if (peerListen.some((at) => !isLoopback(at.host)) || isLoopback(host)) return null;
   return (
     `--peer-listen ${peerListen.map(addressText).join()} is for this machine only, but ` +

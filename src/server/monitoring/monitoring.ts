@@ -4,7 +4,7 @@ import packageJson from "../../../package.json" with { type: "json" };
 import { ETCD_VERSION } from "../../etcd/backend.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import { nodeClock } from "../../lib/node-clock.ts";
-import type { Turns } from "../../lib/turns.ts";
+import type { WorkProfiler } from "../../lib/work-profiler.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { type Overview, Overviews } from "../../cluster/overview.ts";
 import { SelfReport, type ProcessStatus } from "../../cluster/self-report.ts";
@@ -74,7 +74,7 @@ export class Monitoring {
   readonly longTurns: LongTurns;
   #overviews: Overviews | null = null;
 
-  constructor({ config, log, security }: MonitoringOptions, turns: Turns) {
+  constructor({ config, log, security }: MonitoringOptions, turns: WorkProfiler) {
     this.eventLog = new EventLog(config.name);
     this.eventLog.add(`${config.name} has started`);
     this.#config = config;

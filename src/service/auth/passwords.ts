@@ -1,7 +1,7 @@
 /** Checks passwords, one at a time, so that guessing takes little from other clients. */
 import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
-import { Shares } from "../../lib/shares.ts";
+import { FairShares } from "../../lib/fair-shares.ts";
 import { ServiceError } from "../../request/errors.ts";
 import { hashToken, isPassword, newToken } from "./node-secrets.ts";
 
@@ -41,7 +41,7 @@ export class Passwords {
    */
   readonly #failed = new Set<string>();
   readonly #repetitions = new RateLimit(WRONG);
-  readonly #places = new Shares(WAITING_MAX);
+  readonly #places = new FairShares(WAITING_MAX);
   /** How to begin what waits, by address. The first one is next. */
   readonly #waiting = new Map<string, readonly (() => void)[]>();
   /** The checks that run or wait: after a start, all requests of a client need the same one. */
@@ -100,7 +100,7 @@ export class Passwords {
       }
       return isRight;
     } finally {
-      this.#places.give(client);
+      this.#places.release(client);
       this.#clock.after(restMs, () => this.#next());
     }
   }

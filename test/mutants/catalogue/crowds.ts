@@ -19,12 +19,12 @@ export const crowds: readonly Mutation[] = [
     breaks: "One client can have all connections, watches, backups and room for answers.",
     edits: [
       {
-        file: "src/lib/shares.ts",
+        file: "src/lib/fair-shares.ts",
         from: "left >= (held + amount) * FREE_PART",
         to: "left >= 0",
       },
     ],
-    tests: ["test/lib/shares.test.ts", "test/http/connections.test.ts"],
+    tests: ["test/lib/fair-shares.test.ts", "test/http/connections.test.ts"],
   },
   {
     id: "B2-given-back-twice",
@@ -42,7 +42,11 @@ export const crowds: readonly Mutation[] = [
     id: "B2-others-give-way",
     breaks: "What another client has is given up for one who has too much.",
     edits: [
-      { file: "src/request/memory.ts", from: "shares.of(client) <= share &&", to: "share >= 0 &&" },
+      {
+        file: "src/request/memory.ts",
+        from: "shares.heldBy(client) <= share &&",
+        to: "share >= 0 &&",
+      },
     ],
     tests: ["test/request/memory.test.ts"],
   },

@@ -59,7 +59,11 @@ export const strangers: readonly Mutation[] = [
     id: "E15-any-certificate-speaks-for-a-node",
     breaks: "A certificate for something else speaks for a member at the peer port.",
     edits: [
-      { file: peerServer, from: "if (isFor(certificate, [from, ...hosts])) return", to: "return" },
+      {
+        file: peerServer,
+        from: "if (isValidForAnyHost(certificate, [from, ...hosts])) return",
+        to: "return",
+      },
     ],
     tests: ["test/integration/tls-cluster.e2e.test.ts"],
   },

@@ -15,9 +15,9 @@ export const turns: readonly Mutation[] = [
     breaks: "A body of 8 MiB of spaces holds the event loop while it is looked through.",
     edits: [
       {
-        file: "src/lib/json-outline.ts",
-        from: "outlineOf(text, most.outside)",
-        to: "{ ...outlineOf(text, Infinity), outside: 0 }",
+        file: "src/lib/json-limits.ts",
+        from: "measureShape(text, limits.outside)",
+        to: "{ ...measureShape(text, Infinity), outside: 0 }",
       },
     ],
     tests,
@@ -33,9 +33,9 @@ export const turns: readonly Mutation[] = [
     breaks: "A node says that it held its event loop while the whole machine stood still.",
     edits: [
       {
-        file: "src/lib/turns.ts",
-        from: "Math.min(now - this.#measuredAt, worked - this.#workedMs)",
-        to: "Math.max(now - this.#measuredAt, worked - this.#workedMs)",
+        file: "src/lib/work-profiler.ts",
+        from: "Math.min(now - this.#measuredAt, cpuTime - this.#cpuMs)",
+        to: "Math.max(now - this.#measuredAt, cpuTime - this.#cpuMs)",
       },
     ],
     tests,
@@ -43,7 +43,9 @@ export const turns: readonly Mutation[] = [
   {
     id: "T2-last-is-blamed",
     breaks: "Who held the event loop last is named, and not who held it longest.",
-    edits: [{ file: "src/lib/turns.ts", from: "if (ms > this.#longest.ms)", to: "if (ms > 0)" }],
+    edits: [
+      { file: "src/lib/work-profiler.ts", from: "if (ms > this.#longest.ms)", to: "if (ms > 0)" },
+    ],
     tests,
   },
   {
@@ -62,7 +64,7 @@ export const turns: readonly Mutation[] = [
     id: "T2-snapshot-parts-are-one",
     breaks: "The parts of a received snapshot are added up, and blamed on the request before them.",
     edits: [
-      { file: "src/node/open-node.ts", from: 'runtime.doing("a received snapshot");', to: "" },
+      { file: "src/node/open-node.ts", from: 'runtime.labelWork("a received snapshot");', to: "" },
     ],
     tests: ["test/node/turns.test.ts"],
   },
@@ -81,7 +83,7 @@ export const turns: readonly Mutation[] = [
   {
     id: "T2-busy-is-held",
     breaks: "A busy node says that it held its event loop, although timers ran all the time.",
-    edits: [{ file: "src/lib/turns.ts", from: "this.#ms = 0;", to: "" }],
+    edits: [{ file: "src/lib/work-profiler.ts", from: "this.#ms = 0;", to: "" }],
     tests: ["test/process/event-loop-monitor.test.ts"],
   },
   {

@@ -3,21 +3,24 @@
 /** The limit on properties and array items: several times what the largest transaction needs. */
 const JSON_PARTS_MAX = 10_000;
 /** The limit on bytes outside strings and whitespace, which are the slowest to parse. */
-export const JSON_OUTSIDE_BYTES_MAX = 256 * 1024;
+export const JSON_NON_STRING_BYTES_MAX = 256 * 1024;
 /** The nesting limit: several times what any request needs. */
 const JSON_DEPTH_MAX = 16;
-const OUTLINE_MAX = {
+const DEFAULT_LIMITS = {
   parts: JSON_PARTS_MAX,
   depth: JSON_DEPTH_MAX,
-  outside: JSON_OUTSIDE_BYTES_MAX,
+  outside: JSON_NON_STRING_BYTES_MAX,
 };
 
 /** Returns the limit that `text` exceeds, or null. Parsing a huge structure blocks for seconds. */
-export function excessOf(text: Uint8Array, most: Outline = OUTLINE_MAX): string | null {
-  const { parts, depth, outside } = outlineOf(text, most.outside);
-  if (outside > most.outside) return `more than ${most.outside} bytes are outside of strings`;
-  if (depth > most.depth) return `it is nested more than ${most.depth} deep`;
-  return parts > most.parts ? `it has more than ${most.parts} parts` : null;
+export function checkJsonLimits(
+  text: Uint8Array,
+  limits: JsonShape = DEFAULT_LIMITS,
+): string | null {
+  const { parts, depth, outside } = measureShape(text, limits.outside);
+  if (outside > limits.outside) return `more than ${limits.outside} bytes are outside of strings`;
+  if (depth > limits.depth) return `it is nested more than ${limits.depth} deep`;
+  return parts > limits.parts ? `it has more than ${limits.parts} parts` : null;
 }
 
 export const QUOTE = 0x22;
@@ -25,7 +28,7 @@ const BACKSLASH = 0x5c;
 const SPACE = 0x20;
 
 /** The structure of a JSON text, without its strings. */
-export interface Outline {
+export interface JsonShape {
   /** The number of colons and commas, which approximates the number of properties and items. */
   readonly parts: number;
   /** The greatest depth of nested arrays and objects. */
@@ -38,7 +41,7 @@ export interface Outline {
  * Measures any UTF-8 text, valid JSON or not. It scans bytes, which is several times faster than
  * scanning characters, and stops after `outsideMax` bytes outside strings.
  */
-function outlineOf(text: Uint8Array, outsideMax: number): Outline {
+function measureShape(text: Uint8Array, outsideMax: number): JsonShape {
   let parts = 0;
   let depth = 0;
   let deepest = 0;

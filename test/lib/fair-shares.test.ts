@@ -1,9 +1,9 @@
 /** Who may have how much of what all clients need. */
 import { expect, test } from "vitest";
-import { Shares } from "../../src/lib/shares.ts";
+import { FairShares } from "../../src/lib/fair-shares.ts";
 
 /** Takes one at a time, for as long as it may. Returns how many that were. */
-function takeAll(shares: Shares, who: string): number {
+function takeAll(shares: FairShares, who: string): number {
   let count = 0;
   for (; shares.hasRoom(who); count++) shares.take(who);
   return count;
@@ -14,7 +14,7 @@ test.each([
   [11, 10],
   [12_288, 11_170],
 ])("of %i, one alone has %i, and another finds the rest", (max, most) => {
-  const shares = new Shares(max);
+  const shares = new FairShares(max);
   expect(takeAll(shares, "greedy")).toBe(most);
   expect(shares.hasRoom("other")).toBe(true);
   expect(takeAll(shares, "other")).toBeGreaterThan(0);
@@ -22,11 +22,11 @@ test.each([
 });
 
 test("what is given back is there for others", () => {
-  const shares = new Shares(10);
+  const shares = new FairShares(10);
   shares.take("a", 9);
   expect(shares.hasRoom("b", 2)).toBe(false);
-  shares.give("a", 1);
+  shares.release("a", 1);
   expect(shares.hasRoom("b", 2)).toBe(true);
-  shares.give("a", 8);
+  shares.release("a", 8);
   expect(shares.taken).toBe(0);
 });

@@ -4,27 +4,29 @@
  */
 import type { X509Certificate } from "node:crypto";
 
-export const SAME_SUBJECT =
+export const SAME_SUBJECT_MESSAGE =
   "has the same subject as its CA, so OpenSSL takes it for self-signed: reissue it with another " +
   "subject";
-export const NO_SIGNATURE_USAGE =
+export const NO_SIGNATURE_USAGE_MESSAGE =
   "lacks the key usage digitalSignature, which OpenSSL requires of a client: reissue it with " +
   "that usage";
 
 /** OpenSSL's error code for an untrusted certificate that it considers self-signed. */
-export const TAKEN_FOR_SELF_SIGNED = "DEPTH_ZERO_SELF_SIGNED_CERT";
+export const SELF_SIGNED_ERROR_CODE = "DEPTH_ZERO_SELF_SIGNED_CERT";
 
 /** Explains the verification error `code`, or returns null if Go would not differ here. */
-export function goOnlyProblem(code: string, certificate: X509Certificate): string | null {
-  if (code === TAKEN_FOR_SELF_SIGNED && !isSelfSigned(certificate)) return SAME_SUBJECT;
-  return code === "INVALID_PURPOSE" && cannotSignAsClient(certificate) ? NO_SIGNATURE_USAGE : null;
+export function explainOpenSslRejection(code: string, certificate: X509Certificate): string | null {
+  if (code === SELF_SIGNED_ERROR_CODE && !isSelfSigned(certificate)) return SAME_SUBJECT_MESSAGE;
+  return code === "INVALID_PURPOSE" && cannotSignAsClient(certificate)
+    ? NO_SIGNATURE_USAGE_MESSAGE
+    : null;
 }
 
 /**
  * Whether OpenSSL mistakes a CA-signed certificate for self-signed. That happens when subject and
  * issuer are equal, unless the key types differ or the certificate has key identifiers.
  */
-export function isTakenForSelfSigned(
+export function isMistakenForSelfSigned(
   certificate: X509Certificate,
   authorities: readonly X509Certificate[],
 ): boolean {

@@ -1,30 +1,30 @@
 /** Attributes event loop time to labeled work, to report what caused a stall. */
 
 /** The minimum time between samples, because reading the CPU time is itself slow. */
-const FINE_MS = 5;
+const SAMPLE_INTERVAL_MS = 5;
 
 /** A label, and the CPU time spent under it. */
-export interface Piece {
+export interface WorkSample {
   readonly what: string;
   readonly ms: number;
 }
 
 /** The work of one iteration of the event loop. */
-export interface Round {
+export interface LoopIteration {
   readonly ms: number;
-  readonly longest: Piece;
+  readonly longest: WorkSample;
 }
 
 /** The label for work that did not call `begin`. */
 const UNNAMED = "something else";
-const NOTHING: Piece = { what: UNNAMED, ms: 0 };
+const NOTHING: WorkSample = { what: UNNAMED, ms: 0 };
 
-export class Turns {
+export class WorkProfiler {
   readonly #now: () => number;
-  readonly #worked: () => number;
+  readonly #cpuTime: () => number;
   #what = "the start";
   #measuredAt: number;
-  #workedMs: number;
+  #cpuMs: number;
   #ms = 0;
   #longest = NOTHING;
 
@@ -32,22 +32,22 @@ export class Turns {
    * `now` returns monotonic time, and `cpuTime` the CPU time of this thread, which excludes time
    * spent on other processes. Both are in milliseconds.
    */
-  constructor(now: () => number, worked: () => number) {
+  constructor(now: () => number, cpuTime: () => number) {
     this.#now = now;
-    this.#worked = worked;
+    this.#cpuTime = cpuTime;
     this.#measuredAt = now();
-    this.#workedMs = worked();
+    this.#cpuMs = cpuTime();
   }
 
   /** Marks the start of work with this label. */
   begin(what: string): void {
     const now = this.#now();
-    if (now - this.#measuredAt >= FINE_MS) this.#measure(now);
+    if (now - this.#measuredAt >= SAMPLE_INTERVAL_MS) this.#measure(now);
     this.#what = what;
   }
 
   /** Returns the work since the previous call. The last few milliseconds may be missing. */
-  endRound(): Round {
+  endIteration(): LoopIteration {
     this.begin(UNNAMED);
     const round = { ms: this.#ms, longest: this.#longest };
     this.#ms = 0;
@@ -56,10 +56,10 @@ export class Turns {
   }
 
   #measure(now: number): void {
-    const worked = this.#worked();
-    const ms = Math.min(now - this.#measuredAt, worked - this.#workedMs);
+    const cpuTime = this.#cpuTime();
+    const ms = Math.min(now - this.#measuredAt, cpuTime - this.#cpuMs);
     this.#measuredAt = now;
-    this.#workedMs = worked;
+    this.#cpuMs = cpuTime;
     this.#ms += ms;
     if (ms > this.#longest.ms) this.#longest = { what: this.#what, ms };
   }

@@ -11,7 +11,7 @@ interface Second {
 }
 
 /** A set of independent counters (columns) that share one window. */
-export class RecentCounts {
+export class SlidingWindow {
   readonly #columns: number;
   /** A ring buffer of the current second and the previous ones. */
   readonly #seconds: readonly Second[];
@@ -55,7 +55,7 @@ export class RecentCounts {
 
 /** A counter with a total and a recent rate. */
 export class Meter {
-  readonly #recent = new RecentCounts(1);
+  readonly #recent = new SlidingWindow(1);
   #total = 0;
 
   get total(): number {

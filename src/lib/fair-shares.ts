@@ -6,7 +6,7 @@
 const FREE_PART = 1 / 10;
 
 /** Counts the share of each client. */
-export class Shares {
+export class FairShares {
   readonly max: number;
   readonly #held = new Map<string, number>();
   #all = 0;
@@ -20,7 +20,7 @@ export class Shares {
     return this.#all;
   }
 
-  of(client: string): number {
+  heldBy(client: string): number {
     return this.#held.get(client) ?? 0;
   }
 
@@ -37,7 +37,7 @@ export class Shares {
     this.#held.set(client, (this.#held.get(client) ?? 0) + amount);
   }
 
-  give(client: string, amount = 1): void {
+  release(client: string, amount = 1): void {
     this.#all -= amount;
     const left = (this.#held.get(client) ?? 0) - amount;
     if (left > 0) this.#held.set(client, left);
