@@ -1,4 +1,4 @@
-/** Whose data directory it is, and how a lost one is noticed (M13). */
+/** Data directory identities, and how peers detect a lost or rolled-back directory (M13). */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import {
@@ -27,7 +27,7 @@ const identity: NodeIdentity = {
 const first = { incarnation: "first", since: 0, start: 0 };
 const second = { incarnation: "second", since: 0, start: 0 };
 
-test("a peer is listened to once its data directory is written down, and to no other", () => {
+test("a peer is admitted once its incarnation is durable, and only with that incarnation", () => {
   const { disk, pump } = openRig();
   const book = new PeerBook(disk);
   expect(book.admit(n2, first)).toBe("later");
@@ -46,13 +46,13 @@ test("a peer is listened to once its data directory is written down, and to no o
   expect(new PeerBook(disk).incarnationOf(n2)).toBe("first");
 });
 
-test("who ended a doubt later takes the place of who was known before", () => {
+test("a recovered incarnation replaces the previous one", () => {
   const { disk, pump } = openRig();
   const book = new PeerBook(disk);
   book.record(n2, first, () => {});
   pump.settle();
   const third = { incarnation: "third", since: 9, start: 0 };
-  // In doubt it counts for nothing, so it may speak; and it is not written down.
+  // A recovering peer does not count toward quorums, so it is admitted without being saved.
   expect(book.admit(n2, { ...third, since: null })).toBe("yes");
   expect(book.admit(n2, { ...third, since: 0 })).toBe("no");
   expect(book.admit(n2, third)).toBe("later");
@@ -60,18 +60,18 @@ test("who ended a doubt later takes the place of who was known before", () => {
   expect(book.admit(n2, third)).toBe("yes");
   expect(book.admit(n2, { ...third, incarnation: "another" })).toBe("no");
   expect(book.admit(n2, { ...third, incarnation: "another", since: 5 })).toBe("older");
-  // What was there before is an older copy, also if it was still in doubt then.
+  // Earlier identities now indicate a rollback, including this incarnation while recovering.
   expect(book.admit(n2, first)).toBe("older");
   expect(book.admit(n2, { ...third, since: null })).toBe("older");
   expect(new PeerBook(disk).admit(n2, first)).toBe("older");
 });
 
-/** A number as production makes it, with this part by chance. */
+/** A start number with the given random part. */
 function startOf(segment: number, chance: number): number {
   return startNumber(segment, { below: () => chance });
 }
 
-test("an older copy of a data directory is noticed by the start that it lacks", () => {
+test("a rolled-back data directory is detected by its start number", () => {
   const { disk, pump } = openRig();
   const book = new PeerBook(disk);
   const second = { ...first, start: startOf(2, 7) };
@@ -87,12 +87,12 @@ test("an older copy of a data directory is noticed by the start that it lacks", 
     expect(new PeerBook(disk).admit(n2, copy)).toBe("older");
   }
   expect(book.admit(n2, second)).toBe("yes");
-  // A version that does not number its starts.
+  // An older version, which sends no start number.
   expect(book.admit(n2, first)).toBe("yes");
   expect(book.admit(n2, { ...first, start: startOf(3, 0) })).toBe("later");
 });
 
-test("one flipped bit of what is known is noticed", () => {
+test("any flipped bit in identity.json or peers.json is detected or harmless", () => {
   const { disk, pump } = openRig();
   new PeerBook(disk).record(n2, first, () => {});
   join(disk, identity, () => {});
@@ -105,7 +105,7 @@ test("one flipped bit of what is known is noticed", () => {
       const flipped = bytes.slice();
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       disk.corrupt(name, flipped);
-      // A blank may become another one; what is read is then the same.
+      // A flip may turn whitespace into other whitespace, which parses to the same value.
       const read = () => [readIdentity(disk), new PeerBook(disk).incarnationOf(n2)];
       let what: unknown;
       try {

@@ -38,7 +38,7 @@ function serving() {
   return { world, node, idle, write, shutDown, cutPower, restart };
 }
 
-test("a clean shutdown keeps the last write, also over later crashes", () => {
+test("the last write before a clean shutdown is served after restarts and later crashes", () => {
   const { write, shutDown, restart } = serving();
   write("new");
   shutDown();
@@ -91,7 +91,7 @@ test("values that leave no padding for the record are restored too", () => {
   }
 });
 
-test("a writer that keeps no record, like an earlier release, cancels the last one", () => {
+test("a release without commit records invalidates the last record", () => {
   const { node, idle, write, shutDown, cutPower, restart } = serving();
   write("new");
   shutDown();
@@ -99,7 +99,7 @@ test("a writer that keeps no record, like an earlier release, cancels the last o
   openStorage(node.disk, { segmentBytesMax: 1e6 }).wal.write(EMPTY_WRITE, () => {});
   idle(ELECTION_MS);
   expect(restart()).toBe("nothing");
-  // The node has not caught up since, so its own shutdown proves nothing either.
+  // The node has not caught up since, so its clean shutdown writes no record either.
   shutDown();
   expect(restart()).toBe("nothing");
 });

@@ -1,4 +1,4 @@
-/** A lease does not outlive the sleep of its machine (R10). */
+/** A leader lease is not trusted after the machine was suspended (R10). */
 import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
@@ -20,7 +20,7 @@ function mayHaveSlept(): boolean {
   return watch.mayHaveSlept(now as Millis);
 }
 
-test("time that goes by on both clocks is no sleep, nor what they differ by chance", () => {
+test("jitter between the two clocks is not mistaken for a suspend", () => {
   for (const more of [0, 9, -9, 0]) {
     now += 10_000;
     sleptMs += more;
@@ -28,7 +28,7 @@ test("time that goes by on both clocks is no sleep, nor what they differ by chan
   }
 });
 
-test("after a sleep there is none until every lease that began before it is over", () => {
+test("leases are distrusted for one lease duration after a suspend", () => {
   sleptMs += 60_000;
   expect(mayHaveSlept()).toBe(true);
   now += LEASE_MS - 1;
@@ -39,7 +39,7 @@ test("after a sleep there is none until every lease that began before it is over
   expect(mayHaveSlept()).toBe(true);
 });
 
-test("a machine that is awake all the time is not suspected of it", async () => {
+test("the real clocks report no suspend on a running machine", async () => {
   const real = new SleepWatch(nodeClock, LEASE_MS);
   for (let round = 0; round < 40; round++) {
     expect(real.mayHaveSlept(nodeClock.now())).toBe(false);

@@ -1,4 +1,4 @@
-/** A snapshot from another node counts only when it is whole, checked and durable (S1, S8). */
+/** A received snapshot is used only once it is complete, verified and durable (S1, S8). */
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
@@ -25,7 +25,7 @@ import { nothingSaved } from "../raft/defaults.ts";
 const n1 = "n1" as NodeId;
 const n2 = "n2" as NodeId;
 const LIMITS = { entries: 100, logBytes: 1e6, trailingEntries: 0, besideBytesMax: 1000 };
-/** What is sent at once: a few parts make up the whole. */
+/** The chunk size, small enough that a snapshot takes several chunks. */
 const PART_BYTES = 64;
 
 const raftOptions = {
@@ -49,13 +49,13 @@ let rig: Rig;
 let raft: Raft;
 let snapshots: Snapshots;
 let inputs: Input[];
-/** What is to be done in later turns. */
+/** Callbacks deferred to later turns. */
 let deferred: (() => void)[];
 let headroom: { canSave: boolean; shouldSave: boolean };
 /** The state as chunks, once a snapshot was installed. */
 let state: string[];
 let heldBytes: number;
-/** What the state machine was asked to do. */
+/** The calls made to the state machine. */
 let calls: string[];
 
 beforeEach(() => {
@@ -104,14 +104,14 @@ beforeEach(() => {
   snapshots.attach((input) => inputs.push(input));
 });
 
-/** The file of a snapshot at entry 5, as another node has it. */
+/** A peer's snapshot file at entry 5. */
 function fileOfAnother(): Uint8Array {
   const other = openRig();
   saveNow(other, meta(5, 1), ["the state", "and more of it"]);
   return other.disk.read(snapshotName(meta(5, 1)));
 }
 
-/** Sends the part at `offset`, and returns the answer, which is null until it is given. */
+/** Sends the chunk at `offset`. Returns a getter for the response, which is null until it comes. */
 function send(file: Uint8Array, offset: number): () => ChunkAnswer | null {
   let answer: ChunkAnswer | null = null;
   const data = file.subarray(offset, offset + PART_BYTES);
@@ -123,7 +123,7 @@ function send(file: Uint8Array, offset: number): () => ChunkAnswer | null {
   return () => answer;
 }
 
-/** Sends the file but for its last part, and says where that begins. */
+/** Sends all chunks but the last, and returns the last chunk's offset. */
 function sendAllButLast(file: Uint8Array): number {
   let offset = 0;
   for (; offset + PART_BYTES < file.length; offset += PART_BYTES) {
@@ -136,7 +136,7 @@ function sendAllButLast(file: Uint8Array): number {
   return offset;
 }
 
-test("is offered to Raft when its last part and its name are durable, and not earlier", () => {
+test("a received snapshot reaches Raft only after its last chunk and rename are durable", () => {
   const file = fileOfAnother();
   const answer = send(file, sendAllButLast(file));
   while (rig.pump.waiting.length > 0) {
@@ -157,7 +157,7 @@ test("is offered to Raft when its last part and its name are durable, and not ea
   expect(state).toEqual(["the state", "and more of it"]);
 });
 
-test("replaces a large state only after that was freed, and stays on disk until then", () => {
+test("a large state is freed before the received snapshot is loaded from disk", () => {
   heldBytes = LIMITS.besideBytesMax + 1;
   const file = fileOfAnother();
   send(file, sendAllButLast(file));
@@ -169,7 +169,7 @@ test("replaces a large state only after that was freed, and stays on disk until 
   expect(state).toEqual(["the state", "and more of it"]);
 });
 
-test("a large part is read over some turns, and once though it comes twice", () => {
+test("a large chunk is decoded over several turns, and duplicates are ignored", () => {
   const other = openRig();
   const chunks = ["a", "b", "c"].map((letter) => letter.repeat(60_000));
   saveNow(other, meta(5, 1), chunks);
@@ -196,7 +196,7 @@ test("a large part is read over some turns, and once though it comes twice", () 
   expect(rig.disk.read(snapshotName(meta(5, 1)))).toEqual(data);
 });
 
-test("is refused where a byte of it is damaged, and leaves no file", () => {
+test("a damaged snapshot is discarded, and leaves no file", () => {
   const file = fileOfAnother();
   for (const at of [0, 20, file.length >> 1, file.length - 1]) {
     const damaged = file.slice();
@@ -218,7 +218,7 @@ test("is refused where a byte of it is damaged, and leaves no file", () => {
   expect(inputs).toEqual([]);
 });
 
-test("a log that fills the memory is compacted also where no new snapshot fits on the disk", () => {
+test("an oversized log is compacted even if no new snapshot fits on the disk", () => {
   const large = new Uint8Array(LIMITS.logBytes / 4);
   const saved = {
     ...nothingSaved,
@@ -234,7 +234,7 @@ test("a log that fills the memory is compacted also where no new snapshot fits o
   ]);
 });
 
-test("a log that a follower lacks after its snapshot stays until it takes much memory", () => {
+test("entries that a follower needs after a snapshot are kept until the log is half full", () => {
   const grownBy = (count: number) => {
     const large = new Uint8Array(LIMITS.logBytes / 4);
     const indexes = Array.from({ length: count }, (_, at) => at + 1);
@@ -258,7 +258,7 @@ test("a log that a follower lacks after its snapshot stays until it takes much m
   expect(grownBy(8)).toMatchObject([{ type: "snapshotSaved", compactTo: 3, isUrgent: true }]);
 });
 
-test("a log is not healed by a snapshot that another node's has overtaken", () => {
+test("a repair snapshot does not reset the log after a newer snapshot was installed", () => {
   const at = meta(3, 1);
   const saved = { ...nothingSaved, snapshot: at, base: { index: at.index, term: at.term } };
   raft = new Raft(raftOptions, saved, 0 as Millis);
@@ -268,7 +268,7 @@ test("a log is not healed by a snapshot that another node's has overtaken", () =
     isHealed = true;
   });
   snapshots.afterTurn(raft);
-  // It is whole, but for its name.
+  // Hold the repair snapshot just before its rename completes.
   const { waiting } = rig.pump;
   while (!waiting.some(({ what }) => what.startsWith("rename"))) rig.pump.step();
   const [rename] = waiting.splice(0);

@@ -1,4 +1,4 @@
-/** What a turn of a node does at most. */
+/** Limits on the work in one turn of a node, request batching, and error handling. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Guard } from "../../src/lib/guard.ts";
@@ -18,15 +18,15 @@ import { SimDisk } from "../sim/disk.ts";
 import { meta, openRig, Pump, saveNow } from "../storage/fixtures.ts";
 
 const COMMANDS = 20;
-/** What each command takes. */
+/** The simulated duration of each command. */
 const COMMAND_MS = 4;
 
-/** A cluster of one, whose time goes on by its work alone. */
+/** A single-node cluster whose clock advances only by simulated work. */
 class Alone {
   now = 0;
   /** How many commands were applied in each turn. */
   readonly applied: number[] = [0];
-  /** The names that the node has given to its work. */
+  /** The activity labels that the node passed to `runtime.doing`. */
   readonly named: string[] = [];
   readonly machine = new KvStore();
   readonly #pump = new Pump();
@@ -75,7 +75,7 @@ class Alone {
     return opened;
   }
 
-  /** Has a node lead. */
+  /** Opens the node, and runs it until it is the leader. */
   lead(): RaftNode<KvResult> {
     const { node, raft } = this.open();
     for (let i = 0; i < 200 && node.status().role !== "leader"; i++) {
@@ -97,7 +97,7 @@ class Alone {
   }
 }
 
-test("ends after some commands that take long, and the next goes on with the others", () => {
+test("a turn stops applying at its time limit, and the next turn continues", () => {
   const alone = new Alone();
   const node = alone.lead();
   const commands = Array.from({ length: COMMANDS }, (_, i) => encodeCommand(put(`k${i}`, "v")));
@@ -114,7 +114,7 @@ test("ends after some commands that take long, and the next goes on with the oth
   expect(Math.max(...alone.applied)).toBe(3);
 });
 
-test("what a command has left is done in turns, and only then a snapshot is begun", () => {
+test("postponed work is spread over turns, and finishes before a snapshot starts", () => {
   const alone = new Alone();
   const node = alone.lead();
   let left = 0;
@@ -149,7 +149,7 @@ test("what a command has left is done in turns, and only then a snapshot is begu
   expect(frozenWith).toEqual([0]);
 });
 
-/** How many of these writes the log has taken. */
+/** Submits `count` writes. The result counts how many have been appended so far. */
 function submitted(node: RaftNode<KvResult>, count: number): { taken: number } {
   const seen = { taken: 0 };
   for (let i = 0; i < count; i++) {
@@ -160,7 +160,7 @@ function submitted(node: RaftNode<KvResult>, count: number): { taken: number } {
   return seen;
 }
 
-test("requests wait for each other while the log is being written", () => {
+test("requests are batched while a log write is in flight", () => {
   const alone = new Alone();
   const node = alone.lead();
   const first = submitted(node, 1);
@@ -174,7 +174,7 @@ test("requests wait for each other while the log is being written", () => {
   expect(others.taken).toBe(5);
 });
 
-test("but not for a slow disk, as the others may have faster ones", () => {
+test("batching does not wait for a slow disk", () => {
   const alone = new Alone();
   const node = alone.lead();
   submitted(node, 1);
@@ -185,7 +185,7 @@ test("but not for a slow disk, as the others may have faster ones", () => {
   expect(others.taken).toBe(5);
 });
 
-test("a request does not wait if the last batch began long ago, although turns went on", () => {
+test("later turns do not extend the batching delay", () => {
   const alone = new Alone();
   const node = alone.lead();
   submitted(node, 1);
@@ -198,7 +198,7 @@ test("a request does not wait if the last batch began long ago, although turns w
   expect(late.taken).toBe(1);
 });
 
-test("each part of a received snapshot is measured apart from the work before it", () => {
+test("each slice of a received snapshot is labeled as its own activity", () => {
   const sender = openRig();
   saveNow(sender, meta(5, 1), ["x".repeat(300_000)]);
   const file = sender.disk.read(snapshotName(meta(5, 1)));
@@ -212,7 +212,7 @@ test("each part of a received snapshot is measured apart from the work before it
   }
 });
 
-/** A leader whose guard records what reaches it. */
+/** A leader whose guard records fatal and contained errors. */
 function guarded() {
   const alone = new Alone();
   const [stops, reports]: [unknown[], string[]] = [[], []];
@@ -232,7 +232,7 @@ function fail(): never {
   throw new Error("planted");
 }
 
-test("a callback that throws fails alone, and the node goes on", () => {
+test("a throwing callback affects neither other callbacks nor the node", () => {
   const { node, stops, reports, turns } = guarded();
   const done: string[] = [];
   node.submit([encodeCommand(put("a", "v"))], fail);

@@ -1,4 +1,4 @@
-/** What those are told who wait for an entry: the truth about their own, or that nobody knows. */
+/** The outcomes that waiters get: `applied` with their own result, `lost` or `unknown`. */
 import { beforeEach, expect, test } from "vitest";
 import { type Outcome, Waiters } from "../../src/node/waiters.ts";
 import { asIndex } from "../../src/raft/types.ts";
@@ -17,7 +17,7 @@ beforeEach(() => {
   told = {};
 });
 
-test("each is told of its own entry", () => {
+test("each proposal gets the result of its own entry", () => {
   waiters.addProposal(position(4, 1), tell("four"));
   waiters.addProposal(position(5, 1), tell("five"));
   waiters.applied(position(5, 1), "of five");
@@ -28,7 +28,7 @@ test("each is told of its own entry", () => {
   });
 });
 
-test("whose entry was replaced is told so, and never the answer to another one", () => {
+test("a proposal whose entry was replaced is lost, and never gets another entry's result", () => {
   waiters.addProposal(position(4, 1), tell("old"));
   waiters.addProposal(position(4, 2), tell("new"));
   waiters.addProposal(position(5, 1), tell("by an entry that is no command"));
@@ -41,7 +41,7 @@ test("whose entry was replaced is told so, and never the answer to another one",
   });
 });
 
-test("who asks after the entry was applied is told the same", () => {
+test("a proposal registered after its entry was applied gets the same outcome", () => {
   for (const index of [3, 4, 5]) waiters.applied(position(index, 2), `of ${index}`);
   waiters.answerApplied(position(4, 2), tell("mine"));
   waiters.answerApplied(position(4, 1), tell("replaced"));
@@ -53,7 +53,7 @@ test("who asks after the entry was applied is told the same", () => {
   });
 });
 
-test("whose place a snapshot skipped over is told that nobody knows (X3)", () => {
+test("a proposal covered by an installed snapshot has an unknown outcome (X3)", () => {
   waiters.addProposal(position(4, 1), tell("skipped"));
   waiters.addProposal(position(6, 1), tell("still to come"));
   waiters.skipped(asIndex(5));
@@ -62,7 +62,7 @@ test("whose place a snapshot skipped over is told that nobody knows (X3)", () =>
   expect(told).toHaveProperty("still to come");
 });
 
-test("who waits for an index is told when all before it is applied, and not earlier", () => {
+test("an index waiter is called only once its index is applied", () => {
   const reached: number[] = [];
   for (const index of [6, 4, 5]) waiters.addIndex(asIndex(index), () => reached.push(index));
   const cancel = waiters.addIndex(asIndex(4), () => reached.push(0));

@@ -1,4 +1,4 @@
-/** Changes of the members at random, and every pair of configurations of a few members (I10). */
+/** Random membership changes, and quorum intersection for all pairs of small voter sets (I10). */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import {
@@ -41,7 +41,7 @@ function randomChange(random: Prng, id: NodeId): MemberChange {
   }
 }
 
-/** Some changes, each of another member. */
+/** A few changes, each to a different member. */
 function randomChanges(random: Prng): readonly MemberChange[] {
   const names = NAMES.filter(() => random.chance(40));
   return names.map((id) => randomChange(random, id));
@@ -55,7 +55,7 @@ function stepBy(config: Configuration, change: MemberChange, at: number): Config
   return isJoint(first) ? withoutOutgoing(first) : first;
 }
 
-test("one joint change, and one change after the other, end in the same configuration", () => {
+test("a joint change and the same changes made one by one reach the same configuration", () => {
   const random = new Prng("changes");
   let taken = 0;
   let config = configurationOf({ voters: NAMES.slice(0, 3) });
@@ -67,7 +67,7 @@ test("one joint change, and one change after the other, end in the same configur
     const joint = firstStep(config, target);
     expect(decodeConfiguration(encodeConfiguration(joint))).toEqual(joint);
     expect(withoutOutgoing(joint)).toEqual(target);
-    // One by one nobody may be left without voters on the way.
+    // Order the single changes so that no step leaves the cluster without voters.
     const inOrder = [...changes].sort((a, b) => weight(a) - weight(b));
     const single = inOrder.reduce((before, change) => stepBy(before, change, at), config);
     expect(single).toEqual(target);
@@ -77,19 +77,19 @@ test("one joint change, and one change after the other, end in the same configur
   expect(taken).toBeGreaterThan(RUNS / 50);
 });
 
-/** Voters come before voters go. */
+/** Sorts promotions before demotions and removals. */
 function weight({ type }: MemberChange): number {
   return type === "promote" ? 0 : type === "demote" || type === "remove" ? 2 : 1;
 }
 
-/** Every set of `NAMES.slice(0, 5)` but the empty one. */
+/** Every non-empty subset of `NAMES.slice(0, 5)`. */
 const SETS = Array.from({ length: 31 }, (_, at) =>
   NAMES.slice(0, 5).filter((_name, bit) => ((at + 1) >> bit) & 1),
 );
-/** Who says yes, in every way. */
+/** Every possible set of granted votes. */
 const VOTES = [[] as NodeId[], ...SETS].map((ids) => new Set(ids));
 
-/** The naive model: more than half of each half that is not empty. */
+/** The reference model: a majority of the voters, and of the outgoing voters if there are any. */
 function decide({ voters, outgoing }: VoterSets, yes: ReadonlySet<NodeId>): boolean {
   const most = (ids: readonly NodeId[]) => 2 * ids.filter((id) => yes.has(id)).length > ids.length;
   return most(voters) && (outgoing.length === 0 || most(outgoing));
@@ -99,10 +99,10 @@ function quorumsOf(config: VoterSets): readonly ReadonlySet<NodeId>[] {
   return VOTES.filter((yes) => decide(config, yes));
 }
 
-describe("of every two sets of voters, one after the other (M1, M7)", () => {
+describe("for every pair of old and new voter sets (M1, M7)", () => {
   const pairs = SETS.flatMap((old) => SETS.map((next) => [old, next] as const));
 
-  test("what decides before, between and after has a member in common", () => {
+  test("old, joint and new quorums intersect", () => {
     for (const [old, next] of pairs) {
       const from = configurationOf({ voters: old });
       const learners = old.filter((id) => !next.includes(id));
@@ -115,14 +115,14 @@ describe("of every two sets of voters, one after the other (M1, M7)", () => {
     }
   });
 
-  test("without the step between, many would have none", () => {
+  test("without the joint step, many quorums would be disjoint", () => {
     const apart = pairs.filter(([old, next]) => {
       return !haveCommon(configurationOf({ voters: old }), configurationOf({ voters: next }));
     });
     expect(apart.length).toBeGreaterThan(pairs.length / 3);
   });
 
-  test("votes are counted as the model does", () => {
+  test("vote counting matches the model", () => {
     for (const [voters, outgoing] of pairs) {
       for (const yes of VOTES) {
         const votes = new Map(NAMES.slice(0, 5).map((id) => [id, yes.has(id)] as const));
@@ -134,7 +134,7 @@ describe("of every two sets of voters, one after the other (M1, M7)", () => {
   });
 });
 
-/** Whether each majority of one meets each of the other. */
+/** Whether every quorum of `a` intersects every quorum of `b`. */
 function haveCommon(a: VoterSets, b: VoterSets): boolean {
   const others = quorumsOf(b);
   const meets = (some: ReadonlySet<NodeId>, other: ReadonlySet<NodeId>) =>

@@ -1,4 +1,4 @@
-/** Changes of the members, as arithmetic: what makes no sense, and which steps lead where (M10). */
+/** Computing membership changes: validation, and the resulting configurations (M10). */
 import { describe, expect, test } from "vitest";
 import {
   type ChangeProblem,
@@ -42,7 +42,7 @@ function problemOf(config: Configuration, changes: readonly MemberChange[]): Cha
   return "problem" in result ? result : null;
 }
 
-describe("what makes no sense is refused by name (M10)", () => {
+describe("an invalid change is rejected with its problem and member (M10)", () => {
   const config = cluster("{n1,n2,n3+n4}");
   const move = (id: string, peerUrl: string) =>
     ({ type: "move", id: id as NodeId, peerUrl }) as const;
@@ -50,35 +50,45 @@ describe("what makes no sense is refused by name (M10)", () => {
   test.each<[string, readonly MemberChange[], ChangeProblem["problem"], string | null]>([
     ["a member is added again", [added("n2")], "exists", "n2"],
     ["a learner is added again", [added("n4")], "exists", "n4"],
-    ["somebody's URL is taken", [added("n5", { peerUrl: "http://n1" })], "url_taken", "n5"],
     [
-      "two come with one URL",
+      "a new member uses an existing peer URL",
+      [added("n5", { peerUrl: "http://n1" })],
+      "url_taken",
+      "n5",
+    ],
+    [
+      "two new members share a peer URL",
       [added("n5"), added("n6", { peerUrl: "http://n5" })],
       "url_taken",
       "n6",
     ],
-    ["a member moves to another's place", [move("n1", "http://n2")], "url_taken", "n1"],
-    ["a stranger moves", [move("n9", "http://n9")], "unknown", "n9"],
-    ["a stranger is promoted", [parseChange("^n9")], "unknown", "n9"],
-    ["a stranger is demoted", [parseChange("_n9")], "unknown", "n9"],
-    ["a stranger is removed", [parseChange("-n9")], "unknown", "n9"],
+    ["a member moves to another member's peer URL", [move("n1", "http://n2")], "url_taken", "n1"],
+    ["an unknown member moves", [move("n9", "http://n9")], "unknown", "n9"],
+    ["an unknown member is promoted", [parseChange("^n9")], "unknown", "n9"],
+    ["an unknown member is demoted", [parseChange("_n9")], "unknown", "n9"],
+    ["an unknown member is removed", [parseChange("-n9")], "unknown", "n9"],
     ["a voter is promoted", [parseChange("^n1")], "not_learner", "n1"],
     ["a learner is demoted", [parseChange("_n4")], "not_voter", "n4"],
-    ["one is named twice", [parseChange("^n4"), parseChange("-n4")], "named_twice", "n4"],
-    ["all are removed", ["-n1", "-n2", "-n3"].map(parseChange), "no_voters", null],
-    ["all are demoted", ["_n1", "_n2", "_n3"].map(parseChange), "no_voters", null],
-    ["the second wish is wrong", [parseChange("-n1"), parseChange("-n9")], "unknown", "n9"],
+    [
+      "a member appears in two changes",
+      [parseChange("^n4"), parseChange("-n4")],
+      "named_twice",
+      "n4",
+    ],
+    ["all voters are removed", ["-n1", "-n2", "-n3"].map(parseChange), "no_voters", null],
+    ["all voters are demoted", ["_n1", "_n2", "_n3"].map(parseChange), "no_voters", null],
+    ["the second change is invalid", [parseChange("-n1"), parseChange("-n9")], "unknown", "n9"],
   ])("%s", (_, changes, problem, id) => {
     expect(problemOf(config, changes)).toEqual({ problem, id });
   });
 
-  test("more than there is room for, counting those who stay until the change is through", () => {
+  test("the member limit is exceeded, counting outgoing voters", () => {
     const ids = Array.from({ length: MEMBERS_MAX }, (_, at) => `m${at}` as NodeId);
     const full = configurationOf({ voters: ids.slice(0, 3), learners: ids.slice(3) });
     expect(problemOf(full, [added("n1")])?.problem).toBe("too_many");
     const instead = [{ type: "remove", id: ids[0] as NodeId }, added("n1")] as const;
     expect(problemOf(full, instead)?.problem).toBe("too_many");
-    // A learner is gone at once.
+    // A removed learner leaves at once, so it does not count.
     const learner = [{ type: "remove", id: ids[9] as NodeId }, added("n1")] as const;
     expect(problemOf(full, learner)).toBeNull();
   });
@@ -94,12 +104,12 @@ describe("a change", () => {
     ["{n1,n2,n3+n4}", ["^n4", "-n1"], "{n2,n3,n4}"],
     ["{n1,n2+n3}", ["_n1", "^n3", "+n4"], "{n2,n3+n1,n4}"],
     ["{n1,n2}", [], "{n1,n2}"],
-  ])("of %s by %j leads to %s", (from, changes, to) => {
+  ])("applied to %s, %j yields %s", (from, changes, to) => {
     expect(showConfiguration(after(cluster(from), changes.map(parseChange)))).toBe(to);
   });
 
-  // etcd's `update`: a member of which other things change than its part.
-  test("of a place leaves everything else as it is", () => {
+  // The equivalent of etcd's `update`: it changes a member's attributes but not its role.
+  test("of a peer URL leaves the roles unchanged", () => {
     const config = cluster("{n1,n2+n3}");
     const moved = after(config, [{ type: "move", id: "n2" as NodeId, peerUrl: "http://new" }]);
     expect(memberOf(moved, "n2" as NodeId)?.peerUrl).toBe("http://new");
@@ -107,7 +117,7 @@ describe("a change", () => {
     expect(firstStep(config, moved)).toEqual(moved);
   });
 
-  test("may have members swap their places", () => {
+  test("can swap the peer URLs of two members", () => {
     const swapped = after(cluster("{n1,n2}"), [
       { type: "move", id: "n1" as NodeId, peerUrl: "http://n2" },
       { type: "move", id: "n2" as NodeId, peerUrl: "http://n1" },
@@ -115,13 +125,13 @@ describe("a change", () => {
     expect(swapped.members.map(({ peerUrl }) => peerUrl)).toEqual(["http://n2", "http://n1"]);
   });
 
-  test("may give the URL of who leaves to who comes", () => {
+  test("can give a removed member's peer URL to a new member", () => {
     const config = cluster("{n1,n2,n3}");
     const changes = [parseChange("-n3"), added("n4", { peerUrl: "http://n3" })];
     expect(showConfiguration(after(config, changes))).toBe("{n1,n2+n4}");
   });
 
-  test("that promotes ends that somebody joins", () => {
+  test("that promotes a member clears its joining flag", () => {
     const joining = after(cluster("{n1}"), [added("n2", { isJoining: true })]);
     expect(memberOf(joining, "n2" as NodeId)?.isJoining).toBe(true);
     const voting = after(joining, [parseChange("^n2")]);
@@ -129,11 +139,11 @@ describe("a change", () => {
   });
 });
 
-describe("a name that is announced", () => {
+describe("an announced member", () => {
   const announced = after(cluster("{n1}"), [added("n2", { isJoining: true })]);
   const claim = added("n2", { incarnation: "x" });
 
-  test("is claimed once, and joins as it was announced to", () => {
+  test("can be claimed only once, and keeps its joining flag", () => {
     const claimed = configurationAfter(announced, [claim], asIndex(9)) as Configuration;
     expect(memberOf(claimed, "n2" as NodeId)).toEqual({
       id: "n2",
@@ -146,13 +156,13 @@ describe("a name that is announced", () => {
     expect(problemOf(claimed, [claim])?.problem).toBe("exists");
   });
 
-  test("is claimed at its own URL only, and not by a further announcement", () => {
+  test("cannot be claimed from another peer URL, or announced twice", () => {
     const elsewhere = added("n2", { incarnation: "x", peerUrl: "http://else" });
     expect(problemOf(announced, [elsewhere])?.problem).toBe("exists");
     expect(problemOf(announced, [added("n2")])?.problem).toBe("exists");
   });
 
-  test("is not claimed where it votes, nor from a founder", () => {
+  test("cannot be claimed if it is a voter or a founding member", () => {
     const voting = after(announced, [parseChange("^n2")]);
     expect(problemOf(voting, [claim])?.problem).toBe("exists");
     const founder = added("n1", { incarnation: "x" });
@@ -160,8 +170,8 @@ describe("a name that is announced", () => {
   });
 });
 
-// etcd's joint_idempotency, simple_idempotency: to ask for what is there changes nothing.
-describe("what is there already is done", () => {
+// Like etcd's joint_idempotency and simple_idempotency: repeating a change is a no-op.
+describe("isDone detects changes that are already applied", () => {
   const comers = [added("n5", { incarnation: "x" }), added("n6")];
   const config = after(cluster("{n1,n2,n3+n4}"), comers);
   const url = (id: string) => ({ peerUrl: `http://${id}` });
@@ -174,23 +184,27 @@ describe("what is there already is done", () => {
     ["_n1", parseChange("_n1"), false],
     ["-n4", parseChange("-n4"), false],
     ["-n9", parseChange("-n9"), false],
-    ["n5 with its directory", added("n5", { incarnation: "x" }), true],
-    ["n5 with another directory", added("n5", { incarnation: "y" }), false],
-    ["n5 elsewhere", added("n5", { incarnation: "x", peerUrl: "http://else" }), false],
-    ["n5 announced", added("n5"), false],
-    ["n6 announced", added("n6"), true],
-    ["n6 announced elsewhere", added("n6", { peerUrl: "http://else" }), false],
-    ["n6 announced to be a voter", added("n6", { isJoining: true }), false],
-    ["n6 with its directory", added("n6", { incarnation: "y" }), false],
-    ["n4 announced", added("n4"), false],
-    ["n1 where it is", { type: "move", id: "n1" as NodeId, ...url("n1") }, true],
-    ["n1 elsewhere", { type: "move", id: "n1" as NodeId, ...url("n2") }, false],
-    ["a stranger where it is not", { type: "move", id: "n9" as NodeId, ...url("n9") }, false],
+    ["adding n5 with the same incarnation", added("n5", { incarnation: "x" }), true],
+    ["adding n5 with another incarnation", added("n5", { incarnation: "y" }), false],
+    [
+      "adding n5 with another peer URL",
+      added("n5", { incarnation: "x", peerUrl: "http://else" }),
+      false,
+    ],
+    ["announcing n5, which has already joined", added("n5"), false],
+    ["announcing n6 again", added("n6"), true],
+    ["announcing n6 with another peer URL", added("n6", { peerUrl: "http://else" }), false],
+    ["announcing n6 as a future voter", added("n6", { isJoining: true }), false],
+    ["adding n6 with an incarnation", added("n6", { incarnation: "y" }), false],
+    ["announcing the founding member n4", added("n4"), false],
+    ["moving n1 to its current peer URL", { type: "move", id: "n1" as NodeId, ...url("n1") }, true],
+    ["moving n1 to another peer URL", { type: "move", id: "n1" as NodeId, ...url("n2") }, false],
+    ["moving an unknown member", { type: "move", id: "n9" as NodeId, ...url("n9") }, false],
   ])("%s", (_, change, done) => {
     expect(isDone(config, change)).toBe(done);
   });
 
-  test("but nothing is while a change is under way", () => {
+  test("no change counts as done in a joint configuration", () => {
     const joint = firstStep(config, after(config, [parseChange("^n4")]));
     expect(isDone(joint, parseChange("^n1"))).toBe(false);
     expect(isDone(joint, parseChange("^n4"))).toBe(false);
@@ -205,7 +219,7 @@ describe("the steps of a change", () => {
     ["{n1,n2,n3}", ["-n1"], "{n2,n3|n1,n2,n3}"],
     ["{n1,n2,n3}", ["_n1"], "{n2,n3|n1,n2,n3+n1}"],
     ["{n1,n2,n3+n4,n5}", ["^n4", "-n5"], "{n1,n2,n3,n4|n1,n2,n3}"],
-  ])("from %s by %j: first %s", (from, changes, first) => {
+  ])("from %s, %j first yields %s", (from, changes, first) => {
     const config = cluster(from);
     const target = after(config, changes.map(parseChange));
     const step = firstStep(config, target);
@@ -213,7 +227,7 @@ describe("the steps of a change", () => {
     expect(withoutOutgoing(step)).toEqual(target);
   });
 
-  test("keep what is known of who leaves until the change is through", () => {
+  test("keep a removed voter's record until the change is complete", () => {
     const config = cluster("{n1,n2,n3}");
     const step = firstStep(config, after(config, [parseChange("-n2")]));
     expect(memberOf(step, "n2" as NodeId)).toEqual(memberOf(config, "n2" as NodeId));

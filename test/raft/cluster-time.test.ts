@@ -1,4 +1,4 @@
-/** Cluster time (X8): it goes on while a leader leads, and not while its process stands still. */
+/** Cluster time (X8) advances while there is a leader, but not while its process is paused. */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -10,7 +10,7 @@ import { parseNodes } from "./notation.ts";
 
 const HEARTBEAT_MS = 20;
 
-/** A cluster of one. */
+/** A single-node cluster. */
 class Alone {
   readonly raft: Raft;
   now = 0;
@@ -41,14 +41,14 @@ class Alone {
   }
 }
 
-test("goes on at the pace of the leader's clock", () => {
+test("cluster time advances with the leader's clock", () => {
   const node = new Alone();
   const before = node.clusterTime;
   for (let i = 0; i < 100; i++) node.tick(TICK_MS);
   expect(node.clusterTime).toBe(before + 100 * TICK_MS);
 });
 
-test("stands still while the leader's process does, and never goes back", () => {
+test("cluster time excludes a pause of the leader's process", () => {
   const node = new Alone();
   node.tick(TICK_MS);
   const before = node.clusterTime;
@@ -58,7 +58,7 @@ test("stands still while the leader's process does, and never goes back", () => 
   expect(node.clusterTime).toBe(before + HEARTBEAT_MS + TICK_MS);
 });
 
-test("is not behind the entries of a leader that finds out late that it stood still", () => {
+test("cluster time never falls behind entries appended before a pause was detected", () => {
   const node = new Alone();
   node.tick(TICK_MS);
   const before = node.clusterTime;

@@ -1,4 +1,4 @@
-/** When followers hear of a commit: with the next append, a tick later, or at once if they wait. */
+/** Followers learn the commit index with the next append, a tick later, or at once if waiting. */
 import { expect, test } from "vitest";
 import type { Ready } from "../../src/raft/message.ts";
 import type { NodeId } from "../../src/raft/types.ts";
@@ -9,7 +9,7 @@ const PEER = "n2" as NodeId;
 const commitsIn = ({ messages }: Ready) =>
   messages.flatMap((message) => (message.type === "commit" ? [message.commit] : []));
 
-test("a commit that nobody waits for is told a tick later, once", () => {
+test("a commit that no client waits for is sent once, a tick later", () => {
   const lead = new Lead("n1,n2");
   const index = lead.propose();
   lead.drain();
@@ -20,7 +20,7 @@ test("a commit that nobody waits for is told a tick later, once", () => {
   expect(commitsIn(lead.tick())).toEqual([]);
 });
 
-test("an append that goes before carries it", () => {
+test("the next append carries the commit index instead of a separate message", () => {
   const lead = new Lead("n1,n2");
   const index = lead.propose();
   lead.drain();
@@ -30,7 +30,7 @@ test("an append that goes before carries it", () => {
   expect(commitsIn(lead.tick())).toEqual([]);
 });
 
-test("a follower whose clients wait for it is told at once", () => {
+test("a follower with waiting clients is sent the commit index at once", () => {
   const lead = new Lead("n1,n2");
   const index = lead.propose();
   lead.raft.awaitCommit(PEER, index);

@@ -1,4 +1,4 @@
-/** When a node was last in touch with others, as its status tells: what scripts do not show. */
+/** `lastContactMs` in a node's status, which the scripts do not print. */
 import { beforeEach, expect, test } from "vitest";
 import type { RaftOptions } from "../../src/raft/options.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -63,13 +63,13 @@ function lead(): void {
 
 const contactMs = () => raft.status(now as Millis).lastContactMs;
 
-test("nobody was ever heard: that is said", () => {
+test("lastContactMs is null before any contact", () => {
   expect(contactMs()).toBeNull();
   tickUntil("precandidate");
   expect(contactMs()).toBeNull();
 });
 
-test("a leader that has lost its quorum tells when it last had one", () => {
+test("a leader that lost its quorum reports its last contact with a quorum", () => {
   lead();
   tick(30);
   hear("n3", { type: "appended", matchIndex: 1 as Index });
@@ -78,16 +78,16 @@ test("a leader that has lost its quorum tells when it last had one", () => {
   expect(contactMs()).toBe(now - heardAt);
   tickUntil("precandidate");
   expect(contactMs()).toBe(now - heardAt);
-  // That it was in touch is no reason to be loyal to anybody.
+  // Past contact with a quorum does not count as having a live leader.
   expect(raft.core.hasLiveLeader).toBe(false);
 });
 
-test("a deposed leader tells so, too, and then when it heard the next one", () => {
+test("a deposed leader reports its last quorum contact until it hears from the new leader", () => {
   lead();
   const heardAt = now;
   now += 50;
   hear("n2", { type: "vote", lastIndex: 9, lastTerm: 9 }, raft.core.term + 1);
-  // It is loyal to itself while it leads: only who leads already is heeded.
+  // A leader ignores vote requests, even from a higher term.
   expect(raft.core.role.kind).toBe("leader");
   hear("n2", { type: "higherTerm" }, raft.core.term + 1);
   expect(raft.core.role.kind).toBe("follower");
@@ -97,13 +97,13 @@ test("a deposed leader tells so, too, and then when it heard the next one", () =
   expect(contactMs()).toBe(0);
 });
 
-test("a follower that stands for election has heard the last leader all the same", () => {
+test("a campaigning follower still reports its last contact with a leader", () => {
   hear("n2", { type: "heartbeat", commit: 0, readSeq: 0 }, 1);
   tickUntil("precandidate");
   hear("n3", { type: "preVoteResponse", round: raft.core.round, granted: true });
   expect(raft.core.role.kind).toBe("candidate");
   expect(contactMs()).toBe(now);
-  // So it has when that leader is none any more, and says so itself.
+  // The contact time also survives a pre-vote request from that leader, which has stepped down.
   hear("n3", { type: "heartbeat", commit: 0, readSeq: 0 }, 5);
   const heardAt = now;
   now += 30;

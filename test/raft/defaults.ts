@@ -1,11 +1,11 @@
-/** What a core starts with in tests that do not set their own: wide limits and an empty disk. */
+/** Defaults for a Raft core in tests: generous limits and an empty disk. */
 import type { RaftOptions } from "../../src/raft/options.ts";
 import type { Saved } from "../../src/raft/options.ts";
 import { NOWHERE, type Term } from "../../src/raft/types.ts";
 
 export const TICK_MS = 10;
 
-/** All of RaftOptions that is not about who, when and by what chance, and no read leases. */
+/** RaftOptions without identity, timeouts and randomness. Leader leases are off. */
 export const LIMITS = {
   leaseMs: 0,
   tickMs: TICK_MS,
@@ -18,7 +18,7 @@ export const LIMITS = {
   unappliedEntriesMax: 100,
 } as const satisfies Partial<RaftOptions>;
 
-/** What a node that never ran starts with. */
+/** The saved state of a node that has never run. */
 export const nothingSaved: Saved = {
   hardState: { term: 0 as Term, vote: null },
   snapshot: null,

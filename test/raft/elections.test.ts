@@ -1,6 +1,6 @@
 /**
- * Timers with real randomness (I14: there is a leader soon), and time as the cluster counts it:
- * what scripts cannot pin.
+ * Election timers with real randomness (I14: a leader is elected soon), and cluster time. The
+ * scripts cannot cover either.
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -32,7 +32,7 @@ function at(ms: number): Millis {
   return ms as Millis;
 }
 
-/** Does what must be done at once, with a disk that takes no time. */
+/** Drains the node, and completes its write at once. */
 function settle(raft: Raft, now: number): Ready {
   const ready = raft.drain();
   if (ready.write !== null) {
@@ -41,7 +41,7 @@ function settle(raft: Raft, now: number): Ready {
   return ready;
 }
 
-test("a lease that would outlive the loyalty of the others is refused (R8)", () => {
+test("a leader lease must be shorter than the election timeout (R8)", () => {
   const withLease = (leaseMs: number) => ({ ...options("n1", "n1,n2,n3", "lease"), leaseMs });
   expect(() => new Raft(withLease(ELECTION_MS), nothingSaved, at(0))).toThrow(
     "longer than electionMs",
@@ -49,7 +49,7 @@ test("a lease that would outlive the loyalty of the others is refused (R8)", () 
   expect(new Raft(withLease(ELECTION_MS - 1), nothingSaved, at(0)).core.role.kind).toBe("follower");
 });
 
-test("a process that stands still again and again campaigns all the same", () => {
+test("a process that stalls repeatedly still campaigns", () => {
   const raft = new Raft(options("n1", "n1,n2,n3", "slow"), nothingSaved, at(0));
   let now = 0;
   while (raft.core.role.kind === "follower" && now < 7 * ELECTION_MS) {
@@ -62,7 +62,7 @@ test("a process that stands still again and again campaigns all the same", () =>
 });
 
 describe("election timeouts (E11)", () => {
-  test("lie between once and twice the limit, and are drawn anew for each campaign", () => {
+  test("are between electionMs and twice that, and are redrawn for each campaign", () => {
     const raft = new Raft(options("n1", "n1,n2,n3", "timeouts"), nothingSaved, at(0));
     const timeouts: number[] = [];
     let before = 0;
@@ -81,14 +81,14 @@ describe("election timeouts (E11)", () => {
     expect(quarters.size).toBeGreaterThanOrEqual(4);
   });
 
-  test("two nodes do not draw the same", () => {
+  test("differ between nodes", () => {
     const deadlines = ["n1", "n2", "n3"].map((id) => {
       return new Raft(options(id, "n1,n2,n3", id), nothingSaved, at(0)).core.electionAt;
     });
     expect(new Set(deadlines).size).toBe(3);
   });
 
-  test("five nodes that start together have a leader soon, 99 times in 100", () => {
+  test("let five nodes elect a leader within four timeouts in 99% of runs", () => {
     const times = Array.from({ length: 300 }, (_, seed) => timeToLeader(`start/${seed}`));
     times.sort((a, b) => a - b);
     expect(times[Math.floor(times.length * 0.99)]).toBeLessThanOrEqual(4 * ELECTION_MS);
@@ -126,7 +126,7 @@ describe("election timeouts (E11)", () => {
 });
 
 describe("cluster time", () => {
-  const saved: Saved = { ...nothingSaved, entries: parseEntries("1@1,2@1") }; // The last at 2000.
+  const saved: Saved = { ...nothingSaved, entries: parseEntries("1@1,2@1") }; // Ends at time 2000.
 
   function lead(raft: Raft, from: number): number {
     let now = from;
@@ -138,7 +138,7 @@ describe("cluster time", () => {
     return now;
   }
 
-  test("goes on where the log ends, at the pace of the leader's clock", () => {
+  test("continues from the last entry at the rate of the leader's clock", () => {
     const raft = new Raft(options("n1", "n1", "time"), saved, at(500_000));
     expect(raft.core.clusterTime()).toBe(2000);
     const since = lead(raft, 500_000);
@@ -148,7 +148,7 @@ describe("cluster time", () => {
     expect(times).toEqual([2000, 2250, 2300]);
   });
 
-  test("stands still while nobody leads", () => {
+  test("does not advance without a leader", () => {
     const first = new Raft(options("n1", "n1", "time"), saved, at(0));
     const since = lead(first, 0);
     first.propose([new Uint8Array(1)], at(since + 100));
@@ -163,7 +163,7 @@ describe("cluster time", () => {
     expect(restarted.core.log.lastTime).toBe(2100);
   });
 
-  test("never goes back, though the newest entry is ahead of the leader's clock", () => {
+  test("never decreases, even if the last entry is ahead of the leader's clock", () => {
     const raft = new Raft(options("n1", "n1", "time"), saved, at(0));
     const since = lead(raft, 0);
     raft.propose([new Uint8Array(1)], at(since + 50));
@@ -172,7 +172,7 @@ describe("cluster time", () => {
   });
 });
 
-test("a drain hands out one portion to be applied, and says that there is more", () => {
+test("drain returns committed entries in batches, and sets moreCommitted", () => {
   const raft = new Raft(
     options("n2", "n1,n2,n3", "portion"),
     { ...nothingSaved, entries: parseEntries("1@1,2@1,3@1,4@1") },

@@ -1,4 +1,4 @@
-/** The one encoding of entries: what goes in comes out, and what is damaged does not. */
+/** The entry encoding: round trips, and detection of damage. */
 import { describe, expect, test } from "vitest";
 import { bytesOf, MalformedError } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
@@ -27,20 +27,20 @@ function numbers(value: number): EntryFields {
 
 describe("an entry", () => {
   test.each([
-    ["a command", fields],
+    ["with a command", fields],
     ["without data", { ...fields, kind: "noop", data: new Uint8Array(0) }],
-    ["a configuration", { ...fields, kind: "config", data: configuration }],
-    ["with numbers of zero", numbers(0)],
+    ["with a configuration", { ...fields, kind: "config", data: configuration }],
+    ["with index, term and time 0", numbers(0)],
     ["with numbers beyond 2^32", numbers(2 ** 32 + 5)],
     ["with the largest numbers", numbers(Number.MAX_SAFE_INTEGER)],
     ["with a megabyte of data", { ...fields, data: new Uint8Array(1 << 20).fill(7) }],
-  ] satisfies [string, EntryFields][])("%s comes back as it was", (_, wanted) => {
+  ] satisfies [string, EntryFields][])("%s survives a round trip", (_, wanted) => {
     const entry = makeEntry(wanted);
     expect(entry).toMatchObject(wanted);
     expect(decodeEntry(entry.bytes)).toEqual(entry);
   });
 
-  test("has a fixed layout, the same on every machine and in every version", () => {
+  test("has a stable byte layout", () => {
     const { bytes } = makeEntry({ ...fields, data: bytesOf("hi") });
     const hex = Buffer.from(bytes).toString("hex");
     expect(hex.slice(8)).toBe(
@@ -49,14 +49,14 @@ describe("an entry", () => {
     expect(bytes.length).toBe(ENTRY_HEADER_BYTES + 2);
   });
 
-  test("does not change with the caller's buffer", () => {
+  test("copies the caller's buffer", () => {
     const data = bytesOf("abc");
     const entry = makeEntry({ ...fields, data });
     data.fill(0);
     expect(entry.data).toEqual(bytesOf("abc"));
   });
 
-  test("says how long it is, from its header on", () => {
+  test("has its length in its header", () => {
     const { bytes } = makeEntry(fields);
     const padded = new Uint8Array([1, 2, 3, ...bytes, 9]);
     expect(entryLength(padded, 3)).toBe(bytes.length);
@@ -65,7 +65,7 @@ describe("an entry", () => {
 });
 
 describe("a damaged entry", () => {
-  test("is refused, whichever bit is wrong", () => {
+  test("is rejected for any flipped bit", () => {
     const { bytes } = makeEntry(fields);
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const damaged = bytes.slice();
@@ -74,7 +74,7 @@ describe("a damaged entry", () => {
     }
   });
 
-  test("is refused, however much of it is missing or too much", () => {
+  test("is rejected if truncated or extended", () => {
     const { bytes } = makeEntry(fields);
     for (let length = 0; length < bytes.length; length++) {
       expect(() => decodeEntry(bytes.subarray(0, length)), `${length}`).toThrow(MalformedError);
@@ -82,7 +82,7 @@ describe("a damaged entry", () => {
     expect(() => decodeEntry(new Uint8Array([...bytes, 0]))).toThrow(MalformedError);
   });
 
-  test("is refused where two bytes have changed places", () => {
+  test("is rejected if two adjacent bytes are swapped", () => {
     const { bytes } = makeEntry({ ...fields, data: bytesOf("0123456789") });
     for (let at = 0; at + 1 < bytes.length; at++) {
       const damaged = bytes.slice();
@@ -93,7 +93,7 @@ describe("a damaged entry", () => {
     }
   });
 
-  test("is refused, and nothing else happens, for any bytes at all", () => {
+  test("made of random bytes only throws MalformedError", () => {
     const random = new Prng("entry");
     for (let i = 0; i < 5_000; i++) {
       const noise = Uint8Array.from({ length: random.below(80) }, () => random.below(256));

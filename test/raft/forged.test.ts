@@ -1,4 +1,4 @@
-/** No message ends a node, whoever makes it up: an assertion is for bugs of one's own. */
+/** No forged message may crash a node: assertions are only for internal bugs. */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -14,7 +14,7 @@ import { LIMITS, nothingSaved } from "./defaults.ts";
 const [n1, n2, n3] = ["n1" as NodeId, "n2" as NodeId, "n3" as NodeId] as const;
 const ids = [n1, n2, n3];
 
-/** A node whose peers say whatever they like, for some thousand messages. */
+/** Feeds a node 2,000 random inputs, mostly forged messages. Returns the states it reached. */
 function lieTo(seed: string): ReadonlySet<string> {
   const random = new Prng(seed);
   const raft = new Raft(
@@ -56,7 +56,7 @@ function lieTo(seed: string): ReadonlySet<string> {
   return seen;
 }
 
-test("whatever members say, a node goes on", () => {
+test("a node survives arbitrary messages from members", () => {
   const seen = new Set<string>();
   for (let run = 0; run < 150; run++) for (const state of lieTo(`lies ${run}`)) seen.add(state);
   expect([...seen].sort()).toEqual([
@@ -68,7 +68,7 @@ test("whatever members say, a node goes on", () => {
   ]);
 });
 
-test("a term, an index or a time that nobody can have come to is refused", () => {
+test("an implausible term, index or time is rejected", () => {
   const options = { bootstrap: configurationOf({ voters: ids }), heartbeatMs: 10, electionMs: 50 };
   const random = new Prng("x");
   const { core } = new Raft({ ...LIMITS, ...options, id: n1, random }, nothingSaved, 0 as Millis);
@@ -88,15 +88,15 @@ test("a term, an index or a time that nobody can have come to is refused", () =>
   };
   expect(says(2 ** 32)).toBeNull();
   expect(says(2 ** 32 + 1)).toMatch(/term that is too far/);
-  // A node that was away for years may hear such numbers.
+  // A node that was offline for years may legitimately receive such numbers.
   expect(says(1, append(2 ** 36, 2 ** 36))).toBeNull();
   expect(says(1, append(2 ** 50, 9))).toMatch(/index that is too far/);
   expect(says(1, append(9, 2 ** 50))).toMatch(/time that is too far/);
   expect(says(1, { type: "commit", commit: asIndex(2 ** 50) })).toMatch(/index that is too far/);
 });
 
-test("many steps lead no further than one does", () => {
-  /** Term and time of a node that hears a hundred leaders, each so much further ahead than it. */
+test("many small increments cannot bypass the plausibility limits", () => {
+  /** The node's term and time after 100 appends a minute, each ahead of the node by `step`. */
   const reached = (step: { readonly terms: number; readonly ms: number }, minutes: number) => {
     const options = {
       bootstrap: configurationOf({ voters: ids }),
@@ -124,6 +124,6 @@ test("many steps lead no further than one does", () => {
   };
   expect(reached({ terms: 2 ** 30, ms: 0 }, 1)).toEqual({ term: 2 ** 32, time: 0 });
   expect(reached({ terms: 0, ms: 2 ** 38 }, 1)).toEqual({ term: 1, time: 2 ** 40 });
-  // A node that was away for long catches up all the same.
+  // The limit moves every minute, so a node that was offline for long still catches up.
   expect(reached({ terms: 0, ms: 2 ** 38 }, 2)).toEqual({ term: 1, time: 2 ** 41 });
 });

@@ -1,4 +1,4 @@
-/** Messages that are well formed, and made up by somebody who wants to do harm. */
+/** Generates well-formed but malicious Raft messages. */
 import type { Prng } from "../support/prng.ts";
 import { type EntryKind, makeEntry } from "../../src/raft/entry.ts";
 import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
@@ -9,19 +9,19 @@ import { decodeMessages, type Envelope, encodeMessages } from "../../src/transpo
 
 const ABSURD = [2 ** 31, 2 ** 32 + 9, 2 ** 41, 2 ** 52, Number.MAX_SAFE_INTEGER];
 
-/** Mostly one that fits `near`, which is what the node that is lied to has itself. */
+/** Usually a number close to `near`, the target node's own value. Sometimes an absurd one. */
 export function forgedNumber(random: Prng, near = 0): number {
   if (random.chance(20)) return random.pick(ABSURD);
   return Math.min(Math.max(0, near + random.between(-3, 3)), Number.MAX_SAFE_INTEGER);
 }
 
-/** What the liar has found out. */
+/** The target node's current term and index. */
 export interface Found {
   readonly term: number;
   readonly index: number;
 }
 
-/** As it arrives: what no codec would let through is not among them. */
+/** A forged message that has passed through the wire codec, as a received one would have. */
 export function forgedMessage(
   random: Prng,
   envelope: Envelope,
@@ -66,7 +66,7 @@ function forgedBody(random: Prng, found: Found): Body {
   return random.pick(bodies)();
 }
 
-/** Its entries follow each other, and their terms do not go back: the codec sees to that. */
+/** The entries are contiguous with non-decreasing terms, because the codec enforces that. */
 function forgedAppend(random: Prng, { term, index }: Found): Body {
   const prevIndex = Math.min(forgedNumber(random, index), 2 ** 52) as Index;
   const prevTerm = Math.min(term, Math.max(0, term - random.below(3))) as Term;

@@ -1,6 +1,6 @@
 /**
- * The checks of one node must fail where they should: each case damages a healthy node in one way.
- * I2: nothing goes back. I3, I4: what is committed, and what a leader has, stays as it is.
+ * Tests of the invariant checker: each case corrupts a healthy node in one way, and must be
+ * detected. I2: no state regresses. I3, I4: committed entries and a leader's own log never change.
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -100,7 +100,7 @@ function later(core: Core, ms: number): Millis {
 }
 
 describe("a healthy node", () => {
-  test("passes", () => {
+  test("passes all checks", () => {
     for (const raft of [follower(), leader()]) {
       checkBasic(raft);
       checkDelta(captureState(raft), raft);
@@ -108,33 +108,53 @@ describe("a healthy node", () => {
   });
 });
 
-describe("at any moment", () => {
+describe("checkBasic", () => {
   test.each<[string, (core: Core) => void, string]>([
-    ["applied too much", ({ log }) => (log.applied = asIndex(4)), "not committed"],
-    ["compacted too much", ({ log }) => (log.applied = asIndex(1)), "not applied"],
-    ["committed what is not there", ({ log }) => (log.committed = asIndex(6)), "past the end"],
-    ["holds on disk what is not there", ({ log }) => (log.durable = asIndex(6)), "past the end"],
-    ["saved what it never wrote", ({ log }) => (log.unwritten = asIndex(5)), "never handed out"],
+    ["applied beyond the commit index", ({ log }) => (log.applied = asIndex(4)), "not committed"],
+    ["compacted unapplied entries", ({ log }) => (log.applied = asIndex(1)), "not applied"],
+    ["committed beyond the last index", ({ log }) => (log.committed = asIndex(6)), "past the end"],
     [
-      "applied what it never wrote",
+      "has a durable index beyond the last index",
+      ({ log }) => (log.durable = asIndex(6)),
+      "past the end",
+    ],
+    [
+      "marked an unwritten entry as durable",
+      ({ log }) => (log.unwritten = asIndex(5)),
+      "never handed out",
+    ],
+    [
+      "applied an unwritten entry",
       ({ log }) => {
         log.durable = asIndex(2);
         log.unwritten = asIndex(3);
       },
       "never handed out to be written",
     ],
-    ["has an entry of the future", (core) => (core.term = asTerm(2)), "term still to come"],
+    ["has an entry from a future term", (core) => (core.term = asTerm(2)), "term still to come"],
     ["lost its snapshot", (core) => (core.snapshot = null), "without a snapshot"],
-    ["has an old snapshot", (core) => (core.snapshot = metaAt(1, 1)), "no snapshot covers"],
-    ["has a future snapshot", (core) => (core.snapshot = metaAt(5, 3)), "ahead of the state"],
-    ["has another's snapshot", (core) => (core.snapshot = metaAt(3, 1)), "disagree"],
+    [
+      "has a snapshot older than its log",
+      (core) => (core.snapshot = metaAt(1, 1)),
+      "no snapshot covers",
+    ],
+    [
+      "has a snapshot beyond the applied index",
+      (core) => (core.snapshot = metaAt(5, 3)),
+      "ahead of the state",
+    ],
+    [
+      "has a snapshot that conflicts with its log",
+      (core) => (core.snapshot = metaAt(3, 1)),
+      "disagree",
+    ],
     [
       "has a configuration that is not in its log",
       (core) => core.configurations.append(asIndex(9), parseConfiguration("{n9}")),
       "past the log's end",
     ],
     [
-      "does not know its newest configuration",
+      "does not use its newest configuration",
       (core) => {
         core.configurations.truncateFrom(asIndex(5));
         change(core);
@@ -142,38 +162,38 @@ describe("at any moment", () => {
       "not in force",
     ],
     ["follows itself", (core) => (core.role = { kind: "follower", leader: core.id }), "itself"],
-    ["keeps reads without leading", ({ reads }) => reads.add(1, false), "holds reads"],
+    ["has pending reads", ({ reads }) => reads.add(1, false), "holds reads"],
     [
-      "counts a stranger's vote",
+      "counts a non-member's vote",
       (core) => (core.role = { kind: "candidate", votes: new Map([["n9" as NodeId, true]]) }),
       "has no vote",
     ],
     [
-      "stands without its own vote",
+      "campaigns without voting for itself",
       (core) => (core.role = { kind: "candidate", votes: new Map() }),
       "its own vote",
     ],
-  ])("a follower that %s is found", (_, damage, message) => {
+  ])("detects a follower that %s", (_, damage, message) => {
     const raft = follower();
     damage(raft.core);
     expect(() => checkBasic(raft)).toThrow(message);
   });
 
-  /** Its last entry says {n1,n2}; now something else is in force. */
+  /** Installs a configuration that differs from the one in the last entry, {n1,n2}. */
   function change(core: Core): void {
     core.configurations.append(asIndex(5), parseConfiguration("{n1}"));
   }
 
   test.each<[string, (core: Core) => void, string]>([
-    ["has no vote", (core) => (core.vote = n2), "its own vote"],
-    ["has no entry of its own", ({ log }) => log.truncateFrom(asIndex(6)), "entry of its own"],
+    ["did not vote for itself", (core) => (core.vote = n2), "its own vote"],
+    ["has no entry of its term", ({ log }) => log.truncateFrom(asIndex(6)), "entry of its own"],
     [
-      "counts more than matches",
+      "has ackedIndex above matchIndex",
       (core) => (progressOf(core).ackedIndex = asIndex(9)),
       "counts more",
     ],
     [
-      "counts who is in doubt",
+      "counts a recovering follower",
       (core) => {
         const progress = progressOf(core);
         progress.noteAck(asIndex(2));
@@ -181,38 +201,62 @@ describe("at any moment", () => {
       },
       "counts in doubt",
     ],
-    ["sends again what matches", (core) => (progressOf(core).nextIndex = asIndex(0)), "send again"],
-    ["sends what is not there", (core) => (progressOf(core).nextIndex = asIndex(9)), "not there"],
-    ["believes a round never sent", (core) => (progressOf(core).readAcked = 9), "never sent"],
     [
-      "told of what is not committed",
+      "would resend matched entries",
+      (core) => (progressOf(core).nextIndex = asIndex(0)),
+      "send again",
+    ],
+    [
+      "has nextIndex beyond its log",
+      (core) => (progressOf(core).nextIndex = asIndex(9)),
+      "not there",
+    ],
+    [
+      "counts a read round that it never sent",
+      (core) => (progressOf(core).readAcked = 9),
+      "never sent",
+    ],
+    [
+      "sent an uncommitted index as committed",
       (core) => (progressOf(core).commitSent = asIndex(6)),
       "not committed",
     ],
-    ["sends beside a snapshot", (core) => (progressOf(core).mode = "snapshot"), "snapshot"],
     [
-      "replicates to a stranger",
+      "has appends in flight during a snapshot",
+      (core) => (progressOf(core).mode = "snapshot"),
+      "snapshot",
+    ],
+    [
+      "replicates to a non-member",
       (core) => core.role.kind === "leader" && core.role.progress.set(n9, progressOf(core)),
       "other than the members",
     ],
-    ["leads an unsaved term", (core) => (core.term = asTerm(5)), "not on disk"],
-    ["has a lease too long", (core) => (leading(core).leaseUntil = later(core, 91)), "any lasts"],
+    ["leads a term that is not durable", (core) => (core.term = asTerm(5)), "not on disk"],
     [
-      "has a lease though it has handed over",
+      "has a lease longer than leaseMs",
+      (core) => (leading(core).leaseUntil = later(core, 91)),
+      "any lasts",
+    ],
+    [
+      "holds a lease after starting a transfer",
       (core) => {
         leading(core).leaseUntil = later(core, 1);
         leading(core).mayLease = false;
       },
       "must not have",
     ],
+    ["allows leases during a transfer", (core) => handOver(core, "n2", true), "may have a lease"],
     [
-      "may have a lease while it hands over",
-      (core) => handOver(core, "n2", true),
-      "may have a lease",
+      "transfers leadership to a non-member",
+      (core) => handOver(core, "n9", false),
+      "n9, which cannot lead",
     ],
-    ["hands over to a stranger", (core) => handOver(core, "n9", false), "n9, which cannot lead"],
-    ["hands over to itself", (core) => handOver(core, "n1", false), "n1, which cannot lead"],
-  ])("a leader that %s is found", (_, damage, message) => {
+    [
+      "transfers leadership to itself",
+      (core) => handOver(core, "n1", false),
+      "n1, which cannot lead",
+    ],
+  ])("detects a leader that %s", (_, damage, message) => {
     const raft = leader();
     damage(raft.core);
     expect(() => checkBasic(raft)).toThrow(message);
@@ -225,21 +269,29 @@ describe("at any moment", () => {
   }
 
   test.each<[string, (config: Configuration) => Configuration, string]>([
-    ["nobody decides", (config) => ({ ...config, voters: [] }), "nobody decides"],
-    ["somebody has no part", (config) => ({ ...config, voters: ["n1" as NodeId] }), "disagree"],
-    ["a stranger votes", (config) => ({ ...config, outgoing: [n9] }), "disagree"],
-    ["a voter learns", (config) => ({ ...config, learners: [n2] }), "n2 votes and learns"],
-    ["a voter joins", (config) => withAll(config, { isJoining: true }), "n1 has joined already"],
+    ["there are no voters", (config) => ({ ...config, voters: [] }), "nobody decides"],
+    ["a member has no role", (config) => ({ ...config, voters: ["n1" as NodeId] }), "disagree"],
+    ["a non-member is an outgoing voter", (config) => ({ ...config, outgoing: [n9] }), "disagree"],
     [
-      "a member is one since an entry to come",
+      "a voter is also a learner",
+      (config) => ({ ...config, learners: [n2] }),
+      "n2 votes and learns",
+    ],
+    [
+      "a voter is marked as joining",
+      (config) => withAll(config, { isJoining: true }),
+      "n1 has joined already",
+    ],
+    [
+      "a member's epoch is a future index",
       (config) => withAll(config, { epoch: asIndex(6) }),
       "n1 is a member since",
     ],
-  ])("a configuration where %s is found", (_, damage, message) => {
+  ])("detects a configuration in which %s", (_, damage, message) => {
     const raft = follower();
     const { configurations } = raft.core;
     const { current } = configurations;
-    // As if it were committed, so that only its own sense is looked at.
+    // Mark it as committed, so that only the configuration's own consistency is checked.
     configurations.truncateFrom(asIndex(5));
     configurations.append(asIndex(5), damage(current));
     raft.core.log.durable = asIndex(5);
@@ -252,17 +304,21 @@ describe("at any moment", () => {
   }
 });
 
-describe("from one step to the next", () => {
+describe("checkDelta", () => {
   test.each<[string, (core: Core) => void, string]>([
-    ["goes back in its term", (core) => (core.term = asTerm(2)), "term goes back"],
-    ["forgets a commit", ({ log }) => (log.committed = asIndex(2)), "committed goes back"],
-    ["applies again", ({ log }) => (log.applied = asIndex(2)), "applied goes back"],
-    ["forgets its snapshot", (core) => (core.snapshot = metaAt(2, 1)), "snapshot goes back"],
-    ["counts rounds anew", (core) => (core.round = 0), "round goes back"],
+    ["lowers its term", (core) => (core.term = asTerm(2)), "term goes back"],
+    ["lowers its commit index", ({ log }) => (log.committed = asIndex(2)), "committed goes back"],
+    ["lowers its applied index", ({ log }) => (log.applied = asIndex(2)), "applied goes back"],
+    [
+      "reverts to an older snapshot",
+      (core) => (core.snapshot = metaAt(2, 1)),
+      "snapshot goes back",
+    ],
+    ["resets its campaign round", (core) => (core.round = 0), "round goes back"],
     ["changes its vote", (core) => (core.vote = null), "vote changes"],
     ["leads without an election", (core) => (core.role = leader().core.role), "election"],
     [
-      "leads a term at once",
+      "leads a new term without being a candidate",
       (core) => {
         core.term = asTerm(9);
         core.role = leader().core.role;
@@ -270,7 +326,7 @@ describe("from one step to the next", () => {
       "candidate",
     ],
     [
-      "changes what is committed",
+      "replaces a committed entry",
       ({ log }) => {
         log.committed = asIndex(2);
         log.truncateFrom(asIndex(3));
@@ -279,7 +335,7 @@ describe("from one step to the next", () => {
       },
       "committed entry 3 changes",
     ],
-  ])("a follower that %s is found", (_, damage, message) => {
+  ])("detects a follower that %s", (_, damage, message) => {
     const raft = follower();
     raft.core.round = 7;
     const before = captureState(raft);
@@ -296,17 +352,21 @@ describe("from one step to the next", () => {
       },
       "votes in doubt",
     ],
-    ["is certain of itself", (core) => (core.recovering = null), "without an answer"],
-    ["has an answer too early", (core) => certain(core, 5), "not committed"],
     [
-      "has an answer that it may lose",
+      "ends recovery without a recovery entry",
+      (core) => (core.recovering = null),
+      "without an answer",
+    ],
+    ["ends recovery before its entry is committed", (core) => certain(core, 5), "not committed"],
+    [
+      "ends recovery before its entry is durable",
       (core) => {
         core.log.durable = asIndex(2);
         certain(core, 3);
       },
       "not on disk",
     ],
-  ])("a node in doubt that %s is found", (_, damage, message) => {
+  ])("detects a recovering node that %s", (_, damage, message) => {
     const raft = follower();
     raft.core.recovering = new Recovering({ id: raft.core.id, incarnation: "x" });
     const before = captureState(raft);
@@ -314,7 +374,7 @@ describe("from one step to the next", () => {
     expect(() => checkDelta(before, raft)).toThrow(message);
   });
 
-  test("a node in doubt that is certain and may still vote in its term is found", () => {
+  test("detects a node that ends recovery without recording a vote", () => {
     const raft = follower();
     raft.core.recovering = new Recovering({ id: raft.core.id, incarnation: "x" });
     raft.core.vote = null;
@@ -328,14 +388,14 @@ describe("from one step to the next", () => {
     core.recoveredIndex = asIndex(index);
   }
 
-  test("a node that comes to be in doubt while it runs is found", () => {
+  test("detects a node that starts recovering without data loss", () => {
     const raft = follower();
     const before = captureState(raft);
     raft.core.recovering = new Recovering({ id: raft.core.id, incarnation: "x" });
     expect(() => checkDelta(before, raft)).toThrow("nothing was lost");
   });
 
-  test("a follower that changes its leader within a term is found", () => {
+  test("detects a follower that changes its leader within a term", () => {
     const raft = follower();
     raft.core.role = { kind: "follower", leader: n2 };
     const before = captureState(raft);
@@ -347,7 +407,7 @@ describe("from one step to the next", () => {
     const settled = parseConfiguration("{n1,n2}");
     const joint = parseConfiguration("{n1,n3|n1,n2}");
 
-    /** It has changed from one configuration to the next; all is committed that should be. */
+    /** A leader that has moved from one configuration to the next, with this commit index. */
     function changed(from: Configuration, to: Configuration, committed: number) {
       const raft = leader();
       const { log, configurations } = raft.core;
@@ -359,26 +419,44 @@ describe("from one step to the next", () => {
     }
 
     test.each([
-      ["begins a change", settled, joint],
-      ["ends it", joint, parseConfiguration("{n1,n3}")],
+      ["starts a joint change", settled, joint],
+      ["completes a joint change", joint, parseConfiguration("{n1,n3}")],
       ["adds a learner", settled, parseConfiguration("{n1,n2+n3}")],
-    ])("that %s is well", (_, from, to) => {
+    ])("that %s passes", (_, from, to) => {
       const { before, raft } = changed(from, to, 6);
       checkDelta(before, raft);
     });
 
     test.each([
-      ["begins another before", settled, joint, 5, "not committed yet"],
-      ["adds a voter at once", settled, parseConfiguration("{n1,n2,n3}"), 6, "without a joint"],
-      ["forgets an old voter", settled, parseConfiguration("{n1,n3|n1}"), 6, "without a joint"],
-      ["goes back", joint, settled, 6, "ends with other voters"],
-      ["begins a second one", joint, parseConfiguration("{n1|n1,n3}"), 6, "ends with other voters"],
-    ] as const)("that %s is found", (_, from, to, committed, message) => {
+      [
+        "starts a change before the previous one is committed",
+        settled,
+        joint,
+        5,
+        "not committed yet",
+      ],
+      [
+        "adds a voter without a joint configuration",
+        settled,
+        parseConfiguration("{n1,n2,n3}"),
+        6,
+        "without a joint",
+      ],
+      ["omits an outgoing voter", settled, parseConfiguration("{n1,n3|n1}"), 6, "without a joint"],
+      ["reverts a joint change", joint, settled, 6, "ends with other voters"],
+      [
+        "starts a change in a joint configuration",
+        joint,
+        parseConfiguration("{n1|n1,n3}"),
+        6,
+        "ends with other voters",
+      ],
+    ] as const)("that %s is detected", (_, from, to, committed, message) => {
       const { before, raft } = changed(from, to, committed);
       expect(() => checkDelta(before, raft)).toThrow(message);
     });
 
-    test("that changes members before it has committed an entry of its own is found", () => {
+    test("that changes members before committing an entry of its term is detected", () => {
       const raft = leader();
       const before = captureState(raft);
       raft.core.configurations.append(asIndex(7), joint);
@@ -386,14 +464,14 @@ describe("from one step to the next", () => {
       expect(() => checkDelta(before, raft)).toThrow("entry of its own");
     });
 
-    test("that may have a lease again is found", () => {
+    test("that re-enables its lease is detected", () => {
       const raft = leader();
       const before = { ...captureState(raft), mayLease: false };
       expect(() => checkDelta(before, raft)).toThrow("lease again");
     });
   });
 
-  test("a leader that changes its own log is found, and one that counts reads anew", () => {
+  test("detects a leader that truncates its own log or reuses a read round", () => {
     const raft = leader();
     const before = captureState(raft);
     raft.core.log.truncateFrom(asIndex(6));

@@ -1,9 +1,9 @@
 /**
- * What must hold of one node: at any moment (`checkBasic`), and from each step to the next
- * (`checkDelta`). The scripts and the simulator run both after every step; what holds between
- * nodes (one leader a term, equal logs) they check themselves.
+ * The invariants of one node: at any moment (`checkBasic`), and across a step (`checkDelta`). The
+ * scripts and the simulator run both after every step, and check the cross-node invariants (one
+ * leader per term, matching logs) themselves.
  *
- * Both throw AssertionError. Their cost grows with the uncommitted part of the log only.
+ * Both throw AssertionError. Their cost depends only on the uncommitted part of the log.
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Core } from "../../src/raft/core.ts";
@@ -14,7 +14,7 @@ import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts
 
 type Leader = Extract<Role, { kind: "leader" }>;
 
-/** What `checkDelta` remembers of a node from before a step. */
+/** A node's state before a step, for `checkDelta`. */
 export interface NodeState {
   readonly term: Term;
   readonly vote: NodeId | null;
@@ -33,7 +33,7 @@ export interface NodeState {
   readonly readSeq: number;
   readonly configuration: Configuration;
   readonly configurationIndex: Index;
-  /** Of a leader: whether it may have a lease. */
+  /** Whether the node is a leader that may hold a lease. */
   readonly mayLease: boolean;
 }
 
@@ -62,7 +62,7 @@ export function captureState(raft: Raft): NodeState {
   };
 }
 
-/** What holds of a node at any moment between two inputs. */
+/** Checks the invariants that hold between any two inputs. */
 export function checkBasic(raft: Raft): void {
   const { core } = raft;
   checkLog(core);
@@ -72,7 +72,7 @@ export function checkBasic(raft: Raft): void {
   checkRole(core);
 }
 
-/** What holds between a moment and a later one in the life of the same process. */
+/** Checks the invariants between an earlier and the current state of the same process. */
 export function checkDelta(before: NodeState, raft: Raft): void {
   const after = captureState(raft);
   for (const key of ["term", "base", "snapshot", "applied", "committed", "round"] as const) {
@@ -88,7 +88,7 @@ export function checkDelta(before: NodeState, raft: Raft): void {
   if (before.configurationIndex !== core.configurations.index) checkChange(before, core);
 }
 
-/** §6: a leader goes on from what is committed, and never without a majority of who decided. */
+/** §6: a leader changes only a committed configuration, and changes voters only via a joint one. */
 function checkChange(before: NodeState, core: Core): void {
   const { configuration: old, configurationIndex } = before;
   const { log, configuration } = core;
@@ -103,7 +103,7 @@ function checkChange(before: NodeState, core: Core): void {
   assert(isSame(decidesOn, old.voters), "voters change without a joint configuration");
 }
 
-/** In doubt nobody votes; and it ends by an entry that is committed and on disk, with a vote. */
+/** A recovering node never votes. Recovery ends with a committed, durable entry and a vote. */
 function checkDoubtDelta(before: NodeState, core: Core): void {
   if (!before.isRecovering) {
     return assert(
@@ -118,11 +118,11 @@ function checkDoubtDelta(before: NodeState, core: Core): void {
   const recovered = must(core.recoveredIndex, "certain without an answer");
   assert(recovered <= core.log.committed, "certain by what is not committed");
   assert(recovered <= core.log.durable, "certain by what is not on disk");
-  // The leader of the term in which it became certain has its vote. Another term may follow.
+  // It must have voted for the leader under which it recovered, unless the term has since changed.
   assert(core.vote !== null || core.term > before.term, "certain without a vote");
 }
 
-/** §5.2: one vote and one leader a term, and leadership by election only. */
+/** §5.2: one vote and one leader per term, and leadership only by election. */
 function checkTermDelta(before: NodeState, after: NodeState): void {
   if (after.term > before.term) {
     assert(after.role !== "leader", "leading a term without having been its candidate");
@@ -137,7 +137,7 @@ function checkTermDelta(before: NodeState, after: NodeState): void {
   assert(before.role === "leader" || before.role === "candidate", "leads without an election");
 }
 
-/** What was committed stays; a leader only ever appends (Leader Append-Only, §5.3). */
+/** Committed entries never change, and a leader only appends (Leader Append-Only, §5.3). */
 function checkLogDelta(before: NodeState, core: Core): void {
   const { log } = core;
   if (before.committed >= log.base.index) {
@@ -163,7 +163,7 @@ function checkLog(core: Core): void {
   assert(log.lastTerm <= core.term, "an entry of a term still to come");
 }
 
-/** Terms and times never go back, and the newest configuration is the one in force (§6). */
+/** Terms and times never decrease, and the newest configuration is the one in use (§6). */
 function checkUncommitted(core: Core): void {
   const { log, configurations } = core;
   const from = Math.max(log.committed, log.base.index) + 1;
@@ -187,20 +187,20 @@ function checkUncommitted(core: Core): void {
   }
 }
 
-/** Configurations never change, and the same one is in force for long. */
+/** Configurations are immutable and long-lived, so each is checked only once. */
 const checked = new WeakSet<Configuration>();
 
 function checkConfiguration({ configuration, configurations }: Core): void {
   if (!checked.has(configuration)) checkMembers(configuration);
   checked.add(configuration);
-  // Whoever joins begins with the configuration of a log that it has yet to get.
+  // A joining node starts with a bootstrap configuration that is ahead of its log.
   if (configurations.index === 0) return;
   for (const { id, epoch } of configuration.members) {
     assert(epoch <= configurations.index, () => `${id} is a member since an entry to come`);
   }
 }
 
-/** Everybody has a part and a place, and nobody two that exclude each other. */
+/** Every member has a role, every role holder is a member, and no roles conflict. */
 function checkMembers(configuration: Configuration): void {
   const { voters, outgoing, learners, members } = configuration;
   assert(voters.length > 0, "nobody decides");
@@ -281,7 +281,7 @@ function checkLeader(core: Core, role: Leader): void {
   }
 }
 
-/** R6, R7: a lease is short, and nobody has one who has told another to stand for election. */
+/** R6, R7: a lease lasts at most `leaseMs`, and ends when a leadership transfer starts. */
 function checkLease(core: Core, { transfer, leaseUntil, mayLease }: Leader): void {
   assert(mayLease || leaseUntil <= core.now, "has a lease that it must not have");
   assert(leaseUntil <= core.now + core.options.leaseMs, "has a lease for longer than any lasts");

@@ -1,7 +1,7 @@
 /**
- * A new machine under the name of an earlier one: the log says first that the name votes, then that
- * it was removed, and then that it is back. Until it comes to that, this machine decides nothing,
- * as it does not know what the earlier one had promised (M8).
+ * A new node that reuses a removed member's name. The log shows the name first as a voter, then
+ * removed, then added again. Until its log reaches that last entry, the node must not vote or
+ * acknowledge, because it does not know what the earlier member promised (M8).
  */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -26,7 +26,7 @@ const n1 = "n1" as NodeId;
 const n4 = "n4" as NodeId;
 const SINCE = asIndex(4);
 
-/** The members as entry 4 says: n4 is back, as a learner. */
+/** The configuration of entry 4, which adds n4 again as a learner. */
 function back(): Configuration {
   const config = parseConfiguration("{n1,n2,n3+n4}");
   const members = config.members.map((member) =>
@@ -35,7 +35,7 @@ function back(): Configuration {
   return { ...config, members };
 }
 
-/** n4 as it joins: it was told who the members are, but has none of the log. */
+/** A joining n4, which knows the members but has no log yet. */
 function joining(saved: Saved = nothingSaved): Raft {
   return new Raft(
     {
@@ -52,7 +52,7 @@ function joining(saved: Saved = nothingSaved): Raft {
   );
 }
 
-/** What n4 answers to n1, in term 2, when everything is on its disk. */
+/** Delivers a message from n1 in term 2, and returns n4's responses after its writes complete. */
 function ask(raft: Raft, body: Body, now: number): readonly Message[] {
   const message = { from: n1, to: n4, term: asTerm(2), ...body };
   raft.step({ type: "message", message }, now as Millis);
@@ -62,7 +62,7 @@ function ask(raft: Raft, body: Body, now: number): readonly Message[] {
   return [...messages, ...messagesAfterPersist];
 }
 
-/** The log: n4 votes, is gone, and is back. */
+/** The log in which n4 is a voter, is removed, and is added again. */
 const entries: readonly Entry[] = [
   ...parseEntries("1@1,2@1:{n1,n2,n3,n4},3@1:{n1,n2,n3}"),
   makeEntry({
@@ -83,7 +83,7 @@ function append(from: number, to: number): Body {
 
 const heartbeat: Body = { type: "heartbeat", commit: asIndex(0), readSeq: 7 };
 
-test("it acknowledges and confirms nothing before its log has come to its own entry", () => {
+test("a joining node acknowledges nothing before its log reaches the entry that added it", () => {
   const raft = joining();
   expect(ask(raft, heartbeat, 10)).toMatchObject([{ type: "appendedNonVoting", matchIndex: 0 }]);
   expect(ask(raft, append(1, 2), 20)).toMatchObject([{ type: "appendedNonVoting", matchIndex: 2 }]);
@@ -93,7 +93,7 @@ test("it acknowledges and confirms nothing before its log has come to its own en
   expect(ask(raft, heartbeat, 60)).toMatchObject([{ type: "heartbeatResponse", readSeq: 7 }]);
 });
 
-test("it neither votes nor stands before, though the log says that its name votes", () => {
+test("a joining node neither votes nor campaigns as an earlier voter of the same name", () => {
   const raft = joining();
   ask(raft, append(1, 2), 10);
   expect(raft.core.configuration.voters).toContain(n4);
@@ -106,14 +106,14 @@ test("it neither votes nor stands before, though the log says that its name vote
   expect(raft.core.role.kind).toBe("follower");
 });
 
-test("a snapshot that reaches so far will do", () => {
+test("a snapshot that covers its entry completes the join", () => {
   const meta = { index: asIndex(9), term: asTerm(2), time: 9_000 as ClusterTime };
   const snapshot = { ...meta, configuration: back() };
   const raft = joining({ ...nothingSaved, snapshot, base: meta });
   expect(ask(raft, heartbeat, 10)).toMatchObject([{ type: "heartbeatResponse" }]);
 });
 
-test("a founder has joined from the beginning", () => {
+test("a founding member counts as joined from the start", () => {
   const founded = configurationOf({ voters: parseNodes("n1,n2,n4") });
   const raft = new Raft(
     { ...joining().core.options, bootstrap: founded },

@@ -1,4 +1,4 @@
-/** The leader n1, whose followers answer when a test says so. */
+/** A test leader, n1, whose followers respond only when the test injects their messages. */
 import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message, Ready } from "../../src/raft/message.ts";
@@ -14,7 +14,7 @@ export class Lead {
   readonly raft: Raft;
   now = 0;
 
-  /** `nodes`: itself and its followers, such as `n1,n2`. n2 elects it, and all have its entry. */
+  /** `nodes` lists all voters, such as `n1,n2`. n2 elects n1, and all acknowledge its no-op. */
   constructor(nodes: string, more = {}) {
     const voters = parseNodes(nodes);
     const options = {

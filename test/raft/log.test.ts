@@ -1,4 +1,4 @@
-/** The log in memory, against a plain array that does the same in the simplest way. */
+/** The in-memory log, also compared with a plain array as a model. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import type { Entry } from "../../src/raft/entry.ts";
@@ -41,14 +41,14 @@ function contents(log: RaftLog): string {
 }
 
 describe("a log", () => {
-  test("that is empty ends before the first entry", () => {
+  test("that is empty has index, term and time 0", () => {
     const log = new RaftLog(nothingSaved);
     expect([log.lastIndex, log.lastTerm, log.lastTime, log.committed]).toEqual([0, 0, 0, 0]);
     expect(log.has(asIndex(0), asTerm(0))).toBe(true);
     expect(log.termAt(1)).toBeNull();
   });
 
-  test("goes on where it was saved: all on disk, nothing applied after the snapshot", () => {
+  test("restored from disk is fully durable, and applied up to its snapshot", () => {
     const log = new RaftLog(saved("4@2,5@2:a,6@3:b", "5@2", "3@1"));
     expect([log.base.index, log.lastIndex, log.lastTerm]).toEqual([3, 6, 3]);
     expect([log.committed, log.applied, log.durable, log.unwritten]).toEqual([5, 5, 6, 7]);
@@ -61,18 +61,18 @@ describe("a log", () => {
     ]);
   });
 
-  test("that ends before its snapshot, or begins after it, is a bug of the recovery", () => {
+  test("throws if it ends before its snapshot or starts after it", () => {
     expect(() => new RaftLog(saved("1@1", "3@1", "0@0"))).toThrow("ends before the snapshot");
     expect(() => new RaftLog(saved("6@1", "3@1", "5@1"))).toThrow("begins after the snapshot");
   });
 
-  test("takes entries without gaps, and of terms that do not go back", () => {
+  test("rejects a gap or a decreasing term", () => {
     const log = new RaftLog(saved("1@2"));
     expect(() => log.append(parseEntry("3@2"))).toThrow("leaves a gap");
     expect(() => log.append(parseEntry("2@1"))).toThrow("term goes back");
   });
 
-  test("keeps what is committed, and commits what is there", () => {
+  test("never drops committed entries, and commits only existing ones", () => {
     const log = new RaftLog(saved("1@1,2@1,3@1"));
     log.commitTo(asIndex(2));
     log.commitTo(asIndex(1));
@@ -83,7 +83,7 @@ describe("a log", () => {
     expect(() => log.resetTo(metaAt(parsePosition("2@1")))).toThrow("older than the log");
   });
 
-  test("hands out each entry once to be written, again only where it was replaced", () => {
+  test("returns each entry for writing once, including replacements", () => {
     const log = new RaftLog(saved("1@1"));
     log.append(parseEntry("2@1"));
     log.append(parseEntry("3@1"));
@@ -94,7 +94,7 @@ describe("a log", () => {
     expect(showEntries(log.takeUnwritten())).toBe("3@2");
   });
 
-  test("hands out to be applied what is committed, on its own disk or not, in portions", () => {
+  test("returns committed entries in batches once their write has started", () => {
     const log = new RaftLog(nothingSaved);
     for (const entry of parseEntries("1@1,2@1,3@1,4@1")) log.append(entry);
     expect(log.takeCommitted(10)).toEqual([]);
@@ -107,7 +107,7 @@ describe("a log", () => {
     expect(log.hasCommitted).toBe(false);
   });
 
-  test("forgets what a snapshot covers, and nothing else", () => {
+  test("compacts only up to the given index", () => {
     const log = new RaftLog(saved("1@1,2@1,3@2,4@2"));
     log.commitTo(asIndex(3));
     log.takeCommitted(10);
@@ -122,7 +122,7 @@ describe("a log", () => {
     expect(log.base.index).toBe(2);
   });
 
-  test("keeps cluster time when a snapshot has taken all entries", () => {
+  test("keeps the cluster time when all entries are compacted", () => {
     const log = new RaftLog(saved("1@1,2@1"));
     log.commitTo(asIndex(2));
     log.takeCommitted(10);
@@ -138,19 +138,19 @@ describe("a batch", () => {
   const bytes = parseEntry("1@1:aaaa").bytes.length;
 
   test.each([
-    ["all of it", 1, 9, 9, "1@1:aaaa,2@1:bbbb,3@1:cccc,4@1:dddd"],
-    ["so many", 2, 2, 9, "2@1:bbbb,3@1:cccc"],
-    ["so many bytes", 1, 9, 3, "1@1:aaaa,2@1:bbbb,3@1:cccc"],
-    ["at least one, however large", 2, 9, 0, "2@1:bbbb"],
-    ["at least one, whatever the limit", 2, 0, 9, "2@1:bbbb"],
-    ["nothing at the end", 5, 9, 9, ""],
+    ["all entries within the limits", 1, 9, 9, "1@1:aaaa,2@1:bbbb,3@1:cccc,4@1:dddd"],
+    ["at most the entry limit", 2, 2, 9, "2@1:bbbb,3@1:cccc"],
+    ["at most the byte limit", 1, 9, 3, "1@1:aaaa,2@1:bbbb,3@1:cccc"],
+    ["one entry even if it exceeds the byte limit", 2, 9, 0, "2@1:bbbb"],
+    ["one entry even if the entry limit is 0", 2, 0, 9, "2@1:bbbb"],
+    ["nothing past the last index", 5, 9, 9, ""],
   ])("holds %s", (_, from, entries, times, expected) => {
     const limits = { entries, bytes: bytes * times };
     expect(showEntries(log.batchFrom(asIndex(from), limits))).toBe(expected);
   });
 });
 
-describe("where two logs may agree", () => {
+describe("lastWithTermAtMost", () => {
   const log = new RaftLog(saved("4@2,5@2,6@4,7@4,8@7", "3@2"));
 
   test.each([
@@ -167,8 +167,8 @@ describe("where two logs may agree", () => {
   });
 });
 
-describe("against a plain array", () => {
-  /** What the log must be equal to: every entry ever kept, by index. */
+describe("compared with an array model", () => {
+  /** The reference model: all entries by index, including compacted ones. */
   class Model {
     entries: Entry[] = [];
     base = 0;
@@ -235,7 +235,7 @@ describe("against a plain array", () => {
     }
   }
 
-  test("it does the same, whatever happens", () => {
+  test("the log matches under random operations", () => {
     const random = new Prng("log");
     for (let run = 0; run < 200; run++) {
       const log = new RaftLog(nothingSaved);

@@ -1,7 +1,6 @@
 /**
- * One node of a script: a real Raft, its disk, its clock, and the duties of a driver, which it
- * carries out one after the other, in the order that `Ready` prescribes. Everything it does is told
- * to `world`, and the invariants are checked after every step.
+ * One node of a script: a real Raft core with its disk, clock and driver. The driver handles each
+ * `Ready` in the prescribed order, and reports to `world`. Invariants are checked after every step.
  */
 import type { Random } from "../../src/lib/random.ts";
 import type { RaftOptions } from "../../src/raft/options.ts";
@@ -21,14 +20,16 @@ import { showContent, showEntries, showMessage, showPosition } from "./notation.
 import type { Oracle } from "./oracle.ts";
 import { ScriptDisk } from "./script-disk.ts";
 
-/** What a script may set before its nodes start: all of RaftOptions that is not one node's own. */
+/** The options that a script may set before its nodes start: all that the nodes share. */
 export type SharedOptions = Omit<RaftOptions, "id" | "random" | "bootstrap">;
 
 export interface World {
   readonly options: SharedOptions;
   readonly bootstrap: Configuration;
   readonly oracle: Oracle;
-  /** Takes a message that left a node. Returns what to add to its line: a mark if it is lost. */
+  /**
+   * Takes an outgoing message. Returns a suffix for its output line, which marks a lost message.
+   */
   send(message: Message): string;
   print(line: string): void;
   readName(token: number): string;
@@ -39,22 +40,22 @@ interface QueuedWrite {
   readonly after: Message[];
 }
 
-/** Campaign rounds of one life begin this far from those of the life before. */
+/** Each restart starts its campaign rounds this much higher. */
 const ROUNDS_A_LIFE = 100;
 
 export class Machine {
   readonly id: NodeId;
   readonly disk: ScriptDisk;
-  /** Null: it is down. */
+  /** Null while the node is down. */
   raft: Raft | null = null;
   now = 0 as Millis;
-  /** Election timeouts are `electionMs` and this. */
+  /** Added to `electionMs` to give the election timeout. */
   jitterMs: number;
-  /** Its writes end only when the script says so. */
+  /** If set, writes complete only on the `persist` command. */
   async = false;
-  /** It neither receives nor notices that time goes by. */
+  /** If set, the node gets neither messages nor ticks. */
   paused = false;
-  /** The numbers of all transfers of snapshots to each peer. */
+  /** The ids of all snapshot transfers to each peer. */
   readonly transfers = new Map<NodeId, number[]>();
   private lives = 0;
   private queue: QueuedWrite[] = [];
@@ -107,7 +108,7 @@ export class Machine {
     this.act((raft) => raft.step(input, this.now));
   }
 
-  /** Time goes by, and the node does not run: it is stopped, or collects garbage. */
+  /** Advances the clock without running the node, as in a SIGSTOP or a GC pause. */
   sleep(ms: number): void {
     this.now = (this.now + ms) as Millis;
   }
@@ -117,13 +118,13 @@ export class Machine {
     this.step({ type: "tick" });
   }
 
-  /** Does something with the Raft, then everything that follows from it. */
+  /** Runs `action` on the core, then drains it. */
   act(action: (raft: Raft) => void): void {
     this.check(action);
     this.settle();
   }
 
-  /** Ends the `count` oldest writes, one after the other. */
+  /** Completes the `count` oldest writes, in order. */
   persist(count: number): void {
     for (const { write } of this.queue.slice(0, count)) {
       this.world.print(`${this.id} has saved #${write.number}`);
@@ -132,14 +133,16 @@ export class Machine {
     }
   }
 
-  /** A snapshot of what is applied now. The log is kept from after `compactTo`; null: none. */
+  /**
+   * Snapshots the applied state, and compacts the log to `compactTo` (null: the whole snapshot).
+   */
   snapshot(compactTo: number | null): void {
     const meta = this.raft?.snapshotMeta() ?? null;
     if (meta === null) throw new Error(`${this.id} has nothing new to snapshot`);
     this.saveSnapshot(meta, compactTo ?? meta.index);
   }
 
-  /** A snapshot that was begun when `position` was applied gets finished only now. */
+  /** Completes a late snapshot that was started when `position` was applied. */
   finishSnapshot(position: Position): void {
     const { bootstrap } = this.world;
     this.saveSnapshot({ ...position, time: 0 as ClusterTime, configuration: bootstrap }, 0);
@@ -155,7 +158,7 @@ export class Machine {
     });
   }
 
-  /** `n1@3 follower(n2) last=5@3 commit=5`, and what is unusual. */
+  /** The state line, such as `n1@3 follower(n2) last=5@3 commit=5`, plus any unusual fields. */
   state(): string {
     if (this.raft === null) return `${this.id} is down`;
     const { log, role, term } = this.raft.core;
@@ -173,7 +176,7 @@ export class Machine {
     return `${this.id}@${term} ${role.kind}${leader}${doubt}${first} ${last}${applied}${durable}`;
   }
 
-  /** How far the leader believes the others to be: `n2 replicate 5→6`, matched and next. */
+  /** The leader's progress per follower, such as `n2 replicate 5→6` (match and next index). */
   progress(): readonly string[] {
     const role = this.raft?.core.role;
     if (role?.kind !== "leader") return [];
@@ -215,7 +218,7 @@ export class Machine {
     for (const line of effects) this.world.print(line);
   }
 
-  /** Effects of a write that ended before the drain in which they are shown. */
+  /** Output of a completed write, printed with the next drain. */
   private readonly late: string[] = [];
 
   private complete(tell: (line: string) => void = (line) => this.late.push(`  ${line}`)): void {
@@ -226,7 +229,7 @@ export class Machine {
     this.check((raft) => raft.step({ type: "persisted", write: done.write.number }, this.now));
   }
 
-  /** One round of a driver's duties. Returns whether there is more to do at once. */
+  /** Handles one `Ready`. Returns whether another drain is needed. */
   private drain(tell: (line: string) => void): boolean {
     const readies: Ready[] = [];
     this.check((raft) => readies.push(raft.drain()));

@@ -1,4 +1,4 @@
-/** Configurations: their bytes, and which of them holds from which index on (M5, M6). */
+/** Configurations: their encoding, and which one applies at each index (M5, M6). */
 import { describe, expect, test } from "vitest";
 import { ByteWriter, MalformedError } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
@@ -22,7 +22,7 @@ import { parseConfiguration } from "./notation.ts";
 
 const joint = parseConfiguration("{n1,n2,n3|n3,n4+n9}");
 
-/** As on disk: each member's name, and what it is: 1 votes, 2 leaves, 4 learns, 8 joins. */
+/** Encodes members by name and flags: 1 voter, 2 outgoing, 4 learner, 8 joining. */
 function raw(...members: readonly [name: string, flags: number][]): Uint8Array {
   return encoded(2, members.length, members);
 }
@@ -45,7 +45,7 @@ function encoded(
   return out.finish();
 }
 
-describe("a configuration's bytes", () => {
+describe("the configuration encoding", () => {
   test.each([
     "{n1}",
     "{n1,n2,n3}",
@@ -53,12 +53,12 @@ describe("a configuration's bytes", () => {
     "{n1,n2+n3,n4}",
     "{a.b-c_D|x+y}",
     "{n1|n2+n2}",
-  ])("of %s come back as they were", (text) => {
+  ])("round-trips %s", (text) => {
     const config = parseConfiguration(text);
     expect(decodeConfiguration(encodeConfiguration(config))).toEqual(config);
   });
 
-  test("hold all that is known of a member", () => {
+  test("preserves all member fields", () => {
     const { members } = decodeConfiguration(raw(["n1", 1], ["n2", 12]));
     const known = { peerUrl: "http://somewhere", incarnation: "x", epoch: 3 };
     expect(members).toEqual([
@@ -68,36 +68,40 @@ describe("a configuration's bytes", () => {
   });
 
   test.each([
-    ["nobody", raw(), "without voters"],
-    ["nobody to decide", raw(["n1", 4]), "without voters"],
-    ["nobody to decide when the change is through", raw(["n1", 2]), "without voters"],
-    ["somebody who would count twice", raw(["n1", 1], ["n1", 1]), "n1 is not in its place"],
-    ["names in another order", raw(["n2", 1], ["n1", 1]), "n1 is not in its place"],
-    ["a name that is none", raw(["n 1", 1]), "not the name of a node"],
+    ["no members", raw(), "without voters"],
+    ["only a learner", raw(["n1", 4]), "without voters"],
+    ["only an outgoing voter", raw(["n1", 2]), "without voters"],
+    ["a duplicate member", raw(["n1", 1], ["n1", 1]), "n1 is not in its place"],
+    ["unsorted members", raw(["n2", 1], ["n1", 1]), "n1 is not in its place"],
+    ["an invalid name", raw(["n 1", 1]), "not the name of a node"],
     ["an empty name", raw(["", 1]), "not the name of a node"],
-    ["a member without a part", raw(["n1", 1], ["n2", 0]), "n2 cannot be a member as 0"],
-    ["a voter that learns", raw(["n1", 5]), "n1 cannot be a member as 5"],
-    ["a part that is not known", raw(["n1", 17]), "n1 cannot be a member as 17"],
-    ["a voter that joins", raw(["n1", 9]), "n1 has joined already"],
-    ["one that leaves and joins", raw(["n1", 1], ["n2", 10]), "n2 has joined already"],
-    ["too many members", encoded(2, 256, [["n1", 1]]), "256 members are too many"],
-    ["a member too few", encoded(2, 2, [["n1", 1]]), ""],
+    ["a member without a role", raw(["n1", 1], ["n2", 0]), "n2 cannot be a member as 0"],
+    ["a voter that is also a learner", raw(["n1", 5]), "n1 cannot be a member as 5"],
+    ["an unknown flag", raw(["n1", 17]), "n1 cannot be a member as 17"],
+    ["a voter that is marked as joining", raw(["n1", 9]), "n1 has joined already"],
     [
-      "something more",
+      "an outgoing voter that is marked as joining",
+      raw(["n1", 1], ["n2", 10]),
+      "n2 has joined already",
+    ],
+    ["too many members", encoded(2, 256, [["n1", 1]]), "256 members are too many"],
+    ["fewer members than its count", encoded(2, 2, [["n1", 1]]), ""],
+    [
+      "more members than its count",
       encoded(2, 1, [
         ["n1", 1],
         ["n2", 1],
       ]),
       "",
     ],
-    ["the format of old", encoded(1, 1, [["n1", 1]]), "unknown configuration format 1"],
-    ["nothing", new Uint8Array(0), ""],
-  ])("are refused with %s", (_, bytes, message) => {
+    ["the obsolete format 1", encoded(1, 1, [["n1", 1]]), "unknown configuration format 1"],
+    ["no bytes", new Uint8Array(0), ""],
+  ])("rejects a configuration with %s", (_, bytes, message) => {
     expect(() => decodeConfiguration(bytes)).toThrow(MalformedError);
     expect(() => decodeConfiguration(bytes)).toThrow(message);
   });
 
-  test("cut off anywhere are refused", () => {
+  test("rejects any truncation", () => {
     const bytes = encodeConfiguration(joint);
     for (let length = 0; length < bytes.length; length++) {
       expect(() => decodeConfiguration(bytes.subarray(0, length))).toThrow(MalformedError);
@@ -106,7 +110,7 @@ describe("a configuration's bytes", () => {
 });
 
 describe("a configuration", () => {
-  test("has voters in either half, and learners that are none", () => {
+  test("counts new and outgoing voters as voters, but not learners", () => {
     expect(["n1", "n4", "n9", "n5"].map((id) => isVoter(joint, id as NodeId))).toEqual([
       true,
       true,
@@ -116,7 +120,7 @@ describe("a configuration", () => {
     expect(membersOf(joint)).toEqual(["n1", "n2", "n3", "n4", "n9"]);
   });
 
-  test("of a cluster's start is sorted, so that all nodes have the same", () => {
+  test("is sorted at bootstrap, so that it is identical on all nodes", () => {
     expect(configurationOf({ voters: ["n3", "n1", "n2"] as NodeId[] })).toEqual(
       parseConfiguration("{n1,n2,n3}"),
     );
@@ -132,7 +136,7 @@ describe("a configuration", () => {
     ["a/b", false],
     ["ä", false],
     ["a\n", false],
-  ])("names a node %j: %j", (text, valid) => {
+  ])("treats the node id %j as valid: %j", (text, valid) => {
     expect(isNodeId(text)).toBe(valid);
   });
 });
@@ -149,7 +153,7 @@ describe("the history of configurations", () => {
     return made;
   }
 
-  test("knows what was in force at each index", () => {
+  test("returns the configuration at each index", () => {
     const made = history();
     expect([0, 4, 5, 8, 9, 99].map((at) => made.at(asIndex(at)).configuration)).toEqual([
       first,
@@ -162,7 +166,7 @@ describe("the history of configurations", () => {
     expect(made.current).toBe(third);
   });
 
-  test("brings back the one before when the log is cut", () => {
+  test("reverts to the previous configuration when the log is truncated", () => {
     const made = history();
     made.truncateFrom(asIndex(10));
     expect(made.current).toBe(third);
@@ -173,7 +177,7 @@ describe("the history of configurations", () => {
     expect(() => made.truncateFrom(asIndex(0))).toThrow("first configuration");
   });
 
-  test("forgets what nobody can come back to, and no more", () => {
+  test("compacts only configurations that truncation cannot restore", () => {
     const made = history();
     made.compactTo(asIndex(8));
     expect(made.at(asIndex(8)).configuration).toBe(second);
@@ -182,7 +186,7 @@ describe("the history of configurations", () => {
     expect(made.current).toBe(second);
   });
 
-  test("begins anew from a snapshot", () => {
+  test("is reset by a snapshot", () => {
     const made = history();
     const position = { index: asIndex(20), term: asTerm(2), time: 0 as ClusterTime };
     made.reset({ ...position, configuration: joint });
@@ -190,7 +194,7 @@ describe("the history of configurations", () => {
     expect(() => made.at(asIndex(19))).toThrow("no configuration is known");
   });
 
-  test("is at every index what a list of all entries says, whatever happens", () => {
+  test("matches a list model under random operations", () => {
     const random = new Prng("history");
     for (let run = 0; run < 200; run++) compareWithList(random);
   });

@@ -1,14 +1,14 @@
-/** The network of a script: messages stay in flight until the script says what becomes of them. */
+/** The network of a script: messages stay in flight until the script delivers or drops them. */
 import type { Message } from "../../src/raft/message.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { MESSAGE_TYPES } from "./notation.ts";
 
-/** Which messages are meant: `n1→n2 append #2`; `*` and what is left out stand for all. */
+/** A message selector, such as `n1→n2 append #2`. `*` and omitted parts match everything. */
 export interface Pattern {
   readonly from: string;
   readonly to: string;
   readonly type: string;
-  /** Counted from 1 among those that match; null: all of them. */
+  /** Selects the nth match, counted from 1. Null selects all matches. */
   readonly nth: number | null;
 }
 
@@ -24,7 +24,7 @@ export function parsePattern(words: readonly string[]): Pattern {
   return pattern;
 }
 
-/** `n1→n2`, or `n1->n2` for those without the key. */
+/** Parses `n1→n2`, or its ASCII form `n1->n2`. */
 export function parseLink(word: string): { from: string; to: string } | null {
   const match = /^(\S+?)(?:→|->)(\S+)$/.exec(word);
   return match === null ? null : { from: match[1] ?? "", to: match[2] ?? "" };
@@ -36,7 +36,7 @@ export class Network {
   private readonly cuts = new Set<string>();
   private readonly ends: ReadonlyMap<NodeId, unknown>;
 
-  /** Messages to others than `ends` are lost without a word: nobody plays them. */
+  /** Messages to nodes outside `ends` are silently dropped, as the script does not run them. */
   constructor(ends: ReadonlyMap<NodeId, unknown>) {
     this.ends = ends;
   }
@@ -48,7 +48,7 @@ export class Network {
     return "";
   }
 
-  /** Loses everything that is sent from now on in this direction. */
+  /** Drops all later messages in this direction. */
   cut(from: string, to: string): void {
     this.cuts.add(`${from}→${to}`);
   }
@@ -70,21 +70,21 @@ export class Network {
     return matching;
   }
 
-  /** Puts messages aside until they are released. */
+  /** Holds messages until they are released. */
   hold(pattern: Pattern): readonly Message[] {
     const taken = this.take(pattern);
     this.held.push(...taken);
     return taken;
   }
 
-  /** Puts a second copy of messages aside; the first stays in flight. */
+  /** Holds a copy of the messages. The originals stay in flight. */
   duplicate(pattern: Pattern): readonly Message[] {
     const copied = this.matching(this.flight, pattern).map((m) => ({ ...m }));
     this.held.push(...copied);
     return copied;
   }
 
-  /** Puts what was aside back in flight. */
+  /** Puts held messages back in flight. */
   release(pattern: Pattern): readonly Message[] {
     const released = this.matching(this.held, pattern);
     this.held = this.held.filter((m) => !released.includes(m));

@@ -1,8 +1,8 @@
 /**
- * How scripts write what Raft says: `index@term` for places in the log, `n1@3→n2 append …` for a
- * message of term 3. An entry is `4@2` (a no-op), `4@2:a` (a command) or `4@2:{n1,n2}` (a
- * configuration; `{n1,n2|n2,n3+n4}` is in the middle of a change and has the learner n4), or
- * `4@2:n3?x` (n3, in doubt, asks under its incarnation x).
+ * The notation of scripts: `index@term` is a log position, and `n1@3→n2 append …` a message of term
+ * 3. An entry is `4@2` (a no-op), `4@2:a` (a command), `4@2:{n1,n2}` (a configuration;
+ * `{n1,n2|n2,n3+n4}` is joint and has the learner n4), or `4@2:n3?x` (a recovery request of n3 with
+ * incarnation x).
  */
 import { byteString, bytesOf } from "../../src/lib/bytes.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
@@ -122,7 +122,7 @@ export function showEntries(entries: readonly Entry[]): string {
   return entries.map((entry) => showPosition(entry) + showContent(entry)).join();
 }
 
-/** What is after the place: nothing, `:` and a command's text, or `:` and a configuration. */
+/** The text after an entry's position: empty for a no-op, otherwise `:` and the content. */
 export function showContent(entry: Entry): string {
   switch (entry.kind) {
     case "noop":

@@ -1,9 +1,9 @@
 /**
- * What must hold between nodes, checked while a script runs, by somebody who sees every disk.
+ * Checks the cross-node invariants while a script runs, with access to every disk.
  *
- * I1: a term has one leader. I5: all nodes apply the same entry at an index. I6: what is applied
- * anywhere is on the disks of a quorum. I7, I8: an acknowledgement, a vote and a request for votes
- * leave a node only when what they promise is on its disk.
+ * I1: a term has one leader. I5: all nodes apply the same entry at an index. I6: every applied
+ * entry is durable on a quorum. I7, I8: acknowledgements, votes and vote requests are sent only
+ * once the state that they promise is durable.
  */
 import { assert } from "../../src/lib/assert.ts";
 import type { Entry } from "../../src/raft/entry.ts";
@@ -22,13 +22,13 @@ export class Oracle {
     this.disks = disks;
   }
 
-  /** Another cluster begins. */
+  /** Resets the oracle for a new cluster. */
   clear(): void {
     this.leaders.clear();
     this.applied.clear();
   }
 
-  /** After every step. */
+  /** Called after every step. */
   sawRole(raft: Raft): void {
     const { term, role, id } = raft.core;
     if (role.kind !== "leader") return;
@@ -37,7 +37,7 @@ export class Oracle {
     this.leaders.set(term, id);
   }
 
-  /** Whenever a node applies an entry, in the configuration that it believes in. */
+  /** Called when a node applies an entry, with that node's configuration. */
   sawApplied(entry: Entry, config: Configuration): void {
     const { index, term } = entry;
     const known = this.applied.get(index);
@@ -58,7 +58,7 @@ export class Oracle {
     );
   }
 
-  /** Whenever a message leaves its node. */
+  /** Called when a node sends a message. */
   sawSent(m: Message): void {
     const disk = this.disks.get(m.from);
     if (disk === undefined) return;

@@ -1,4 +1,6 @@
-/** The last step of a change waits for who leaves to learn what became of its clients' writes. */
+/**
+ * A leader leaves a joint configuration only after a removed member learns its clients' commits.
+ */
 import { expect, test } from "vitest";
 import { isJoint } from "../../src/raft/membership.ts";
 import type { Millis } from "../../src/lib/clock.ts";
@@ -8,7 +10,7 @@ import { TICK_MS } from "./defaults.ts";
 
 const LEAVER = "n3" as NodeId;
 
-/** n2 has the entry of the removal and all before it, and the leaver has not. */
+/** Removes n3. Only n2 acknowledges the joint entry. */
 function remove(lead: Lead): Index {
   const taken = lead.raft.change([{ type: "remove", id: LEAVER }], lead.now as Millis);
   if ("refused" in taken) throw new Error(taken.refused);
@@ -17,7 +19,7 @@ function remove(lead: Lead): Index {
   return taken.index;
 }
 
-/** The leaver's client wrote before. */
+/** Removes n3 while one of its clients is waiting for a write. */
 function removeAfterWrite(lead: Lead): Index {
   lead.raft.awaitCommit(LEAVER, lead.propose());
   const index = remove(lead);
@@ -29,7 +31,7 @@ function isChanging({ raft }: Lead): boolean {
   return isJoint(raft.core.configuration);
 }
 
-test("it waits until whoever leaves was told of the commit that its clients wait for", () => {
+test("the joint configuration lasts until the removed member is sent the commit it awaits", () => {
   const lead = new Lead("n1,n2,n3");
   const joint = removeAfterWrite(lead);
   expect(lead.raft.core.log.committed).toBe(joint);
@@ -42,7 +44,7 @@ test("it waits until whoever leaves was told of the commit that its clients wait
   expect(isChanging(lead)).toBe(false);
 });
 
-test("it waits for an election timeout at most, though the one that leaves is heard", () => {
+test("the leader waits at most an election timeout for a lagging removed member", () => {
   const lead = new Lead("n1,n2,n3");
   removeAfterWrite(lead);
   const end = lead.now + ELECTION_MS;
@@ -55,7 +57,7 @@ test("it waits for an election timeout at most, though the one that leaves is he
   expect(isChanging(lead)).toBe(false);
 });
 
-test("whoever stays keeps nobody waiting", () => {
+test("a remaining member that awaits a commit does not delay the change", () => {
   const lead = new Lead("n1,n2,n3");
   lead.raft.awaitCommit("n2" as NodeId, 5 as Index);
   remove(lead);

@@ -1,4 +1,4 @@
-/** Profiles of members: their bytes, and what changes of the members do to them. */
+/** Member profiles: their encoding, and how membership changes affect them. */
 import { expect, test } from "vitest";
 import { configurationAfter, isDone } from "../../src/raft/change.ts";
 import { ConfigurationHistory } from "../../src/raft/configuration-history.ts";
@@ -50,7 +50,7 @@ test.each([claim, { ...arrival, type: "add", isJoining: true }])(
   },
 );
 
-test("a claim adds no member, and takes over none that has a data directory", () => {
+test("a claim fails unless it matches an announced member that has not started", () => {
   const claimed = configurationAfter(announce(""), [claim], 6);
   const second = { ...claim, incarnation: "second" };
   for (const before of [founded, claimed]) {
@@ -63,7 +63,7 @@ test("a claim adds no member, and takes over none that has a data directory", ()
   expect(configurationAfter(announce(""), [nameInUse], 7)).toMatchObject({ problem: "exists" });
 });
 
-test("no other name, and no other member, gets the URLs of a named announcement", () => {
+test("a node with another name cannot take the peer URLs of a named, announced member", () => {
   for (const peerUrl of [urlA, urlB]) {
     const add = { ...arrival, type: "add", peerUrl, isJoining: true };
     expect(configurationAfter(announce("a"), [add], 6)).toMatchObject({ problem: "url_taken" });
@@ -80,14 +80,14 @@ test("a change for an earlier member of the same name is refused", () => {
   expect(configurationAfter(announce("a"), removal(memberId), 6)).toEqual(founded);
 });
 
-test("a member that publishes its profile keeps its id, and the peer URLs of an operator", () => {
+test("publishing a profile keeps the member id and the peer URLs set by an operator", () => {
   const describe = { type: "describe", id: "a", profile: { ...own, peerUrls: [urlA] } };
   const after = configurationAfter(announce("a"), [describe], 6);
   expect(memberOf(after, "a").profile).toEqual({ ...own, memberId, peerUrls: [urlA, urlB] });
   expect([isDone(announce("a"), describe), isDone(after, describe)]).toEqual([false, true]);
 });
 
-test("a new profile is no change of the members", () => {
+test("publishing a profile does not count as a membership change", () => {
   const describe = [{ type: "describe", id: "n1", profile: own }];
   const history = new ConfigurationHistory(0, founded);
   history.append(3, configurationAfter(founded, describe, 3));

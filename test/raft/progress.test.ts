@@ -1,4 +1,4 @@
-/** What a leader believes of one follower (L4, L5, L12): a state machine of three modes. */
+/** The leader's replication state for one follower, and its three modes (L4, L5, L12). */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { Progress } from "../../src/raft/progress.ts";
@@ -17,7 +17,7 @@ function replicating(matched: number): Progress {
   return progress;
 }
 
-/** A follower that has lost what it promised, and has copied the log up to `matched` since. */
+/** A recovering follower that has replicated the log up to `matched` since its data loss. */
 function recovering(matched: number): Progress {
   const progress = replicating(matched);
   progress.startRecovering("x");
@@ -29,8 +29,8 @@ function shown({ mode, matchIndex, nextIndex }: Progress): string {
   return `${mode} ${matchIndex}→${nextIndex}`;
 }
 
-describe("a probe", () => {
-  test("sends one message, and waits for its answer", () => {
+describe("probe mode", () => {
+  test("sends one append and waits for the response", () => {
     const progress = probing(5);
     expect(progress.mayAppend(WINDOW)).toBe(true);
     progress.sent(asIndex(7), 10);
@@ -43,14 +43,14 @@ describe("a probe", () => {
     expect(progress.mayAppend(WINDOW)).toBe(true);
   });
 
-  test("ends with an acknowledgement, and goes on after it", () => {
+  test("switches to replicate mode on an acknowledgement", () => {
     const progress = probing(5);
     progress.sent(asIndex(7), 10);
     progress.noteAck(asIndex(7));
     expect([shown(progress), progress.unanswered]).toEqual(["replicate 7→8", false]);
   });
 
-  test("goes on where an answer tells of less than it builds on (L5)", () => {
+  test("continues after an acknowledgement below the probed index (L5)", () => {
     const progress = probing(9);
     progress.probeFrom(6);
     progress.sent(asIndex(8), 10);
@@ -61,7 +61,7 @@ describe("a probe", () => {
     expect(shown(progress)).toBe("replicate 5→6");
   });
 
-  test("steps back, but never behind what matches", () => {
+  test("never backtracks below the match index", () => {
     const progress = replicating(4);
     progress.probeFrom(9);
     expect(shown(progress)).toBe("probe 4→9");
@@ -70,8 +70,8 @@ describe("a probe", () => {
   });
 });
 
-describe("replication", () => {
-  test("sends ahead, until the window is full of messages", () => {
+describe("replicate mode", () => {
+  test("pipelines appends up to the window's message limit", () => {
     const progress = replicating(1);
     for (const last of [2, 3, 4]) {
       expect(progress.mayAppend(WINDOW)).toBe(true);
@@ -80,7 +80,7 @@ describe("replication", () => {
     expect([progress.mayAppend(WINDOW), shown(progress)]).toEqual([false, "replicate 1→5"]);
   });
 
-  test("sends ahead, until the window is full of bytes", () => {
+  test("pipelines appends up to the window's byte limit", () => {
     const progress = replicating(1);
     progress.sent(asIndex(2), 99);
     expect(progress.mayAppend(WINDOW)).toBe(true);
@@ -97,7 +97,7 @@ describe("replication", () => {
     expect(progress.unanswered).toBe(false);
   });
 
-  test("believes the highest acknowledgement, in whatever order they come", () => {
+  test("keeps the highest acknowledgement if they are reordered", () => {
     const progress = replicating(1);
     for (const last of [2, 3, 4]) progress.sent(asIndex(last), 1);
     progress.noteAck(asIndex(3));
@@ -106,7 +106,7 @@ describe("replication", () => {
     expect([shown(progress), progress.unanswered]).toEqual(["replicate 3→5", true]);
   });
 
-  test("goes on after an acknowledgement of more than was sent", () => {
+  test("accepts an acknowledgement beyond the last entry sent", () => {
     const progress = replicating(1);
     progress.noteAck(asIndex(8));
     expect(shown(progress)).toBe("replicate 8→9");
@@ -119,8 +119,8 @@ describe("replication", () => {
   });
 });
 
-describe("a follower in doubt", () => {
-  test("counts for nothing, though it is sent on from what it has copied", () => {
+describe("a recovering follower", () => {
+  test("is replicated to, but does not count toward commits", () => {
     const progress = recovering(8);
     expect([shown(progress), progress.ackedIndex, progress.recoveringAs]).toEqual([
       "replicate 8→9",
@@ -129,7 +129,7 @@ describe("a follower in doubt", () => {
     ]);
   });
 
-  test("counts again for what it promises, also late, and not for more", () => {
+  test("counts again only up to the index that it acknowledges as a voter", () => {
     const progress = recovering(8);
     progress.noteAck(asIndex(5));
     expect([shown(progress), progress.ackedIndex, progress.recoveringAs]).toEqual([
@@ -142,8 +142,8 @@ describe("a follower in doubt", () => {
   });
 });
 
-describe("a snapshot", () => {
-  test("stops everything else, and empties the window", () => {
+describe("snapshot mode", () => {
+  test("pauses appends and clears the window", () => {
     const progress = replicating(1);
     progress.sent(asIndex(4), 50);
     progress.startSnapshot(1, asIndex(3));
@@ -154,14 +154,14 @@ describe("a snapshot", () => {
   });
 });
 
-describe("a follower keeps up (M9)", () => {
+describe("keepsUp (M9)", () => {
   const LIMIT = 100;
   const note = (progress: Progress, last: number, now: number) => {
     progress.noteRound(asIndex(last), now as Millis, LIMIT);
     return progress.keepsUp;
   };
 
-  test("not before it has what there was when the round began", () => {
+  test("is false until the follower has all entries from the start of the round", () => {
     const progress = probing(8);
     expect(note(progress, 9, 50)).toBe(false);
     progress.noteAck(asIndex(6));
@@ -170,7 +170,7 @@ describe("a follower keeps up (M9)", () => {
     expect(note(progress, 9, 100)).toBe(true);
   });
 
-  test("not if that took longer than the limit, but perhaps in the next round", () => {
+  test("is false after a slow round, and true after a fast one", () => {
     const progress = probing(8);
     progress.noteAck(asIndex(7));
     expect(note(progress, 30, 101)).toBe(false);
@@ -180,20 +180,20 @@ describe("a follower keeps up (M9)", () => {
     expect(note(progress, 40, 201)).toBe(true);
   });
 
-  test("no longer, when a round takes too long", () => {
+  test("becomes false when a round exceeds the limit", () => {
     const progress = probing(8);
     progress.noteAck(asIndex(7));
     expect(note(progress, 20, 10)).toBe(true);
     expect(note(progress, 30, 110)).toBe(true);
     expect(note(progress, 30, 111)).toBe(false);
-    // The round goes on until it has what it lacked, and that one was too long.
+    // The slow round ends only when its target is reached, and still counts as too slow.
     progress.noteAck(asIndex(20));
     expect(note(progress, 40, 112)).toBe(false);
     progress.noteAck(asIndex(40));
     expect(note(progress, 50, 212)).toBe(true);
   });
 
-  test("as long as there is nothing new", () => {
+  test("stays true while the log is idle", () => {
     const progress = replicating(7);
     expect([note(progress, 7, 90), note(progress, 7, 180), note(progress, 7, 270)]).toEqual([
       true,
@@ -202,7 +202,7 @@ describe("a follower keeps up (M9)", () => {
     ]);
   });
 
-  test("whatever it has copied in doubt", () => {
+  test("counts entries replicated while recovering, until a new recovery starts", () => {
     const progress = recovering(8);
     expect(note(progress, 8, 10)).toBe(true);
     progress.startRecovering("y");
@@ -210,7 +210,7 @@ describe("a follower keeps up (M9)", () => {
   });
 });
 
-test("whatever happens: promised <= matched < next, none goes back, the window is bounded", () => {
+test("ackedIndex <= matchIndex < nextIndex holds under random operations", () => {
   const random = new Prng("progress");
   let replicated = 0;
   for (let run = 0; run < 500; run++) {

@@ -1,4 +1,4 @@
-/** Which entries answer the question of a node in doubt (M13). */
+/** How a recovering node recognizes its own recovery request in the log (M13). */
 import { expect, test } from "vitest";
 import { Recovering } from "../../src/raft/recovering.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
@@ -13,7 +13,7 @@ function question(index: number, rejoin: RecoveryRequest) {
   return makeEntry({ ...place, kind: "recovery", data: encodeRecoveryRequest(rejoin) });
 }
 
-test("only its own question counts, not that of another node or of an earlier loss", () => {
+test("recovery requests of another node or an earlier incarnation are ignored", () => {
   const doubt = new Recovering({ id: n1, incarnation: "second" });
   doubt.entryAppended(question(1, { id: n1, incarnation: "first" }));
   doubt.entryAppended(question(2, { id: n2, incarnation: "second" }));
@@ -22,7 +22,7 @@ test("only its own question counts, not that of another node or of an earlier lo
   expect(doubt.requestIndex).toBe(3);
 });
 
-test("a question that is cut off was never asked", () => {
+test("a truncated recovery request is forgotten", () => {
   const doubt = new Recovering({ id: n1, incarnation: "second" });
   doubt.entryAppended(question(3, { id: n1, incarnation: "second" }));
   doubt.logTruncated(4);

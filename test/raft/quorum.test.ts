@@ -1,6 +1,6 @@
 /**
- * Majorities against a model that only counts: exhaustively for few members, and at random for
- * more. I10: two halves of a change decide together, whichever is called which.
+ * Quorum functions compared with a counting model: exhaustively for small clusters, and randomly
+ * for larger ones. I10: a joint configuration needs both majorities, in either order.
  */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
@@ -13,7 +13,7 @@ const names = ["a", "b", "c", "d", "e", "f", "g", "h", "i"] as NodeId[];
 type Values = ReadonlyMap<NodeId, number>;
 type Votes = ReadonlyMap<NodeId, boolean>;
 
-/** The naive model: the largest value that more than half of each half has reached. */
+/** The reference model: the largest value that a majority of each voter set has reached. */
 function modelReached(config: VoterSets, values: Values): number {
   const agreed = (value: number) =>
     halves(config).every((half) => {
@@ -25,7 +25,7 @@ function modelReached(config: VoterSets, values: Values): number {
   return candidates.find(agreed) ?? 0;
 }
 
-/** The naive model: decided is what no further vote can change. */
+/** The reference model: an election is decided once no outstanding vote can change it. */
 function modelTally(config: VoterSets, votes: Votes): VoteResult {
   const wins = (missing: boolean) =>
     halves(config).every((half) => {
@@ -64,7 +64,7 @@ function* assignments<T>(choices: readonly T[], count: number): Generator<readon
   }
 }
 
-/** Differences from the model, so that a million cases make one assertion. */
+/** Yields the mismatches with the model, so that a million cases need only one assertion. */
 function* differences(config: VoterSets, values: readonly (number | null)[]) {
   const numbers = new Map<NodeId, number>();
   const votes = new Map<NodeId, boolean>();
@@ -89,7 +89,7 @@ describe("majority", () => {
   });
 });
 
-describe("one configuration", () => {
+describe("a simple configuration", () => {
   test.each([1, 2, 3, 4, 5])("of %i members agrees with the model in every case", (count) => {
     const config = configuration(names.slice(0, count), []);
     const found: string[] = [];
@@ -100,7 +100,7 @@ describe("one configuration", () => {
   });
 });
 
-describe("two configurations", () => {
+describe("joint configurations", () => {
   test("agree with the model in every case of four members, in both orders", () => {
     const four = names.slice(0, 4);
     const found: string[] = [];
@@ -125,7 +125,7 @@ describe("two configurations", () => {
     expect(found).toEqual([]);
   });
 
-  test("never decide against each other: any two winning sets have a member in common", () => {
+  test("have intersecting quorums", () => {
     const five = names.slice(0, 5);
     const config = configuration(five.slice(0, 3), five.slice(1));
     const winning = subsetsOf(five).filter((set) => {

@@ -1,4 +1,4 @@
-/** A round of reads asks the followers that confirmed the last one, and the others if it must. */
+/** Hedged read rounds: sent to the last round's quorum first, and to the others after a delay. */
 import { expect, test } from "vitest";
 import type { Ready } from "../../src/raft/message.ts";
 import { Lead } from "./lead.ts";
@@ -26,7 +26,7 @@ function leaderAfterRound(nodes: string, ...quick: string[]): Lead {
   return lead;
 }
 
-test("only the quickest quorum is asked, and all of it must respond", () => {
+test("a read round goes only to the fastest quorum, and waits for its responses", () => {
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   respond(lead, "n2");
   const asked = read(lead);
@@ -36,7 +36,7 @@ test("only the quickest quorum is asked, and all of it must respond", () => {
   expect(askedIn(lead.tick())).toEqual([]);
 });
 
-test("if the quick follower is silent, the others are asked and take its place", () => {
+test("if the fastest follower is silent, the round goes to all, and another replaces it", () => {
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   expect(read(lead).tickAt).toBe(lead.now + HEDGE_MS);
   const hedged = lead.tick();
@@ -45,7 +45,7 @@ test("if the quick follower is silent, the others are asked and take its place",
   expect(askedIn(read(lead))).toEqual(["n2"]);
 });
 
-test("a follower that lacks the commit index is asked too, as its own reads wait for it", () => {
+test("a read round also goes to a follower that lacks the commit index", () => {
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   const matchIndex = lead.propose();
   lead.drain();
@@ -53,7 +53,7 @@ test("a follower that lacks the commit index is asked too, as its own reads wait
   expect(askedIn(read(lead))).toEqual(["n2", "n3"]);
 });
 
-test("all followers get heartbeats while reads go on", () => {
+test("all followers still get heartbeats under continuous reads", () => {
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   const asked: string[] = [];
   const end = lead.now + lead.raft.core.options.heartbeatMs;

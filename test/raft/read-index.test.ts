@@ -1,4 +1,4 @@
-/** Read rounds (I13; R1, R3): a round vouches only for what waited when it began, and once. */
+/** Read rounds (I13; R1, R3): a round confirms only the reads that arrived before it, once. */
 import { expect, test } from "vitest";
 import { ReadQueue } from "../../src/raft/read-index.ts";
 import type { Millis } from "../../src/lib/clock.ts";
@@ -6,7 +6,7 @@ import { asIndex } from "../../src/raft/types.ts";
 
 const NOW = 5 as Millis;
 
-test("a round vouches for what waited when it began, at the index of that moment", () => {
+test("a round confirms only earlier reads, at the commit index of its start", () => {
   const queue = new ReadQueue();
   queue.add(1, false);
   queue.add(2, false);
@@ -34,7 +34,7 @@ test("a later round confirms the earlier ones too, each at its own index", () =>
   ]);
 });
 
-test("abandoned reads are named once, and their round numbers are not used again", () => {
+test("abandoned reads are returned once, and their round numbers are not reused", () => {
   const queue = new ReadQueue();
   queue.add(1, false);
   queue.startRound(NOW, asIndex(7));

@@ -1,10 +1,10 @@
-/** Whether a name's life as a member is over, as far as a committed configuration tells (M8). */
+/** `wasRemoved`: whether a committed configuration shows that a member was removed (M8). */
 import { expect, test } from "vitest";
 import { wasRemoved } from "../../src/raft/reconfigure.ts";
 import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
 import { parseConfiguration } from "./notation.ts";
 
-/** What is committed: entry 10 has brought {n1,n2}, of which n2 is a member since entry 6. */
+/** The committed configuration {n1,n2} of entry 10, in which n2 was added by entry 6. */
 function committed(): { configuration: Configuration; index: ReturnType<typeof asIndex> } {
   const config = parseConfiguration("{n1,n2}");
   const members = config.members.map((member) => {
@@ -14,20 +14,20 @@ function committed(): { configuration: Configuration; index: ReturnType<typeof a
 }
 
 test.each<[string, string, number, boolean]>([
-  ["a founder that is a member", "n1", 0, false],
-  ["a member in this life", "n2", 6, false],
-  ["a member in an earlier life", "n2", 5, true],
-  ["a founder whose name is used again", "n2", 0, true],
-  ["a member in a later life, of which is not known here", "n2", 12, false],
-  ["a founder that is no member any more", "n3", 0, true],
-  ["one that was added and removed again", "n3", 9, true],
-  ["one that was added later than is known here", "n3", 11, false],
+  ["a current founding member is not removed", "n1", 0, false],
+  ["a member with the current epoch is not removed", "n2", 6, false],
+  ["a member with an earlier epoch is removed", "n2", 5, true],
+  ["a founding member whose name was reused is removed", "n2", 0, true],
+  ["a member with a later epoch is not removed", "n2", 12, false],
+  ["a founding member that is no longer listed is removed", "n3", 0, true],
+  ["a member that was added earlier and is no longer listed is removed", "n3", 9, true],
+  ["a member added after this configuration is not removed", "n3", 11, false],
 ])("%s", (_, id, epoch, isOver) => {
   const life = { id: id as NodeId, epoch: asIndex(epoch) };
   expect(wasRemoved(committed(), life)).toBe(isOver);
 });
 
-test("before anything was changed, nobody was removed", () => {
+test("no member counts as removed in the bootstrap configuration", () => {
   const founded = { configuration: parseConfiguration("{n1,n2}"), index: asIndex(0) };
   expect(wasRemoved(founded, { id: "n3" as NodeId, epoch: asIndex(0) })).toBe(false);
 });

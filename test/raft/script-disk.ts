@@ -1,4 +1,4 @@
-/** A node's disk in a script: what would be found on it after a crash. */
+/** A node's disk in a script: the state that would survive a crash. */
 import type { Entry } from "../../src/raft/entry.ts";
 import type { Write } from "../../src/raft/message.ts";
 import type { Saved } from "../../src/raft/options.ts";
@@ -20,7 +20,7 @@ export class ScriptDisk {
     this.recoveringAs = saved.recoveringAs;
   }
 
-  /** Everything is as it was when this was read. */
+  /** Rolls the disk back to an earlier copy. */
   putBack({ hardState, snapshot, base, entries }: Saved): void {
     this.hardState = hardState;
     this.snapshot = snapshot;
@@ -28,18 +28,18 @@ export class ScriptDisk {
     this.entries = entries;
   }
 
-  /** The node has a new incarnation, and what it promised before is not known. */
+  /** Marks the node as recovering, with a new incarnation. */
   distrust(incarnation: string): void {
     this.recoveringAs = incarnation;
   }
 
-  /** Everything is gone; the node has a new incarnation. */
+  /** Erases the disk, and marks the node as recovering. */
   lose(incarnation: string): void {
     this.putBack(nothingSaved);
     this.distrust(incarnation);
   }
 
-  /** The node is certain again, and what that rests on is on this disk. */
+  /** Marks the recovery as complete and durable. */
   trust(): void {
     this.recoveringAs = null;
   }
@@ -62,12 +62,12 @@ export class ScriptDisk {
     }
     const [first] = write.entries;
     if (first === undefined) return;
-    // The first one may replace what is here from its index on.
+    // The first new entry replaces existing entries from its index on.
     const kept = this.entries.slice(0, first.index - this.base.index - 1);
     this.entries = [...kept, ...write.entries];
   }
 
-  /** A snapshot of the node's own state is complete, and the log before `base` is gone. */
+  /** Stores the node's own snapshot, and compacts the log up to `base`. */
   saveSnapshot(snapshot: SnapshotMeta, base: Position): void {
     this.snapshot = snapshot;
     this.entries = this.entries.slice(base.index - this.base.index);

@@ -1,7 +1,7 @@
 /**
- * Runs a script: commands, `----`, and what they are expected to print. Time passes, disks finish
- * and messages arrive only where the script says so, and election timeouts are fixed, so that a
- * script pins one schedule. `scripts/README.md` lists the commands.
+ * Runs a script: blocks of commands, `----`, and the expected output. Time, disk writes and message
+ * delivery advance only by command, and election timeouts are fixed, so a script pins one schedule.
+ * `scripts/README.md` lists the commands.
  */
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -48,7 +48,7 @@ interface Line {
   readonly fields: Fields;
 }
 
-/** The script's text with the output of each block replaced by what it printed now. */
+/** Runs the script, and returns its text with the actual output in each block. */
 export function runScript(text: string): string {
   const script = new Script();
   const blocks = text.trimEnd().split(/\n{2,}/);
@@ -188,7 +188,7 @@ class Script implements World {
     };
   }
 
-  /** A new cluster: what was before is forgotten. */
+  /** Replaces the cluster with a new one. */
   private makeNodes({ words: [names = ""], fields }: Line): void {
     this.machines.clear();
     this.disks.clear();
@@ -205,7 +205,7 @@ class Script implements World {
     if (voters !== undefined) this.bootstrap = parseConfiguration(voters);
     const machine = this.start(id as NodeId, new ScriptDisk(this.savedFrom(fields)));
     const before = this.out.length;
-    // As if it had been up for long, and a leader had told it of the commit before.
+    // Act as if the node had been up for a long time, and had already learned the commit index.
     machine.act(({ core }) => {
       core.mayVoteAt = core.now;
       core.log.commitTo(asIndex(Number(fields.get("commit") ?? 0)));
@@ -241,7 +241,7 @@ class Script implements World {
     this.disks.set(id, disk);
     const before = this.out.length;
     machine.start();
-    // How they begin is what the script says itself.
+    // Discard the startup output, which only repeats the command.
     this.out.length = before;
     return machine;
   }
@@ -298,7 +298,7 @@ class Script implements World {
     if (role !== "leader") throw new Error(`${machine.id} is ${role}`);
   }
 
-  /** Everyday life: prints only who leads whom, as it changes. */
+  /** Runs the cluster normally, printing only changes of term, role and leader. */
   private runFor(ms: number): void {
     const printed: string[] = this.out;
     const known = new Map<NodeId, string>();
@@ -382,7 +382,7 @@ class Script implements World {
     }
   }
 
-  /** Delivers everything, and what follows, until nothing is in flight. */
+  /** Delivers messages and their responses until none is in flight. */
   private stabilize(): void {
     const all = parsePattern([]);
     const paused = (to: NodeId) => this.node(to).paused;
@@ -394,7 +394,7 @@ class Script implements World {
     throw new Error("it never gets quiet");
   }
 
-  /** Unlike others of its kind, it may find nothing: then the network is clean already. */
+  /** Unlike `hold`, `dup` and `release`, this may match no message. */
   private drop(words: readonly string[]): void {
     for (const message of this.network.take(parsePattern(words))) {
       this.print(`✗ ${showMessage(message)}`);
@@ -406,7 +406,7 @@ class Script implements World {
     for (const message of messages) this.print(`${what} ${showMessage(message)}`);
   }
 
-  /** `n1→n2` one way, `n1-n2` both ways, `n1` from and to everybody else. */
+  /** `n1→n2` cuts one direction, `n1-n2` both directions, and `n1` all links of that node. */
   private cut(words: readonly string[]): void {
     for (const word of words) {
       const link = parseLink(word);
@@ -422,7 +422,9 @@ class Script implements World {
     this.network.cut(b, a);
   }
 
-  /** Of the newest transfer on the link, or, with `earlier`, of the one before it. */
+  /**
+   * Reports the result of the link's latest snapshot transfer, or with `earlier` the previous one.
+   */
   private report([link = "", how, which]: readonly string[]): void {
     const ends = parseLink(link);
     if (ends === null || (how !== "ok" && how !== "failed")) throw new Error("report n1→n2 ok");

@@ -1,6 +1,6 @@
 /**
- * The golden scripts: each pins one schedule and what must come of it. `UPDATE=1` writes what they
- * print now; read the difference, and keep it only if it is understood and wanted.
+ * Runs the golden scripts, each of which pins one schedule and its outcome. `UPDATE=1` rewrites the
+ * expected output. Review that diff before keeping it.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ describe("scripts", () => {
     else expect(actual).toBe(expected);
   });
 
-  test.each(names)("%s says what it is for and which hazards it is about", (name) => {
+  test.each(names)("%s starts with a description and lists its hazards", (name) => {
     const lines = readFileSync(join(folder, name), "utf8").split("\n");
     expect(lines[0]).toMatch(/^# \S/);
     expect(lines.some((line) => /^# Hazards: .+/.test(line))).toBe(true);

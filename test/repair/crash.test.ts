@@ -1,7 +1,7 @@
 /**
- * A crash at every step of setting damage aside, in every state of the disk that it may leave: the
- * next start must find either the damage or the doubt, and never a node that is certain of a log
- * that is too short.
+ * Crashes at every step of setting damaged files aside, in every disk state that can result. The
+ * next start must either find the damage again or be recovering. It must never trust a log that is
+ * too short.
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -34,7 +34,7 @@ function diskOf(files: Files): SimDisk {
   return disk;
 }
 
-/** One start of a program, on a copy of the disk, operation by operation. */
+/** One node startup on a copy of the disk, which the test advances operation by operation. */
 class Start {
   readonly pump = new Pump();
   readonly disk: SimDisk;
@@ -53,7 +53,7 @@ class Start {
     });
   }
 
-  /** Runs to its end, and says who the node is then. */
+  /** Completes the startup, and returns the node's identity. */
   finish(): NodeIdentity {
     this.pump.settle();
     const { result } = this;
@@ -99,7 +99,7 @@ function optionsOf(disk: SimDisk, voters: readonly NodeId[]) {
   };
 }
 
-/** Damages a file in the middle, or loses it. */
+/** Flips a bit in the middle of each matching file, or deletes it. */
 function damaged(pattern: RegExp, how: "flip" | "lose"): Files {
   const files = new Map(whole);
   for (const [name, bytes] of whole) {
@@ -120,7 +120,7 @@ describe.each([
   ["lost snapshots", /^snapshot-/, "lose"],
   ["a damaged identity", /^identity/, "flip"],
 ] as const)("%s", (_what, pattern, how) => {
-  test("ends in doubt, wherever a crash interrupts that", () => {
+  test("leaves the node recovering, wherever a crash interrupts the repair", () => {
     const start = new Start(diskOf(damaged(pattern, how)));
     let states = 0;
     const here = () => {
@@ -149,7 +149,7 @@ function afterCrash(disk: SimDisk): void {
   expect(identity.incarnation).not.toBe(original.incarnation);
   const { opened } = start.result as Repaired<KvResult>;
   expect(opened.raft.core.recovering?.request.incarnation).toBe(identity.incarnation);
-  // What it says from now on rests on what is on its disk.
+  // The recovering identity must be durable before the node sends anything.
   let isReady = false;
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {
     isReady = true;
@@ -161,7 +161,7 @@ function afterCrash(disk: SimDisk): void {
   expect(again).toMatchObject({ since: null, incarnation: identity.incarnation });
 }
 
-test("nothing damaged: nothing is changed, and the start begins a segment", () => {
+test("an intact directory is unchanged at startup, except for a new segment", () => {
   const start = new Start(diskOf(whole));
   expect(start.finish()).toEqual(original);
   const isNew = (name: string) => !whole.has(name);
@@ -169,7 +169,7 @@ test("nothing damaged: nothing is changed, and the start begins a segment", () =
   expect(start.disk.list().filter(isNew)).toEqual([expect.stringMatching(/^wal-\d+\.log$/)]);
 });
 
-test("what was set aside goes when more is: one generation is kept", () => {
+test("only the latest set of damaged files is kept", () => {
   const first = new Start(diskOf(damaged(/^wal-/, "flip")));
   first.finish();
   const setAside = () => first.disk.list().filter((name) => name.endsWith(".damaged"));
@@ -188,10 +188,10 @@ test("what was set aside goes when more is: one generation is kept", () => {
   ]);
 });
 
-test("a doubt that was over, but not yet on disk, begins anew where the log is lost", () => {
+test("a recovering node that loses its log again takes a new incarnation", () => {
   const first = new Start(diskOf(damaged(/^wal-/, "flip")));
   const inDoubt = first.finish();
-  // It has run since, and has written; whether it was certain for a moment, nobody knows.
+  // The node may have completed recovery meanwhile without recording that.
   for (const name of first.disk.list()) {
     if (name.startsWith("wal-")) first.disk.corrupt(name, null);
   }
@@ -200,7 +200,7 @@ test("a doubt that was over, but not yet on disk, begins anew where the log is l
   expect(again.incarnation).not.toBe(inDoubt.incarnation);
 });
 
-test.each([1, 2])("of %i nodes nobody could help: it is refused, and nothing changed", (count) => {
+test.each([1, 2])("a cluster of %i cannot recover, so startup fails without changes", (count) => {
   const disk = diskOf(damaged(middle, "flip"));
   const before = disk.list().map((name) => [name, disk.read(name)]);
   const start = new Start(disk, VOTERS.slice(0, count));

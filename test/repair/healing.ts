@@ -10,13 +10,13 @@ const [first, ...others] = usual.disks;
 /** The undamaged files of n1. */
 export const whole = must(first ?? null, "three");
 
-/** Starts the cluster with another disk for n1, and waits until it is as it should be. */
+/** Starts the cluster with a damaged disk for n1, and checks that n1 fully recovers. */
 export function heals(seed: string, damaged: Files): void {
   const world = new World(seed, [damaged, ...others]);
   world.startAll();
   world.mustBecome("all are whole", () => world.isWhole);
   expectAll(world, usual.acknowledged);
-  // Not with n3: with the one that was damaged.
+  // Stop n3, so that the next write needs the recovered node.
   world.node("n3").stop("power");
   const more = new Map([...usual.acknowledged, ["key1", "one more"]]);
   expect(world.write("key1", "one more"), world.lines.join("\n")).toBe(true);

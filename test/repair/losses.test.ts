@@ -1,9 +1,11 @@
-/** Who lost what, and who was away meanwhile: an acknowledged write is there, or nobody answers. */
+/**
+ * Data loss combined with outages: the cluster keeps every acknowledged write, or is unavailable.
+ */
 import { describe, expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { World } from "./world.ts";
 
-/** Three nodes with a log, and no disk damaged so far. */
+/** Three healthy nodes with a few writes. */
 function cluster(seed: string): World {
   const world = new World(seed);
   world.startAll();
@@ -18,7 +20,7 @@ function linksOf(world: World, node: SimNode): string[] {
 }
 
 const IDS = ["n1", "n2", "n3"];
-/** Every way to give the three their parts. */
+/** Every assignment of the three roles to the three nodes. */
 const parts = IDS.flatMap((wiped) =>
   IDS.filter((id) => id !== wiped).map((stopped) => {
     const absent = IDS.find((id) => id !== wiped && id !== stopped) ?? "";
@@ -26,7 +28,7 @@ const parts = IDS.flatMap((wiped) =>
   }),
 );
 
-/** One of the two that have the write is stopped, and the other has lost it: only one is left. */
+/** Commits a write on two nodes, then stops one of them and damages the other's disk. */
 function lostButForOne(
   { wiped, stopped, absent }: (typeof parts)[number],
   how: "disk" | "bit",
@@ -48,7 +50,7 @@ function lostButForOne(
   return world;
 }
 
-/** In the middle of the newest segment. */
+/** Flips a bit near the end of the newest segment. */
 function damageLog({ disk }: SimNode): void {
   const name = disk.list().findLast((each) => each.startsWith("wal-")) ?? "";
   const bytes = disk.read(name);
@@ -56,47 +58,56 @@ function damageLog({ disk }: SimNode): void {
   disk.corrupt(name, bytes);
 }
 
-describe.each(["disk", "bit"] as const)("one lost its %s, another is stopped", (how) => {
-  test.each(parts)("%o: unavailable, and then nothing is lost", (part) => {
-    const world = lostButForOne(part, how);
-    const absent = world.node(part.absent);
-    // The one who is left lacks the write, and the wiped one must not help it to lead.
-    expect(world.write("key", "too early", 10_000)).toBe(false);
-    expect(coreOf(world.node(part.wiped)).recovering).not.toBe(null);
-    expect(world.read(absent, "key")).toBe("value 4");
+describe.each(["one node has %s damage while another is stopped", "bit"] as const)(
+  "one lost its %s, another is stopped",
+  (how) => {
+    test.each(parts)(
+      "%o: the cluster is unavailable until the stopped node returns, and loses nothing",
+      (part) => {
+        const world = lostButForOne(part, how);
+        const absent = world.node(part.absent);
+        // The remaining node lacks the write, so the wiped node must not vote for it.
+        expect(world.write("key", "too early", 10_000)).toBe(false);
+        expect(coreOf(world.node(part.wiped)).recovering).not.toBe(null);
+        expect(world.read(absent, "key")).toBe("value 4");
 
-    world.node(part.stopped).start();
-    world.mustBecome("all are whole", () => world.isWhole);
-    for (const node of world.nodes) {
-      expect(["acknowledged by two", "too early"]).toContain(world.read(node, "key"));
-    }
-    const values = world.nodes.map((node) => world.read(node, "key"));
-    expect(new Set(values).size).toBe(1);
-  });
+        world.node(part.stopped).start();
+        world.mustBecome("all are whole", () => world.isWhole);
+        for (const node of world.nodes) {
+          expect(["acknowledged by two", "too early"]).toContain(world.read(node, "key"));
+        }
+        const values = world.nodes.map((node) => world.read(node, "key"));
+        expect(new Set(values).size).toBe(1);
+      },
+    );
+  },
+);
+
+describe("two of three nodes lose data", () => {
+  test.each(["with %s damage, the cluster elects no leader and accepts no writes", "bit"] as const)(
+    "(%s): nobody is certain, so nothing goes on",
+    (how) => {
+      const world = cluster(`two/${how}`);
+      for (const node of world.nodes) node.stop("power");
+      const [first, second, third] = world.nodes;
+      if (!first || !second || !third) throw new Error("three nodes");
+      for (const node of [first, second]) {
+        if (how === "disk") node.lose("disk");
+        else damageLog(node);
+      }
+      world.startAll();
+      world.mustBecome("all are up", () => world.nodes.every(({ isUp }) => isUp));
+      expect(world.write("key", "never", 20_000)).toBe(false);
+      expect([first, second].map((node) => coreOf(node).recovering !== null)).toEqual([true, true]);
+      expect(coreOf(third).recovering).toBe(null);
+      expect(world.leader).toBe(null);
+      // The intact node still has its log.
+      expect(coreOf(third).log.lastIndex).toBeGreaterThanOrEqual(5);
+    },
+  );
 });
 
-describe("two of three have lost something", () => {
-  test.each(["disk", "bit"] as const)("(%s): nobody is certain, so nothing goes on", (how) => {
-    const world = cluster(`two/${how}`);
-    for (const node of world.nodes) node.stop("power");
-    const [first, second, third] = world.nodes;
-    if (!first || !second || !third) throw new Error("three nodes");
-    for (const node of [first, second]) {
-      if (how === "disk") node.lose("disk");
-      else damageLog(node);
-    }
-    world.startAll();
-    world.mustBecome("all are up", () => world.nodes.every(({ isUp }) => isUp));
-    expect(world.write("key", "never", 20_000)).toBe(false);
-    expect([first, second].map((node) => coreOf(node).recovering !== null)).toEqual([true, true]);
-    expect(coreOf(third).recovering).toBe(null);
-    expect(world.leader).toBe(null);
-    // Nothing of what is left was lost.
-    expect(coreOf(third).log.lastIndex).toBeGreaterThanOrEqual(5);
-  });
-});
-
-test("each loses its disk once, one after another, and is made good each time", () => {
+test("nodes that lose their disks one after another each recover", () => {
   const world = cluster("one by one");
   for (const node of world.nodes) {
     node.stop("power");
@@ -108,13 +119,13 @@ test("each loses its disk once, one after another, and is made good each time", 
   }
 });
 
-/** The disk of the node is put back to how it was before its last start. */
+/** Rolls the node's disk back to the copy from before its last start. */
 function putBack(node: SimNode): void {
   node.stop("power");
   node.lose("copy");
 }
 
-/** Three nodes of which one has a copy of its disk, and has started and acknowledged more since. */
+/** A cluster in which one node's disk was copied, before it restarted and acknowledged a write. */
 function clusterWithCopy(seed: string, id: string): { world: World; node: SimNode } {
   const world = cluster(seed);
   const node = world.node(id);
@@ -127,8 +138,8 @@ function clusterWithCopy(seed: string, id: string): { world: World; node: SimNod
   return { world, node };
 }
 
-describe("a disk is put back to an older copy (M13)", () => {
-  test.each(IDS)("%s gets back what it has lost, and counts again", (id) => {
+describe("a disk is rolled back to an older copy (M13)", () => {
+  test.each(IDS)("%s recovers the lost entries, and counts toward quorums again", (id) => {
     const { world, node } = clusterWithCopy(`copy/${id}`, id);
     putBack(node);
     expect(world.write("key", "while it was away")).toBe(true);
@@ -138,25 +149,28 @@ describe("a disk is put back to an older copy (M13)", () => {
     expect(world.read(node, "key")).toBe("while it was away");
   });
 
-  test.each(parts)("%o: it helps nobody to lead who lacks what it had", (part) => {
-    const { world, node } = clusterWithCopy(`copy/${part.wiped}/${part.stopped}`, part.wiped);
-    const [holder, behind] = [world.node(part.stopped), world.node(part.absent)];
-    world.network.partition(linksOf(world, behind));
-    const isFollowed = () => world.leader !== null && world.leader !== behind;
-    world.mustBecome("one of the two leads", isFollowed);
-    expect(world.write("key", "acknowledged by two")).toBe(true);
-    for (const each of world.nodes) if (each !== node) each.stop("power");
-    putBack(node);
-    world.network.partition([]);
-    node.start();
-    behind.start();
-    expect(world.write("key", "too early", 10_000)).toBe(false);
-    expect(coreOf(node).recovering).not.toBe(null);
+  test.each(parts)(
+    "%o: the node does not vote for a candidate that lacks its lost entries",
+    (part) => {
+      const { world, node } = clusterWithCopy(`copy/${part.wiped}/${part.stopped}`, part.wiped);
+      const [holder, behind] = [world.node(part.stopped), world.node(part.absent)];
+      world.network.partition(linksOf(world, behind));
+      const isFollowed = () => world.leader !== null && world.leader !== behind;
+      world.mustBecome("one of the two leads", isFollowed);
+      expect(world.write("key", "acknowledged by two")).toBe(true);
+      for (const each of world.nodes) if (each !== node) each.stop("power");
+      putBack(node);
+      world.network.partition([]);
+      node.start();
+      behind.start();
+      expect(world.write("key", "too early", 10_000)).toBe(false);
+      expect(coreOf(node).recovering).not.toBe(null);
 
-    holder.start();
-    world.mustBecome("all are whole", () => world.isWhole);
-    for (const each of world.nodes) {
-      expect(["acknowledged by two", "too early"]).toContain(world.read(each, "key"));
-    }
-  });
+      holder.start();
+      world.mustBecome("all are whole", () => world.isWhole);
+      for (const each of world.nodes) {
+        expect(["acknowledged by two", "too early"]).toContain(world.read(each, "key"));
+      }
+    },
+  );
 });

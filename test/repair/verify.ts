@@ -1,10 +1,10 @@
-/** Whether what is on a node's disk is whole. */
+/** Verifies that the files on a node's disk are intact. */
 import { readIdentity } from "../../src/node/identity.ts";
 import { Scrub } from "../../src/storage/scrub.ts";
 import { openRig } from "../storage/fixtures.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 
-/** Fails unless a start would find nothing wrong, nor would a look at all that is there. */
+/** Throws if startup or a full scrub would find a problem. */
 export function nothingIsDamaged(node: SimNode): void {
   const { disk, pump, storage } = openRig(node.disk);
   pump.settle();

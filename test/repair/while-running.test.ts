@@ -1,6 +1,6 @@
 /**
- * Files are damaged under a node that runs: it finds out by itself, and writes them anew from its
- * memory, while it goes on serving (W13).
+ * Damages files under a running node. The node must detect that, and rewrite them from memory while
+ * it keeps serving (W13).
  */
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -17,10 +17,10 @@ const BYTES = sized(6, 24);
 const loseAll: Random = { below: (bound) => bound - 1 };
 const loseNothing: Random = { below: () => 0 };
 
-/** A little less than there is between two rounds of looking at everything. */
+/** Slightly less than the pause between two scrub rounds. */
 const PAUSE_MS = 59_500;
 
-/** A cluster that has written for a while, where each node is about to look at all its files. */
+/** A cluster with some writes, in which every node is about to start a scrub round. */
 function running(seed: string): World {
   const world = new World(seed);
   world.startAll();
@@ -44,7 +44,7 @@ function damagesOf(node: SimNode): number {
   return must(node.life, "it runs").scrub.counters().damages;
 }
 
-/** Until the damage was found, healed, and everything read again. */
+/** Runs until the damage is found and repaired, and another scrub round has completed. */
 function healed(world: World, node: SimNode): void {
   world.mustBecome("the damage is found", () => damagesOf(node) > 0);
   const { scrub } = must(node.life, "it never stopped");
@@ -55,7 +55,7 @@ function healed(world: World, node: SimNode): void {
   nothingIsDamaged(node);
 }
 
-test(`any byte, on the leader or another, ${BYTES} times`, () => {
+test(`a running leader or follower repairs a random damaged byte, ${BYTES} times`, () => {
   const random = new Prng("while it runs");
   for (let tried = 0; tried < BYTES; tried++) {
     const world = running(String(tried));
@@ -78,7 +78,7 @@ test(`any byte, on the leader or another, ${BYTES} times`, () => {
   }
 });
 
-/** It needs no help, and has all that it had. */
+/** Checks that the node restarts with its full log, without recovering from peers. */
 function restartsWhole(world: World, node: SimNode): void {
   const { lastIndex } = coreOf(node).log;
   node.stop("power");
@@ -89,9 +89,9 @@ function restartsWhole(world: World, node: SimNode): void {
   world.mustBecome("all are whole", () => world.isWhole);
 }
 
-describe("a crash while it is healed leaves either the damage or all that was promised", () => {
+describe("a crash during repair leaves either detectable damage or all acknowledged data", () => {
   test.each(["oldest segment", "newest segment", "newest snapshot", "older snapshot"])(
-    "of the %s",
+    "with damage in the %s",
     (what) => {
       const world = running(`a crash, ${what}`);
       const node = world.node("n2");
@@ -110,7 +110,7 @@ describe("a crash while it is healed leaves either the damage or all that was pr
         return world.lines.some((line) => line.includes('"type":"healed"'));
       };
       world.mustBecome("it is healed", isOver);
-      // What has been healed stays so, whatever removals a crash undoes.
+      // The repair must hold, whichever removals a crash undoes.
       for (let i = 0; i < 200; i++) {
         if (i % 7 === 0) world.submit("key3", `afterwards ${i}`);
         world.events.step();

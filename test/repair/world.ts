@@ -1,4 +1,4 @@
-/** Three nodes on disks that can be copied and damaged, in a world that is otherwise at peace. */
+/** A simulated three-node cluster without other faults, whose disks can be copied and damaged. */
 import { assert, must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
@@ -10,7 +10,7 @@ import { SimNetwork } from "../sim/network.ts";
 import { drawOptions, type SimOptions } from "../sim/options.ts";
 import { coreOf, SimNode } from "../sim/sim-node.ts";
 
-/** What is on a disk. */
+/** The files on a disk, by name. */
 export type Files = ReadonlyMap<string, Uint8Array>;
 
 const IDS = ["n1", "n2", "n3"] as NodeId[];
@@ -35,16 +35,16 @@ const OPTIONS: SimOptions = {
   snapshotChunkBytes: 10_000,
 };
 
-/** After every event it is checked that equal logs have led to equal states. */
+/** Checks after every event that nodes with the same applied index have the same state. */
 export class World {
   readonly events = new EventQueue();
   readonly nodes: readonly SimNode[];
   readonly network: SimNetwork;
   readonly lines: string[] = [];
-  /** Of the state after so many entries, whoever has applied them. */
+  /** The state digest at each applied index, from whichever node reached it first. */
   private readonly digests = new Map<number, unknown>();
 
-  /** With these disks, or with new ones. Nobody runs yet. */
+  /** Creates stopped nodes with these disks, or with empty ones. */
   constructor(seed: string, disks: readonly Files[] = []) {
     const { events } = this;
     this.network = new SimNetwork(events, new Prng(`${seed}/network`), { options: OPTIONS });
@@ -70,7 +70,7 @@ export class World {
     for (const node of this.nodes) node.start();
   }
 
-  /** Lets things happen until it is so. False: it was not so within `ms`. */
+  /** Runs the simulation until `condition` holds. Returns false if it does not within `ms`. */
   runUntil(isSo: () => boolean, ms = PATIENCE_MS): boolean {
     const end = this.events.now + ms;
     while (!isSo()) {
@@ -79,19 +79,19 @@ export class World {
     return true;
   }
 
-  /** Fails, with what happened, where it does not become so. */
+  /** Like `runUntil`, but throws with the recent trace on a timeout. */
   mustBecome(what: string, isSo: () => boolean): void {
     assert(this.runUntil(isSo), () => `never: ${what}\n${this.lines.slice(-60).join("\n")}`);
   }
 
-  /** The one whom a majority follows, and who can write. */
+  /** The leader with the highest term, if any. */
   get leader(): SimNode | null {
     const leading = this.nodes.filter((node) => node.life?.raft.core.role.kind === "leader");
     leading.sort((a, b) => coreOf(b).term - coreOf(a).term);
     return leading[0] ?? null;
   }
 
-  /** Writes through the leader, and returns when that is acknowledged. False: it never was. */
+  /** Writes through the leader. Returns whether the write was acknowledged within `ms`. */
   write(key: string, value: string, ms = PATIENCE_MS): boolean {
     const data = putCommand(key, value);
     let isDone = false;
@@ -114,23 +114,23 @@ export class World {
     }, ms);
   }
 
-  /** Hands a write to the leader, if there is one, and does not wait. */
+  /** Submits a write to the leader, if there is one, without waiting. */
   submit(key: string, value: string): void {
     this.leader?.life?.node.submit([putCommand(key, value)], () => {});
   }
 
-  /** What a node has under a key. */
+  /** Reads a key from a node's local store. */
   read(node: SimNode, key: string): string | null {
     const found = must(node.life, "it runs").store.get(keyOf(bytesOf(key)));
     return found === null ? null : byteString(found.value);
   }
 
-  /** Everybody runs, is certain of itself, and has applied all that is committed. */
+  /** Whether all nodes are up, not recovering, and have applied the leader's whole log. */
   get isWhole(): boolean {
     const { leader } = this;
     if (leader === null) return false;
     const { log, term } = coreOf(leader);
-    // Only an entry of its own term tells a leader what is committed.
+    // A leader knows the commit index only after it commits an entry of its own term.
     if (log.termAt(log.committed) !== term) return false;
     return this.nodes.every((node) => {
       if (!node.isUp || node.hasLost) return false;
@@ -147,7 +147,7 @@ export class World {
     this.digests.set(applied, digest);
   }
 
-  /** Ends all processes and returns what is on the disks. */
+  /** Stops all nodes, and returns the files on their disks. */
   shutDown(): Files[] {
     for (const node of this.nodes) if (node.isUp) node.stop("power");
     return this.nodes.map(({ disk }) => filesOf(disk));
@@ -163,7 +163,7 @@ export function filesOf(disk: SimNode["disk"]): Files {
   return new Map(disk.list().map((name) => [name, disk.read(name)]));
 }
 
-/** Keys and what was acknowledged for them last. */
+/** The last acknowledged value of each key. */
 export type Acknowledged = ReadonlyMap<string, string>;
 
 /** A cluster that has written, taken snapshots and stopped. */

@@ -1,6 +1,6 @@
 /**
- * What Raft relies on in its storage, as openraft's conformance suite for storages lists it, on the
- * simulated disk and on a real one. Before every look the machine is started anew.
+ * The storage contract that Raft relies on, following openraft's storage conformance suite, on a
+ * simulated and a real disk. The machine restarts before every assertion.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -26,7 +26,7 @@ import { nothingSaved } from "../raft/defaults.ts";
 const SEGMENT_BYTES_MAX = 512;
 const UNLIMITED = { entries: 1_000, bytes: 1_000_000 };
 
-/** A machine's disk, over its restarts. */
+/** A machine whose disk survives restarts. */
 interface Machine {
   readonly disk: Disk;
   restart(): Promise<void>;
@@ -38,7 +38,7 @@ function simMachine(): Promise<Machine> {
   const random = new Prng("contract");
   return Promise.resolve({
     disk,
-    // What was not durable is gone, or a part of it.
+    // Loses some or all of the data that was not durable.
     restart: () => Promise.resolve(disk.powerCut(random)),
     end: () => Promise.resolve(),
   });
@@ -100,7 +100,7 @@ describe.each([
     return storage.saved;
   };
 
-  /** One write each, so that there are many batches and several segments. */
+  /** Writes each entry separately, to create many batches and several segments. */
   const putAll = async (list: readonly Entry[]): Promise<void> => {
     for (const each of list) await put({ entries: [each] });
   };
@@ -131,7 +131,7 @@ describe.each([
       expect(await readSnapshot(must(storage.snapshotName, "one"))).toEqual(["state"]);
     });
 
-    test("get_initial_state_last_log_gt_sm: the log ends behind the snapshot", async () => {
+    test("get_initial_state_last_log_gt_sm: the log ends after the snapshot", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 5, 2) });
       await save(meta(3, 2), "state");
       expect(new RaftLog(await reopen()).lastIndex).toBe(5);
@@ -145,12 +145,12 @@ describe.each([
       expect(saved.entries).toEqual([]);
       const log = new RaftLog(saved);
       expect([log.lastIndex, log.lastTerm]).toEqual([5, 2]);
-      // It goes on there, and so it does after another start.
+      // The log continues from the snapshot, also after another restart.
       await put({ entries: [entry(6, 2)] });
       expect(places((await reopen()).entries)).toBe("6@2");
     });
 
-    test("get_initial_state_log_conflicts_with_sm: the snapshot counts", async () => {
+    test("get_initial_state_log_conflicts_with_sm: the snapshot wins", async () => {
       await put({ hardState: hardState(3), entries: entries(1, 5, 1) });
       await save(meta(3, 3), "state");
       const saved = await reopen();
@@ -186,7 +186,7 @@ describe.each([
     const change = (index: number): Entry =>
       makeEntry({ ...entry(index, 1), kind: "config", data: encodeConfiguration(other) });
 
-    test("get_membership_initial: as it was given at the start", async () => {
+    test("get_membership_initial: the bootstrap configuration", async () => {
       expect(await newest()).toEqual(bootstrap);
     });
 
@@ -215,7 +215,7 @@ describe.each([
   });
 
   describe("log", () => {
-    test("append_to_log: what was told durable is there, in order, unchanged", async () => {
+    test("append_to_log: durable entries are read back unchanged and in order", async () => {
       const list = entries(1, 20, 1);
       await put({ hardState: hardState(1) });
       await putAll(list);
@@ -224,7 +224,7 @@ describe.each([
       );
     });
 
-    test("get_log_state: before the first entry, and at the last", async () => {
+    test("get_log_state: the last index of an empty and a filled log", async () => {
       await put({ hardState: hardState(1) });
       expect(new RaftLog(await reopen()).lastIndex).toBe(0);
       await putAll(entries(1, 10, 1));
@@ -232,7 +232,7 @@ describe.each([
       expect([log.lastIndex, log.durable]).toEqual([10, 10]);
     });
 
-    test("limited_get_log_entries: at most so many, at most so long, at least one", async () => {
+    test("limited_get_log_entries: respects both limits, but returns at least one", async () => {
       await put({ hardState: hardState(1), entries: entries(1, 10, 1) });
       const log = new RaftLog(await reopen());
       const batch = (from: number, limits: object) =>
@@ -243,7 +243,7 @@ describe.each([
       expect(batch(11, {})).toBe("");
     });
 
-    test("try_get_log_entry: each by its index", async () => {
+    test("try_get_log_entry: looks up entries by index", async () => {
       await put({ hardState: hardState(2), entries: [...entries(1, 3, 1), ...entries(4, 5, 2)] });
       const log = new RaftLog(await reopen());
       expect([0, 1, 3, 4, 5, 6].map((index) => log.termAt(index))).toEqual([0, 1, 1, 2, 2, null]);
@@ -262,7 +262,7 @@ describe.each([
       expect(places((await reopen()).entries)).toBe(places([...kept, entry(from, 2)]));
     });
 
-    test.each([0, 5, 20])("purge_logs_upto_%i: nothing newer goes", async (upTo) => {
+    test.each([0, 5, 20])("purge_logs_upto_%i: keeps all later entries", async (upTo) => {
       await put({ hardState: hardState(1) });
       await putAll(entries(1, 30, 1));
       await save(meta(Math.max(upTo, 1), 1), "state");
@@ -276,7 +276,7 @@ describe.each([
       expect(log.termAt(saved.base.index - 1)).toBe(null);
     });
 
-    test("purge frees what it may, file by file", async () => {
+    test("purge removes whole segments, and keeps the hard state", async () => {
       await put({ hardState: hardState(1, "n3") });
       await putAll(entries(1, 30, 1));
       const before = storage.wal.counters().segments;
@@ -290,7 +290,7 @@ describe.each([
   });
 
   describe("vote", () => {
-    test("save_vote: the last one that was told durable", async () => {
+    test("save_vote: the last durable vote survives a restart", async () => {
       await put({ hardState: hardState(1, "n1") });
       expect((await reopen()).hardState).toEqual(hardState(1, "n1"));
       await put({ hardState: hardState(2) });
@@ -302,7 +302,7 @@ describe.each([
   });
 
   describe("snapshots", () => {
-    test("snapshot_meta: index, term, time and configuration of what was saved", async () => {
+    test("snapshot_meta: index, term, time and configuration survive a restart", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 4, 2) });
       expect((await reopen()).snapshot).toBe(null);
       await save(meta(4, 2), "a", "b");
@@ -310,14 +310,14 @@ describe.each([
       expect(storage.snapshots.newest?.meta).toEqual(meta(4, 2));
     });
 
-    test("the newest of several counts", async () => {
+    test("the newest snapshot is restored", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 9, 2) });
       for (const index of [3, 6, 9]) await save(meta(index, 2), `state at ${index}`);
       expect((await reopen()).snapshot).toEqual(meta(9, 2));
       expect(await readSnapshot(must(storage.snapshotName, "one"))).toEqual(["state at 9"]);
     });
 
-    test("transfer_snapshot: its file tells another node the same", async () => {
+    test("transfer_snapshot: another node restores the same state from the file", async () => {
       await put({ hardState: hardState(2), entries: entries(1, 4, 2) });
       await save(meta(4, 2), "one", "two");
       const file = machine.disk.read(snapshotName(meta(4, 2)));

@@ -1,4 +1,4 @@
-/** A start does not read the large part of the log that its snapshot covers. */
+/** Startup skips large log segments that the snapshot covers. */
 import { expect, test, vi } from "vitest";
 import { COVERED_BYTES_MIN } from "../../src/storage/covered-segments.ts";
 import { openStorage } from "../../src/storage/open.ts";
@@ -52,7 +52,7 @@ test("covered segments are not read, and stay until they are released", () => {
   expect(segmentsOf(rig)).toEqual([4, 5, 6].map(segmentName));
 });
 
-test("they replace a snapshot that is damaged later", () => {
+test("covered segments can replace a snapshot that is damaged later", () => {
   const rig = openRig(written(3).disk);
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.disk.append(snapshotName(meta(3, 1)), [new Uint8Array(1)], () => {});
@@ -60,7 +60,7 @@ test("they replace a snapshot that is damaged later", () => {
   expect(places(openRig(rig.disk).storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1");
 });
 
-test("the log does not begin with an append that may be unfinished", () => {
+test("startup does not skip to a segment whose first append may be torn", () => {
   const rig = written(4);
   rig.disk.replaceEnd(segmentName(5), { offset: 512, bytes: new Uint8Array() }, () => {});
   rig.pump.settle();

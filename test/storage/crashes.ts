@@ -1,12 +1,11 @@
 /**
- * A crash at every step of a script, and every state of the disk that it may leave (I11).
+ * Crashes the storage at every step of a script, in every disk state that can result (I11).
  *
- * A power cut is tried with every combination of what it may do to all the unsynced operations at
- * once; only of a write of more than five sectors not every subset of sectors is tried, but each
- * single one missing, each single one written, all and none, at each length of the file. A killed
- * process is tried likewise, and one that ended because its fsync failed (W3). What is found must
- * hold all that was acknowledged, and nothing that was never written; finding it twice, or after a
- * crash in the midst of putting it right, must come to the same.
+ * A power cut is tried with every combination of outcomes of the unsynced operations. For a write
+ * of more than five sectors, only some subsets are tried at each file length: all sectors, none,
+ * each single one missing, and each single one written. A killed process and a failed fsync (W3)
+ * are tried likewise. Recovery must find everything that was acknowledged, and nothing that was
+ * never written. Recovering twice, or after a crash during recovery, must give the same result.
  */
 import { expect } from "vitest";
 import type { Random } from "../../src/lib/random.ts";
@@ -15,14 +14,14 @@ import { everyPath } from "../sim/exhaustive.ts";
 import { entries, entry, hardState, meta, openRig, type Rig, write } from "./fixtures.ts";
 import { Machine, summary } from "./machine.ts";
 
-/** Loses all that can be lost, or nothing. */
+/** Makes a power cut lose all unsynced data. `loseNothing` keeps all of it. */
 const loseAll: Random = { below: (bound) => bound - 1 };
 const loseNothing: Random = { below: () => 0 };
 
 const big = (index: number, term: number) => entry(index, term, new Uint8Array(1300).fill(index));
 const zeros = (index: number, term: number) => entry(index, term, new Uint8Array(1100));
 
-/** A step of the script: something is issued, or so many of the operations under way end. */
+/** A step of the script: an operation to issue, or a number of pending operations to complete. */
 type Step = number | ((machine: Machine) => void);
 
 const put =
@@ -115,8 +114,8 @@ function afterCrash(
   const { saved } = rig.storage;
   machine.check(saved, disk);
 
-  // A crash while things are put right. After a killed process not all that was found is durable
-  // yet, but nobody was told of it either.
+  // Crash during recovery. After a kill, some recovered data may not be durable yet, but it was not
+  // acknowledged either.
   const repair = openRig(disk);
   for (;;) {
     for (const lose of [loseAll, loseNothing]) {
@@ -130,7 +129,7 @@ function afterCrash(
     repair.pump.step();
   }
 
-  // Once a barrier is passed, promises may be built on what was found.
+  // After a write barrier, the node may act on the recovered state, so it must be durable.
   let isReady = false;
   rig.storage.wal.write(null, () => {
     isReady = true;
@@ -143,7 +142,7 @@ function afterCrash(
   goesOn(again);
 }
 
-/** The storage can be written to, and finds what was written. */
+/** Checks that the storage accepts a new write, and reads it back after a power cut. */
 function goesOn(rig: Rig): void {
   const { saved, wal } = rig.storage;
   const term = saved.hardState.term + 1;

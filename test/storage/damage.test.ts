@@ -1,7 +1,7 @@
 /**
- * Damage that no crash can explain: every flipped bit, every exchanged, blanked or lost sector,
- * every cut. Either the node refuses to start, or exactly what can be documented as ambiguous (an
- * unfinished append and a last append that was lost look the same) is left out.
+ * Damage that no crash can cause: every flipped bit, every swapped, zeroed or lost sector, and
+ * every truncation. The node must refuse to start. The documented exception is a lost last append,
+ * which looks the same as a torn one.
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -30,7 +30,7 @@ type Files = ReadonlyMap<string, Uint8Array>;
 let files: Files;
 /** Where the last append begins in the last segment. */
 let lastAppend: number;
-/** What can be found when the last writes are missing, the newest first. */
+/** Summaries of the log after each write, newest first. */
 const prefixes: string[] = [];
 
 beforeAll(() => {
@@ -56,7 +56,7 @@ beforeAll(() => {
   expect(files.size).toBe(3);
 });
 
-/** What is found, in one line; or what is wrong, beginning with a file name. */
+/** Recovers the files. Returns a summary of the log, or an error that starts with a file name. */
 function found(changed: Files): string {
   const segments = [...changed.values()].map((bytes, at) => ({
     sequence: at + 1,
@@ -69,18 +69,18 @@ function found(changed: Files): string {
 }
 
 const with_ = (name: string, bytes: Uint8Array): Files => new Map([...files, [name, bytes]]);
-/** That it was refused, and why. */
+/** Matches the error message of a damaged log. */
 const refusal = /^wal-\d{16}\.log, byte \d+: \w+/;
-/** Whether the line blames the file that is to blame. */
+/** Whether the error message names the damaged file. */
 const refuses = (line: string, name: string) => refusal.test(line) && line.startsWith(name);
 const lastName = segmentName(3);
 const contentOf = (name: string) => must(files.get(name), "a segment");
 
-test("undamaged, all is found", () => {
+test("an undamaged log is recovered in full", () => {
   expect(found(files)).toBe(prefixes[0]);
 });
 
-test("one flipped bit anywhere is found, and nothing passes for an unfinished append", () => {
+test("any flipped bit is detected, and never mistaken for a torn append", () => {
   // Steps of seven bits still reach every byte, and every position in a byte.
   const step = sized(7, 1);
   let flips = 0;
@@ -96,7 +96,7 @@ test("one flipped bit anywhere is found, and nothing passes for an unfinished ap
   expect(flips).toBeGreaterThan(50_000 / step);
 });
 
-test("one lost byte anywhere is found", () => {
+test("any zeroed byte is detected", () => {
   for (const [name, bytes] of files) {
     for (let at = 0; at < bytes.length; at++) {
       if (bytes[at] === 0) continue;
@@ -108,7 +108,7 @@ test("one lost byte anywhere is found", () => {
   }
 });
 
-test("exchanged, repeated and misplaced sectors are found", () => {
+test("a sector copied over any other sector is detected", () => {
   const sectors = [...files].flatMap(([name, bytes]) =>
     Array.from({ length: bytes.length / SECTOR_BYTES }, (_, at) => {
       return { name, offset: at * SECTOR_BYTES };
@@ -125,7 +125,7 @@ test("exchanged, repeated and misplaced sectors are found", () => {
   }
 });
 
-test("a sector that reads as zeros is found, unless it is the last append's", () => {
+test("a zeroed sector is detected, except in the last append", () => {
   for (const [name, bytes] of files) {
     for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
       const damaged = bytes.slice();
@@ -139,36 +139,36 @@ test("a sector that reads as zeros is found, unless it is the last append's", ()
   }
 });
 
-describe("a file that is cut short", () => {
-  test("anywhere but in the last segment, is found", () => {
+describe("a truncated file", () => {
+  test("is detected in any segment but the last", () => {
     for (const [name, bytes] of files) {
       if (name === lastName) continue;
       for (let length = 0; length < bytes.length; length++) {
-        // Cut between two batches, it is the next segment that shows it.
+        // A truncation at a batch boundary is detected in the next segment.
         expect(found(with_(name, bytes.slice(0, length)))).toMatch(refusal);
       }
     }
   });
 
-  test("in the last segment, is found or leaves whole writes, oldest first", () => {
+  test("in the last segment is detected, or leaves a prefix of complete writes", () => {
     const bytes = contentOf(lastName);
     for (let length = 0; length <= bytes.length; length++) {
       const line = found(with_(lastName, bytes.slice(0, length)));
-      // No append ends within a sector, so no unfinished one explains that.
+      // A torn append always ends at a sector boundary, so this must be damage.
       if (length % SECTOR_BYTES !== 0) expect(line).toMatch(refusal);
       else expect(prefixes).toContain(line);
     }
   });
 });
 
-test("a missing segment is found", () => {
+test("a missing segment is detected", () => {
   const rig = openRig();
   for (const [name, bytes] of files) rig.disk.corrupt(name, bytes);
   rig.disk.corrupt(segmentName(2), null);
   expect(() => openRig(rig.disk)).toThrow(/the log begins after entry .* a snapshot is missing/);
 });
 
-test("a segment in place of another is found", () => {
+test("swapped or duplicated segments are detected", () => {
   const [first, second, third] = [1, 2, 3].map((sequence) => contentOf(segmentName(sequence)));
   for (const [one, two, three] of [
     [first, second, second],
@@ -182,7 +182,7 @@ test("a segment in place of another is found", () => {
   }
 });
 
-test("damage changes nothing on disk", () => {
+test("opening a damaged log does not modify the disk", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 3, 1) });
   saveNow(rig, meta(3, 1), ["state"]);

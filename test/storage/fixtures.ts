@@ -1,4 +1,4 @@
-/** Small entries, writes and disks for the tests of the storage. */
+/** Small entries, writes and disks for the storage tests. */
 import { must } from "../../src/lib/assert.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -53,7 +53,7 @@ export function write(fields: Partial<Omit<Write, "number">>): Write {
   return { number: ++number, hardState: null, reset: null, entries: [], ...fields };
 }
 
-/** Operations that wait to be told that they have ended. */
+/** Holds simulated disk operations until the test completes them. */
 export class Pump {
   readonly waiting: { readonly what: string; readonly complete: Done }[] = [];
   /** Every operation that began, as `append wal-….log`. */
@@ -64,12 +64,12 @@ export class Pump {
     this.waiting.push({ what: `${kind} ${name}`, complete });
   };
 
-  /** Ends the oldest operation. */
+  /** Completes the oldest operation. */
   step(): void {
     must(this.waiting.shift(), "nothing is under way").complete();
   }
 
-  /** Ends everything, also what begins meanwhile. */
+  /** Completes all operations, including those that they start. */
   settle(): void {
     while (this.waiting.length > 0) this.step();
   }
@@ -84,7 +84,7 @@ export interface Rig {
 
 export const SEGMENT_BYTES_MAX = 2048;
 
-/** Opens the storage on a copy of `disk`, or on an empty one. Nothing has ended yet. */
+/** Opens the storage on a copy of `disk`, or on an empty disk. Its operations are still pending. */
 export function openRig(disk: SimDisk = new SimDisk(() => {})): Rig {
   const pump = new Pump();
   const copy = disk.fork(pump.schedule);
@@ -107,7 +107,7 @@ export function saveNow(rig: Rig, at: SnapshotMeta, chunks: readonly string[]): 
   rig.pump.settle();
 }
 
-/** What a snapshot file holds, each chunk as text, or what is wrong with it. */
+/** The chunks of a snapshot file as text, or an error message. */
 export function chunksOf(disk: SimDisk, name: string): string[] | string {
   const pump = new Pump();
   const chunks: string[] = [];
@@ -122,7 +122,7 @@ export function chunksOf(disk: SimDisk, name: string): string[] | string {
   return problem ?? chunks;
 }
 
-/** Index and term of each, as `5@2`. */
+/** Formats positions as `index@term`. */
 export function places(list: readonly Position[]): string {
   return list.map(({ index, term }) => `${index}@${term}`).join(" ");
 }

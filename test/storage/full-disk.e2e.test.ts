@@ -1,4 +1,4 @@
-/** The real disk where it is full (docs/DESIGN-NOTES.md#full-disks). */
+/** NodeDisk on a real file system that is full (docs/DESIGN-NOTES.md#full-disks). */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -13,7 +13,7 @@ const RESERVE_BYTES = 64 * KIB;
 const bytes = (length: number) => new Uint8Array(length).fill(7);
 const durable = (run: (done: Done) => void) => new Promise<void>((resolve) => run(resolve));
 
-describe.skipIf(!canMount())("a disk of 1 MiB, which only root can mount", () => {
+describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
   let folder: string;
   let small: SmallDisk;
   let disk: NodeDisk;
@@ -27,7 +27,7 @@ describe.skipIf(!canMount())("a disk of 1 MiB, which only root can mount", () =>
       onFull: (what) => waiting.push(what),
     });
     await durable((done) => disk.append("reserve.tmp", [bytes(RESERVE_BYTES)], done));
-    // That closes it: an open file keeps its room.
+    // The rename closes the file. Removing an open file would not free its space.
     await durable((done) => disk.rename("reserve.tmp", RESERVE, done));
     small.fill();
   });
@@ -38,7 +38,7 @@ describe.skipIf(!canMount())("a disk of 1 MiB, which only root can mount", () =>
     waiting.splice(0);
   });
 
-  test("a write takes the place of the reserve; the next waits, and goes on", async () => {
+  test("one append uses the reserve, and the next waits until space is freed", async () => {
     await durable((done) => disk.append("log", [bytes(40 * KIB)], done));
     expect(disk.list()).not.toContain(RESERVE);
     let isDone = false;
@@ -53,7 +53,7 @@ describe.skipIf(!canMount())("a disk of 1 MiB, which only root can mount", () =>
     expect(disk.read("log")).toEqual(bytes(240 * KIB));
   });
 
-  test("what can be done without is refused, and leaves the reserve", async () => {
+  test("tryAppend fails without using the reserve", async () => {
     const isThere = await new Promise((resolve) => {
       disk.tryAppend("snapshot", [bytes(40 * KIB)], resolve);
     });

@@ -1,4 +1,4 @@
-/** When a disk is low, and how a node makes room (docs/DESIGN-NOTES.md#full-disks). */
+/** Detection of low disk space, and how a node frees space (docs/DESIGN-NOTES.md#full-disks). */
 import { gzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test } from "vitest";
 import { RESERVE } from "../../src/storage/disk.ts";
@@ -30,7 +30,7 @@ function look(): void {
   rig.pump.settle();
 }
 
-/** Something else takes all of the disk but so much. */
+/** Fills the disk with a foreign file, leaving `free` bytes. */
 function leave(free: number): void {
   occupy(rig.disk, rig.disk.space().free - free);
 }
@@ -40,7 +40,7 @@ function occupy(disk: SimDisk, bytes: number): void {
   disk.corrupt("foreign", new Uint8Array(before + bytes));
 }
 
-test("the reserve is made at the first look, and again when it was used", () => {
+test("the reserve is created at the first check, and again after it was used", () => {
   look();
   expect(rig.disk.read(RESERVE).length).toBe(RESERVE_BYTES);
   leave(100);
@@ -56,7 +56,7 @@ test("the reserve is made at the first look, and again when it was used", () => 
   expect(rig.disk.list()).toContain(RESERVE);
 });
 
-test("the reserve takes its space also where a file system compresses or shares blocks", () => {
+test("the reserve file resists compression and block deduplication", () => {
   const [bytes, blockBytes] = [3 * 1024 * 1024, 4096];
   rig.disk.resize(32 * bytes);
   look();
@@ -68,7 +68,7 @@ test("the reserve takes its space also where a file system compresses or shares 
   expect(gzipSync(reserve).length).toBeGreaterThan(0.99 * bytes);
 });
 
-test("the reserve of a start with a larger quota is cut to what fits the present one", () => {
+test("the reserve shrinks when the quota is lowered", () => {
   look();
   const smaller = CAPACITY / 8;
   rig.disk.resize(smaller);
@@ -79,7 +79,7 @@ test("the reserve of a start with a larger quota is cut to what fits the present
   expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
 });
 
-test("a write that finds neither room nor reserve goes on when there is some", () => {
+test("a write to a full disk without a reserve resumes once space is freed", () => {
   leave(100);
   let isDone = false;
   const { wal } = rig.storage;
@@ -95,8 +95,8 @@ test("a write that finds neither room nor reserve goes on when there is some", (
   expect(openRig(rig.disk).storage.saved.entries.length).toBe(9);
 });
 
-describe("low", () => {
-  test("is a disk that has no room for a new snapshot and the log until then", () => {
+describe("isLow", () => {
+  test("is set when there is no space for a new snapshot plus the log", () => {
     saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
     look();
     leave(STATE_BYTES + LOG_BYTES_MAX);
@@ -107,7 +107,7 @@ describe("low", () => {
     expect(headroom.isLow).toBe(true);
   });
 
-  test("ends when one change has deleted all, though that is kept until the next", () => {
+  test("clears after a large delete, before the next change frees its bytes", () => {
     saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
     look();
     state.heldBytes = 30_000;
@@ -119,7 +119,7 @@ describe("low", () => {
     expect(headroom.isLow).toBe(false);
   });
 
-  test("ends only when there is a quarter more", () => {
+  test("clears only with 25% more space than required", () => {
     look();
     leave(LOG_BYTES_MAX - 1);
     look();
@@ -132,7 +132,7 @@ describe("low", () => {
   });
 });
 
-test("where it fills, one snapshot is kept, and a new one taken that replaces much", () => {
+test("a filling disk keeps one snapshot, and takes a new one if that frees much space", () => {
   saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
   saveNow(rig, meta(2, 1), ["x".repeat(30_000)]);
   const snapshots = () => rig.disk.list().filter((name) => name.endsWith(".snap"));
@@ -148,7 +148,7 @@ test("where it fills, one snapshot is kept, and a new one taken that replaces mu
   expect(headroom.shouldSave).toBe(true);
 });
 
-test("a snapshot without room is given up, and leaves nothing", () => {
+test("a snapshot that does not fit is abandoned, and leaves no file", () => {
   leave(1_000);
   let saved: unknown = "not asked";
   const source = { meta: meta(1, 1), chunks: [text("y".repeat(5_000))].values() };

@@ -1,4 +1,4 @@
-/** A machine that runs the storage, and a model that knows what may be found after a crash. */
+/** Runs the storage alongside a model of the states that are valid after a crash. */
 import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Entry } from "../../src/raft/entry.ts";
@@ -19,12 +19,12 @@ interface State {
 
 const EMPTY: State = { hardState: { term: NOWHERE.term, vote: null }, base: NOWHERE, entries: [] };
 
-/** What a snapshot of an index holds here. */
+/** The test content of the snapshot at a position. */
 function chunksAt(at: Position): string[] {
   return [`state at ${at.index}@${at.term}`, "x".repeat(600)];
 }
 
-/** Runs one process: issues operations, and remembers what was promised. */
+/** Runs one process: issues operations, and records which were acknowledged. */
 export class Machine {
   private readonly rig = openRig();
   readonly pump = this.rig.pump;
@@ -51,7 +51,7 @@ export class Machine {
     });
   }
 
-  /** Snapshots the state at `index`, then lets go of what the older snapshot covers. */
+  /** Snapshots the state at `index`, then releases the log that the older snapshot covers. */
   save(index: number): void {
     const at = meta(index, must(termAt(this.latest, index), "not in the log"));
     const { snapshots, wal } = this.rig.storage;
@@ -80,7 +80,9 @@ export class Machine {
     });
   }
 
-  /** Fails unless `saved`, found on `disk`, holds all that was promised and nothing invented. */
+  /**
+   * Fails unless `saved`, recovered from `disk`, has all acknowledged data and only written data.
+   */
   check(saved: Saved, disk: SimDisk): void {
     this.checkSnapshot(saved, disk);
     const possible = this.states.slice(this.durableWrites).map((state) => found(state, saved));
@@ -95,7 +97,7 @@ export class Machine {
   }
 }
 
-/** All that was found, in one line: entries as index@term#checksum, which covers their bytes. */
+/** A one-line summary of a recovered state, with entries as index@term#checksum. */
 export function summary({ hardState, snapshot, base, entries }: Saved): string {
   const { term, vote } = hardState;
   const log = entries.map(
@@ -119,15 +121,15 @@ function stateAfter(state: State, { hardState, reset, entries }: Write): State {
   return { hardState: hardState ?? state.hardState, base, entries: log };
 }
 
-/** What must be found after a crash in `state`, given which snapshot and base were found. */
+/** The expected summary after a crash in `state`, given the recovered snapshot and base. */
 function found(state: State, { snapshot, base }: Saved): string {
-  // The node cannot be in an older term than its state is.
+  // The recovered term is at least the snapshot's term.
   const isBehind = snapshot !== null && snapshot.term > state.hardState.term;
   const hardState = isBehind ? { term: snapshot.term, vote: null } : state.hardState;
   if (snapshot !== null && termAt(state, snapshot.index) !== snapshot.term) {
     return summary({ hardState, snapshot, base: snapshot, entries: [], recoveringAs: null });
   }
-  // Entries behind a snapshot may be gone; which, is for the released segments to say.
+  // Entries covered by the snapshot may be gone, depending on which segments were released.
   if (base.index > (snapshot?.index ?? 0)) return "a log that begins after the snapshot";
   if (termAt(state, base.index) !== base.term) return "a log that begins with another entry";
   const entries = state.entries.filter(({ index }) => index > base.index);

@@ -1,4 +1,4 @@
-/** The real disk: durability over kill -9, one process a directory, permissions, errors. */
+/** NodeDisk on a real file system: durability across kill -9, locking, permissions and errors. */
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -48,7 +48,7 @@ describe("files", () => {
   });
   afterEach(() => disk.close());
 
-  test("calls for one file end in order, and what they wrote is there", async () => {
+  test("operations on one file complete in order, and their data is readable", async () => {
     const ends: string[] = [];
     disk.append("a", [text("one "), text(""), text("two ")], () => ends.push("first"));
     disk.readAt("a", { offset: 4, length: 100 }, (bytes) => {
@@ -63,7 +63,7 @@ describe("files", () => {
     expect(disk.read("a", { offset: 4, length: 99 })).toEqual(text("end!"));
   });
 
-  test("that there is no room is told after the call, as all else", async () => {
+  test("tryAppend reports a full disk asynchronously", async () => {
     path = join(root, "small");
     const small = await openNodeDisk({ path, fail: failed });
     vi.spyOn(small, "space").mockReturnValue({ free: 0, freeOnDisk: 0, total: 1 });
@@ -76,7 +76,7 @@ describe("files", () => {
     await small.close();
   });
 
-  test("closing waits for what is under way", async () => {
+  test("close waits for operations in flight", async () => {
     path = join(root, "closing");
     const closing = await open();
     const ends: string[] = [];
@@ -93,12 +93,12 @@ describe("files", () => {
     expect(disk.read("a")).toEqual(new Uint8Array(Buffer.concat(chunks)));
   });
 
-  test("a name can be given, taken over and given free", async () => {
+  test("a file name can be replaced by a rename, removed and reused", async () => {
     await durable((done) => disk.append("old", [text("old")], done));
     await durable((done) => disk.append("new", [text("new")], done));
     await durable((done) => disk.rename("new", "old", done));
     expect(disk.list()).toEqual(["old"]);
-    // Not into the file that had the name before.
+    // The append must go to the renamed file, not to the one that it replaced.
     await durable((done) => disk.append("old", [text("er")], done));
     expect(disk.read("old")).toEqual(text("newer"));
     disk.remove("old");
@@ -107,7 +107,7 @@ describe("files", () => {
     expect(disk.read("old")).toEqual(text("other"));
   });
 
-  test("the directory and its files are the owner's only", async () => {
+  test("only the owner can access the directory and its files", async () => {
     await durable((done) => disk.append("a", [text("secret")], done));
     expect(statSync(path).mode & 0o777).toBe(0o700);
     expect(statSync(join(path, "a")).mode & 0o777).toBe(0o600);
@@ -131,12 +131,12 @@ test.skipIf(!isRoot)("a directory of another user is used as it is (needs root)"
   expect(statSync(path).mode & 0o777).toBe(0o770);
 });
 
-test("a path that is no directory is refused in one line", async () => {
+test("a path that is not a directory is rejected with a one-line error", async () => {
   writeFileSync(join(root, "data"), "");
   await expect(open()).rejects.toThrow(/^cannot use .*\/data\/n1 as data directory: /);
 });
 
-test.skipIf(!canMount())("a directory that cannot be written is refused in one line", async () => {
+test.skipIf(!canMount())("a read-only directory is rejected with a one-line error", async () => {
   const readOnly = join(root, "read-only");
   execFileSync("mkdir", [readOnly]);
   execFileSync("mount", ["-t", "tmpfs", "-o", "ro,mode=0700", "tmpfs", readOnly]);
@@ -150,7 +150,7 @@ test.skipIf(!canMount())("a directory that cannot be written is refused in one l
   }
 });
 
-test("the latency of each fsync is told", async () => {
+test("the latency of each fsync is reported", async () => {
   const latencies: number[] = [];
   const disk = await openNodeDisk({ path, fail: failed, onSync: (ms) => latencies.push(ms) });
   for (let i = 0; i < 3; i++) await durable((done) => disk.append("a", [text("x")], done));
@@ -159,12 +159,12 @@ test("the latency of each fsync is told", async () => {
   await disk.close();
 });
 
-test("an error is told once, and ends everything", async () => {
+test("the first error is reported once, and stops all operations", async () => {
   const told: string[] = [];
   const disk = await openNodeDisk({ path, fail: (_error, what) => told.push(what) });
   let calls = 0;
   const neverDone = () => calls++;
-  // Both are under way at once; each would fail by itself.
+  // Both are in flight at once, and each would fail on its own.
   disk.rename("missing", "other", neverDone);
   disk.readAt("missing too", { offset: 0, length: 1 }, neverDone);
   disk.append("after", [text("x")], neverDone);
@@ -178,7 +178,7 @@ test("an error is told once, and ends everything", async () => {
   expect(existsSync(join(path, "later"))).toBe(false);
 });
 
-describe("what others do to the directory of an open disk", () => {
+describe("external changes to an open data directory", () => {
   const log = () => join(path, "log");
   const away = () => join(root, "away");
   const replace = (made: string, place: string) => {
@@ -198,11 +198,11 @@ describe("what others do to the directory of an open disk", () => {
     ["the directory is removed", () => rmSync(path, { recursive: true })],
     ["its parent is removed", () => rmSync(join(root, "data"), { recursive: true })],
     ["the directory is moved", () => renameSync(path, away())],
-    ["a copy takes the place of the directory", () => replace(path, path)],
+    ["the directory is replaced by a copy", () => replace(path, path)],
     ["the file is removed", () => rmSync(log())],
     ["the file is renamed", () => renameSync(log(), join(path, "other"))],
-    ["a copy takes the place of the file", () => replace(log(), log())],
-  ])("nothing is called durable after %s", async (_what, change) => {
+    ["the file is replaced by a copy", () => replace(log(), log())],
+  ])("an append fails after %s", async (_what, change) => {
     change();
     let calls = 0;
     disk.append("log", [text("lost")], () => calls++);
@@ -210,7 +210,7 @@ describe("what others do to the directory of an open disk", () => {
     expect(told).toEqual([expect.stringMatching(/^cannot append to log: .* while in use: check /)]);
   });
 
-  test("a new file in a directory that has taken its place is not durable", async () => {
+  test("an append to a new file fails after the directory is replaced", async () => {
     replace(path, path);
     let calls = 0;
     disk.append("next", [text("lost")], () => calls++);
@@ -220,14 +220,14 @@ describe("what others do to the directory of an open disk", () => {
 
   test.each<[string, () => void]>([
     ["the directory", () => rmSync(path, { recursive: true })],
-    ["the file of its lock", () => rmSync(join(path, lockIn(path)))],
-  ])("without any write, it is noticed that %s is gone", async (_what, remove) => {
+    ["the lock file", () => rmSync(join(path, lockIn(path)))],
+  ])("an idle disk detects that %s is gone", async (_what, remove) => {
     remove();
     await expect.poll(() => told).toHaveLength(1);
     expect(told[0]).toMatch(/^cannot continue in .*\.sock was removed or moved while in use/);
   });
 
-  test("moved away and back again, it is as good as before", async () => {
+  test("a directory that is moved away and back keeps working", async () => {
     renameSync(path, away());
     renameSync(away(), path);
     await durable((done) => disk.append("log", [text(" too")], done));
@@ -243,7 +243,7 @@ function lockIn(directory: string): string {
 }
 
 describe("the lock", () => {
-  test("keeps a second process out, and says which one is in", async () => {
+  test("rejects a second process, and names the holder", async () => {
     const disk = await open();
     const second = spawnSync(process.execPath, [writer, path], { encoding: "utf8" });
     expect(second.status).toBe(1);
@@ -253,7 +253,7 @@ describe("the lock", () => {
     await (await open()).close();
   });
 
-  test("of many that start together, at most one goes on", async () => {
+  test("is granted to at most one of many concurrent attempts", async () => {
     const disk = await open();
     await disk.close();
     const attempts = Array.from({ length: 8 }, () => lockDirectory(path));
@@ -264,7 +264,7 @@ describe("the lock", () => {
     await (await lockDirectory(path)).unlock();
   });
 
-  test("is not held by a socket of a process that has died", async () => {
+  test("ignores the socket of a dead process", async () => {
     await (await open()).close();
     const child = spawn(process.execPath, [writer, path], { stdio: ["ignore", "pipe", "inherit"] });
     await once(must(child.stdout, "a pipe"), "data");
@@ -279,7 +279,7 @@ describe("the lock", () => {
     await disk.close();
   });
 
-  test("works where the path is longer than a socket's may be", async () => {
+  test("works in a directory whose path exceeds the socket path limit", async () => {
     path = join(root, "long".repeat(20), "long".repeat(20));
     const disk = await open();
     await expect(open()).rejects.toThrow("is in use by process");
@@ -287,7 +287,7 @@ describe("the lock", () => {
   });
 
   test.skipIf(!hasFlock)(
-    hasFlock ? "keeps others out although its file was removed" : "flock is missing",
+    hasFlock ? "still excludes others after its socket file is removed" : "flock is missing",
     async () => {
       const disk = await open();
       rmSync(join(path, lockIn(path)));
@@ -297,9 +297,9 @@ describe("the lock", () => {
     },
   );
 
-  test("is respected though its holder answers nothing", async () => {
+  test("is respected even if its holder is unresponsive", async () => {
     await (await open()).close();
-    // As a stopped process: it listens, but takes no connection.
+    // Like a stopped process, it listens but never responds.
     const holder = createServer();
     holder.listen(join(path, "lock-4711-0123456789ab.sock"));
     await once(holder, "listening");
@@ -308,7 +308,7 @@ describe("the lock", () => {
   });
 });
 
-test("kill -9 at any moment: what was durable is found again", async () => {
+test("acknowledged writes survive kill -9 at any moment", async () => {
   let acknowledged = 0;
   let openings = 0;
   const rounds = sized(4, 12);
@@ -320,7 +320,7 @@ test("kill -9 at any moment: what was durable is found again", async () => {
     });
     await once(child.stdout, "data");
     await new Promise((resolve) => setTimeout(resolve, 10 * round));
-    // However slow the disk is, the log gets past its first snapshot.
+    // Even on a slow disk, wait until the log is past its first snapshot.
     if (round === rounds) await expect.poll(() => output).toMatch(/^(?!100$)\d{3,}\n/m);
     child.kill("SIGKILL");
     await once(child, "close");
@@ -344,7 +344,7 @@ test("kill -9 at any moment: what was durable is found again", async () => {
   expect(acknowledged).toBeGreaterThan(100);
 });
 
-test("what a store wrote before is found by the next", async () => {
+test("the log is read back after reopening the directory", async () => {
   const disk = await open();
   const first = openStorage(disk, { segmentBytesMax: 4096 });
   for (let index = 1; index <= 50; index++) {
@@ -371,7 +371,7 @@ test.skipIf(!canMount())("a full disk stops the writer with one clear line", asy
       /^cannot append to \S+: the disk is full; free some space, then start again \(ENOSPC\)\n$/,
     );
     const acknowledged = Number(run.stdout.trim().split("\n").at(-1));
-    // With more room, all that was acknowledged is there.
+    // After growing the disk, all acknowledged entries must be readable.
     execFileSync("mount", ["-o", "remount,size=4m", small]);
     path = join(small, "n1");
     const disk = await open();
@@ -396,7 +396,7 @@ function canMount(): boolean {
   }
 }
 
-test("nothing in the directory but what is documented", async () => {
+test("a new directory contains only the lock and the first segment", async () => {
   const disk = await open();
   const { wal } = openStorage(disk, { segmentBytesMax: 4096 });
   await durable((done) => wal.write(write({ hardState: hardState(1) }), done));

@@ -1,4 +1,4 @@
-/** Opening: the log and the snapshots together, what is put right, what is refused. */
+/** Opening the log and the snapshots together: which problems are repaired, and which are fatal. */
 import { describe, expect, test } from "vitest";
 import { segmentName } from "../../src/storage/segment.ts";
 import { snapshotName } from "../../src/storage/snapshot-files.ts";
@@ -39,7 +39,7 @@ function damage({ disk }: Rig, name: string): void {
   disk.corrupt(name, bytes);
 }
 
-test("the log is kept behind the snapshot, as far as it reaches", () => {
+test("entries before the snapshot are kept", () => {
   const { storage } = openRig(usual().disk);
   expect(storage.snapshotName).toBe(snapshotName(meta(6, 1)));
   expect(storage.saved.snapshot).toEqual(meta(6, 1));
@@ -49,7 +49,7 @@ test("the log is kept behind the snapshot, as far as it reaches", () => {
 });
 
 describe("a damaged newest snapshot", () => {
-  test("is set aside where an older one and the log replace it", () => {
+  test("is set aside if an older snapshot and the log can replace it", () => {
     const rig = usual();
     rig.storage.wal.release(rig.storage.snapshots.releasable);
     damage(rig, snapshotName(meta(6, 1)));
@@ -61,13 +61,13 @@ describe("a damaged newest snapshot", () => {
         "aside; an older one and the log replace it",
     ]);
     expect(next.disk.list()).toContain("snapshot-0000000000000006-1.snap.damaged");
-    // The next snapshot makes two good ones, and the older stays usable.
+    // After the next snapshot there are two intact ones, and the older one stays usable.
     saveNow(next, meta(8, 1), ["state at 8"]);
     expect(next.storage.snapshots.releasable).toBe(3);
     expect(openRig(next.disk).storage.saved.snapshot).toEqual(meta(8, 1));
   });
 
-  test("is set aside where the log goes back to the beginning", () => {
+  test("is set aside if the log starts at index 1", () => {
     const rig = openRig();
     writeNow(rig, { hardState: hardState(1), entries: entries(1, 4, 1) });
     saveNow(rig, meta(3, 1), ["state"]);
@@ -77,7 +77,7 @@ describe("a damaged newest snapshot", () => {
     expect(places(saved.entries)).toBe("1@1 2@1 3@1 4@1");
   });
 
-  test("is refused where the log does not reach back", () => {
+  test("is fatal if the log does not reach back to an older snapshot", () => {
     const rig = openRig();
     writeNow(rig, { hardState: hardState(2), entries: entries(1, 2, 1) });
     saveNow(rig, meta(2, 1), ["old"]);
@@ -91,7 +91,7 @@ describe("a damaged newest snapshot", () => {
   });
 });
 
-test("a gap between snapshot and log is refused", () => {
+test("a gap between snapshot and log is fatal", () => {
   const rig = usual();
   saveNow(rig, meta(8, 1), ["state at 8"]);
   rig.storage.wal.release(rig.storage.snapshots.releasable);
@@ -103,7 +103,7 @@ test("a gap between snapshot and log is refused", () => {
   );
 });
 
-test("a snapshot without a log is refused: term and vote are lost", () => {
+test("a snapshot without a log is fatal, because the term and vote are lost", () => {
   for (const isDamaged of [false, true]) {
     const rig = usual();
     for (const name of rig.disk.list()) {
@@ -118,7 +118,7 @@ test("a snapshot without a log is refused: term and vote are lost", () => {
 });
 
 describe("a snapshot newer than the log", () => {
-  test("replaces it, durably before anything else is appended", () => {
+  test("replaces the log durably before any new append", () => {
     const rig = usual();
     saveNow(rig, meta(20, 2), ["from another node"]);
     const next = openRig(rig.disk);
@@ -144,7 +144,7 @@ describe("a snapshot newer than the log", () => {
     expect(saved.entries).toEqual([]);
   });
 
-  test("brings its term along, in which nothing was promised", () => {
+  test("raises the term to its own, without a vote", () => {
     const rig = usual();
     saveNow(rig, meta(20, 7), ["from another node"]);
     const next = openRig(rig.disk);
@@ -154,7 +154,7 @@ describe("a snapshot newer than the log", () => {
   });
 });
 
-test("a snapshot under another one's name does not count", () => {
+test("a snapshot whose content does not match its file name counts as damaged", () => {
   const rig = usual();
   rig.disk.corrupt(snapshotName(meta(7, 1)), rig.disk.read(snapshotName(meta(6, 1))));
   const { saved, notes } = openRig(rig.disk).storage;
@@ -204,7 +204,7 @@ test("segments whose removal a crash has undone are removed again", () => {
 });
 
 describe("an incomplete append", () => {
-  test("is cut off, and the log goes on in a new segment", () => {
+  test("is truncated, and the log continues in a new segment", () => {
     const rig = usual();
     const whole = rig.disk.read(segmentName(2));
     const torn = new Uint8Array(whole.length + 1024);
@@ -223,7 +223,7 @@ describe("an incomplete append", () => {
     expect(again.saved.entries.length).toBe(9);
   });
 
-  test.each([0, 512, 1536])("of a new segment (%i bytes of it) begins that again", (length) => {
+  test.each([0, 512, 1536])("at the start of a segment (%i bytes) reuses the segment", (length) => {
     const rig = usual();
     rig.disk.corrupt(segmentName(3), new Uint8Array(length));
     const next = openRig(rig.disk);
@@ -232,7 +232,7 @@ describe("an incomplete append", () => {
     expect(openRig(next.disk).storage.saved.entries.length).toBe(9);
   });
 
-  test("is not assumed where the first segment kept is blank", () => {
+  test("is not assumed if the oldest segment is blank", () => {
     const rig = openRig();
     rig.disk.corrupt(segmentName(5), new Uint8Array(512));
     expect(() => openRig(rig.disk)).toThrow(

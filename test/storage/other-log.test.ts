@@ -1,9 +1,9 @@
-/** A piece of another node's log, which is whole in itself and even fits, is not taken (W8). */
+/** A valid piece of another node's log is rejected, even if its size and position fit (W8). */
 import { expect, test } from "vitest";
 import { segmentName } from "../../src/storage/segment.ts";
 import { entry, hardState, openRig, type Rig, writeNow } from "./fixtures.ts";
 
-/** Segments of two batches each, of the same sizes and in the same places for every `fill`. */
+/** A log with two batches per segment, whose sizes and offsets do not depend on `fill`. */
 function logOf(fill: number): Rig {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1, "n1") });
@@ -13,7 +13,7 @@ function logOf(fill: number): Rig {
   return rig;
 }
 
-test("a segment of another log in the same place is found", () => {
+test("a segment from another log is detected", () => {
   const other = logOf(2).disk;
   for (const name of [1, 2, 3].map(segmentName)) {
     const { disk } = logOf(1);
@@ -23,7 +23,7 @@ test("a segment of another log in the same place is found", () => {
   }
 });
 
-test("a batch of another log in the same place is found", () => {
+test("a batch from another log is detected", () => {
   const name = segmentName(2);
   const other = logOf(2).disk.read(name);
   const { disk } = logOf(1);

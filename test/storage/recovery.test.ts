@@ -1,4 +1,4 @@
-/** What recovery refuses although every checksum is right: only a bug can have written it. */
+/** Logs that recovery rejects despite valid checksums, because only a bug can have written them. */
 import { expect, test } from "vitest";
 import { type Batch, encodeBatch } from "../../src/storage/batch.ts";
 import { recoverLog } from "../../src/storage/recovery.ts";
@@ -25,7 +25,7 @@ function recover(segments: readonly (readonly Partial<Batch>[])[], first = 1) {
   return log.kind === "problem" ? log.line : log;
 }
 
-test("a good log is read", () => {
+test("a valid log is recovered", () => {
   const log = recover([
     [FIRST, { entries: entries(1, 3, 2) }],
     [{ ...FIRST, position: position(3, 2) }],
@@ -33,21 +33,21 @@ test("a good log is read", () => {
   expect(log).toMatchObject({ base: position(0, 0), hardState: hardState(3, "n1"), tear: null });
 });
 
-test("a vote given in a term may be the first in it, or of a newer term", () => {
+test("a vote is accepted if it is the first of its term", () => {
   const votes = [hardState(4), hardState(4, "n2"), hardState(5, "n3")];
   const log = recover([[FIRST, ...votes.map((vote) => ({ hardState: vote }))]]);
   expect(log).toMatchObject({ hardState: hardState(5, "n3") });
 });
 
 test.each<[string, readonly (readonly Partial<Batch>[])[], string]>([
-  ["the term goes back", [[FIRST, { hardState: hardState(2) }]], "byte 512: the term goes back"],
+  ["the term decreases", [[FIRST, { hardState: hardState(2) }]], "byte 512: the term goes back"],
   [
     "a vote changes",
     [[FIRST, { hardState: hardState(3, "n2") }]],
     "byte 512: a second vote in one term",
   ],
   [
-    "a vote is taken back",
+    "a vote is withdrawn",
     [[FIRST, { hardState: hardState(3) }]],
     "byte 512: a second vote in one term",
   ],
@@ -57,12 +57,12 @@ test.each<[string, readonly (readonly Partial<Batch>[])[], string]>([
     "byte 1024: entry 4 of term 1 does not follow entry 2 of term 1",
   ],
   [
-    "entries of an older term follow",
+    "an entry has a lower term than its predecessor",
     [[FIRST, { entries: entries(1, 2, 2) }, { entries: entries(3, 3, 1) }]],
     "byte 1024: entry 3 of term 1 has an older term than entry 2 of term 2",
   ],
   [
-    "an entry is from before a snapshot",
+    "an entry is already covered by a snapshot",
     [[FIRST, { reset: position(9, 2) }, { entries: entries(9, 9, 3) }]],
     "byte 1024: entry 9 of term 3 is already in a snapshot",
   ],
@@ -72,7 +72,7 @@ test.each<[string, readonly (readonly Partial<Batch>[])[], string]>([
     "byte 0: a segment must begin with its position, and nothing else may",
   ],
   [
-    "a position is in the midst of a segment",
+    "a position appears in the middle of a segment",
     [[FIRST, { position: position(0, 0) }]],
     "byte 512: a segment must begin with its position, and nothing else may",
   ],
@@ -82,15 +82,15 @@ test.each<[string, readonly (readonly Partial<Batch>[])[], string]>([
     "byte 0: the segment does not begin with a hard state",
   ],
   [
-    "a segment begins elsewhere than the one before ends",
+    "a segment does not start where the previous one ends",
     [[FIRST, { entries: entries(1, 2, 1) }], [{ ...FIRST, position: position(3, 1) }]],
     "byte 0: the segment goes on from entry 3 of term 1, not from entry 2 of term 1",
   ],
-])("refused: %s", (_name, segments, line) => {
+])("recovery fails if %s", (_name, segments, line) => {
   expect(recover(segments)).toContain(line);
 });
 
-test("the oldest segment kept may have any number, and begin anywhere", () => {
+test("the oldest segment may have any sequence number and start position", () => {
   const segment = [{ ...FIRST, position: position(40, 2) }, { entries: entries(41, 42, 2) }];
   const log = recover([segment], 17);
   if (typeof log === "string") expect.fail(log);

@@ -1,4 +1,4 @@
-/** What is on disk is read again and again, and damage of any kind is found and told (W13). */
+/** The scrub rereads the files on disk, and reports any kind of damage (W13). */
 import { beforeEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { type Damage, Scrub, SCRUB_STEP_MS } from "../../src/storage/scrub.ts";
@@ -18,7 +18,7 @@ import {
 let rig: Rig;
 let scrub: Scrub;
 let found: Damage[];
-/** Ends the healing of the damage found last. */
+/** Completes the repair of the last reported damage. */
 let healed: () => void;
 
 beforeEach(() => {
@@ -45,7 +45,7 @@ function begin(): void {
   });
 }
 
-/** Steps until so many rounds are complete, or damage is found. Returns the number of steps. */
+/** Steps until `rounds` rounds are complete or damage is found. Returns the number of steps. */
 function round(rounds = 1): number {
   let steps = 0;
   for (; scrub.counters().rounds < rounds && found.length === 0; steps++) {
@@ -63,7 +63,7 @@ function corrupt(name: string, at: number): void {
   rig.disk.corrupt(name, bytes);
 }
 
-test("a disk that is as it was written is found so, slice by slice, with a pause between", () => {
+test("an intact disk is read in slices, with a pause between rounds", () => {
   const reads = () => rig.pump.began.filter((what) => what.startsWith("read "));
   const before = reads().length;
   round();
@@ -77,7 +77,7 @@ test("a disk that is as it was written is found so, slice by slice, with a pause
   expect(scrub.counters()).toEqual({ rounds: 2, damages: 0 });
 });
 
-test("one slice is read at a time, and an append does not wait for more", () => {
+test("only one slice is read at a time", () => {
   for (let i = 0; i < 10; i++) scrub.step();
   expect(rig.pump.waiting.map(({ what }) => what)).toEqual([`read ${segmentName(1)}`]);
 });
@@ -99,14 +99,14 @@ describe("damage is found", () => {
   test.each([
     ["a segment", () => segmentName(2), "log"],
     ["a snapshot", () => snapshotName(meta(3, 1)), "snapshot"],
-  ])("where %s is gone", (_what, nameOf, of) => {
+  ])("if %s is missing", (_what, nameOf, of) => {
     const name = nameOf();
     rig.disk.corrupt(name, null);
     round();
     expect(found).toEqual([{ of, name, what: "the file is missing" }]);
   });
 
-  test("where a segment is shorter than it was, by a whole batch", () => {
+  test("if a segment has lost its last batch", () => {
     const name = must(logNames().at(-1), "some");
     writeNow(rig, { entries: entries(8, 8, 1) });
     const bytes = rig.disk.read(name);
@@ -117,7 +117,7 @@ describe("damage is found", () => {
   });
 });
 
-test("nothing is read while damage is healed, and everything at once afterwards", () => {
+test("the scrub pauses during a repair, and restarts right after it", () => {
   corrupt(segmentName(1), 600);
   round();
   for (let i = 0; i < 700; i++) scrub.step();
@@ -130,9 +130,9 @@ test("nothing is read while damage is healed, and everything at once afterwards"
   expect(scrub.counters()).toEqual({ rounds: 1, damages: 1 });
 });
 
-test("what goes while it is read, or waits to be read, is no damage", () => {
+test("files that the node removes during a round are not reported as damage", () => {
   scrub.step();
-  // All but the newest segment and the two newest snapshots.
+  // Removes all but the newest segment and the two newest snapshots.
   rig.storage.wal.release(meta(7, 1).index);
   saveNow(rig, meta(7, 1), ["state at 7"]);
   expect(rig.disk.list()).not.toContain(segmentName(1));
@@ -140,7 +140,7 @@ test("what goes while it is read, or waits to be read, is no damage", () => {
   expect(found).toEqual([]);
 });
 
-test("a snapshot stays as long as it is read", () => {
+test("a snapshot is not removed while it is being read", () => {
   const name = snapshotName(meta(3, 1));
   while (rig.pump.waiting[0]?.what !== `read ${name}`) {
     rig.pump.settle();
@@ -154,7 +154,7 @@ test("a snapshot stays as long as it is read", () => {
   expect(rig.disk.list()).not.toContain(name);
 });
 
-test("what somebody suspects is read next, and soon", () => {
+test("a suspect snapshot is read next, without the pause", () => {
   round();
   const name = snapshotName(meta(6, 1));
   corrupt(name, -15);

@@ -1,4 +1,4 @@
-/** Reading a segment in slices finds every change of it (W13). */
+/** Scanning a segment in slices detects every modification (W13). */
 import { beforeAll, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
@@ -21,7 +21,7 @@ beforeAll(() => {
   expect(segments.length).toBe(3);
 });
 
-/** The checksum at the end of segment `sequence`, pushed in slices, or what is wrong. */
+/** Scans a segment in slices. Returns its last checksum, or an error message. */
 function scan(
   bytes: Uint8Array,
   { sequence, chain, slice }: { sequence: number; chain: number | null; slice: number },
@@ -36,7 +36,7 @@ function scan(
   }
 }
 
-/** The same of the last one, given what comes before it. */
+/** Scans `bytes` as the last segment, chained to the real earlier ones. */
 function scanLast(bytes: Uint8Array): number | string {
   const chain = chainBefore(3);
   return scan(bytes, { sequence: 3, chain, slice: 4096 });
@@ -50,7 +50,7 @@ function chainBefore(sequence: number): number {
   return chain;
 }
 
-test.each([1, 7, 512, 513, 100_000])("whole segments are whole, in slices of %i bytes", (slice) => {
+test.each([1, 7, 512, 513, 100_000])("intact segments pass in slices of %i bytes", (slice) => {
   let chain: number | string = 0;
   for (const [at, bytes] of segments.entries()) {
     chain = scan(bytes, { sequence: at + 1, chain: chain as number, slice });
@@ -59,7 +59,7 @@ test.each([1, 7, 512, 513, 100_000])("whole segments are whole, in slices of %i 
   }
 });
 
-test("every flipped bit is found, and the batch that it is in", () => {
+test("every flipped bit is detected, with the offset of its batch", () => {
   const bytes = must(segments.at(-1), "three");
   let count = 0;
   for (let bit = 0; bit < 8 * bytes.length; bit++) {
@@ -76,17 +76,17 @@ test("every flipped bit is found, and the batch that it is in", () => {
   expect(scanLast(bytes)).toBeTypeOf("number");
 });
 
-test("a file that ends within a batch is found", () => {
+test("a file that ends within a batch is detected", () => {
   const bytes = must(segments.at(-1), "three");
   for (let length = 0; length < bytes.length; length++) {
     const found = scanLast(bytes.subarray(0, length));
-    // A cut between two batches is for the caller to see: it knows how long the file is.
+    // The caller detects a truncation at a batch boundary, because it knows the file's length.
     if (typeof found === "number") expect(length % 512).toBe(0);
     else expect(found).toMatch(/^byte \d+: the file ends within a batch$/);
   }
 });
 
-test("a segment in another one's place is found", () => {
+test("a segment with the wrong sequence number or chain is detected", () => {
   const [first, second] = segments;
   const at = { chain: 0, slice: 512 };
   expect(scan(must(first, "one"), { sequence: 1, ...at })).toBeTypeOf("number");

@@ -1,4 +1,4 @@
-/** Snapshots: the format, writing in slices, what is kept. */
+/** Snapshot files: their format, writing in slices, and retention. */
 import { describe, expect, test } from "vitest";
 import { asIndex, type SnapshotMeta } from "../../src/raft/types.ts";
 import {
@@ -20,7 +20,7 @@ function encode(at: SnapshotMeta, chunks: readonly string[]): Uint8Array {
   return joined(...parts, encoder.end());
 }
 
-/** In memory of its own: `slice` of a Buffer would be a view. */
+/** Concatenates into a plain Uint8Array, because `slice` on a Buffer would return a view. */
 function joined(...parts: readonly Uint8Array[]): Uint8Array {
   return new Uint8Array(Buffer.concat(parts));
 }
@@ -49,11 +49,11 @@ describe("the format", () => {
     });
   });
 
-  test("may hold no chunk at all", () => {
+  test("allows a snapshot without chunks", () => {
     expect(scan(encode(at, []))).toEqual({ finished: at, metas: [at], chunks: [] });
   });
 
-  test("shows every flipped bit, and never tells a damaged chunk", () => {
+  test("detects every flipped bit, and never emits a damaged chunk", () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const damaged = bytes.slice();
       damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -69,14 +69,14 @@ describe("the format", () => {
     }
   });
 
-  test("shows every cut and every byte too many", () => {
+  test("detects truncation and trailing bytes", () => {
     for (let length = 0; length < bytes.length; length++) {
       expect(() => scan(bytes.subarray(0, length), 8)).toThrow("the snapshot is not complete");
     }
     expect(() => scan(joined(bytes, text("x")))).toThrow("bytes after the end");
   });
 
-  test("shows chunks that were left out, exchanged or taken from elsewhere", () => {
+  test("detects missing, reordered and foreign chunks", () => {
     const head = new SnapshotEncoder(at).header().length;
     const [a, b] = [8 + 5, 8 + 6];
     const [first, second] = [
@@ -93,7 +93,7 @@ describe("the format", () => {
   });
 });
 
-test("names sort and tell the position", () => {
+test("snapshot file names encode the position", () => {
   const name = snapshotName(meta(42, 1234));
   expect(name).toBe("snapshot-0000000000000042-1234.snap");
   expect(snapshotPosition(name)).toEqual({ index: 42, term: 1234 });
@@ -101,8 +101,8 @@ test("names sort and tell the position", () => {
   expect(snapshotPosition("snapshot-42-1.snap")).toBeNull();
 });
 
-describe("writing", () => {
-  test("leaves out empty chunks, which are pauses in long work", () => {
+describe("writing a snapshot", () => {
+  test("skips empty chunks", () => {
     const rig = openRig();
     rig.pump.settle();
     const pauses = Array.from({ length: 20 }, () => "");
@@ -118,7 +118,7 @@ describe("writing", () => {
     }
   }
 
-  test("goes slice by slice: the next is made when the one before is on disk", () => {
+  test("encodes the next slice only when the previous one is durable", () => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);
     const made = { count: 0 };
@@ -141,9 +141,9 @@ describe("writing", () => {
   });
 
   test.each([
-    ["however small they are", text("small"), 26],
-    ["and twice as many after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
-  ])("takes only a few chunks a slice, %s", (_how, chunk, slices) => {
+    ["even if they are small", text("small"), 26],
+    ["doubling the limit after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
+  ])("limits the chunks per slice, %s", (_how, chunk, slices) => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);
     const chunks = Array.from({ length: 100 }, () => chunk).values();
@@ -153,9 +153,9 @@ describe("writing", () => {
   });
 
   test.each([
-    ["up to 4 MiB where chunks take no time", 0, 16 + 2],
-    ["but not beyond its time", 1, 16 + 25],
-  ])("takes more chunks a slice with a clock, %s", (_how, msPerChunk, slices) => {
+    ["up to 4 MiB if encoding is instant", 0, 16 + 2],
+    ["up to the time limit", 1, 16 + 25],
+  ])("grows slices when given a clock, %s", (_how, msPerChunk, slices) => {
     const pump = new Pump();
     const chunk = new Uint8Array(32 * 1024);
     let time = 0;
@@ -169,7 +169,7 @@ describe("writing", () => {
     expect(pump.began.length).toBe(slices);
   });
 
-  test("can be given up, and leaves nothing", () => {
+  test("can be aborted, and leaves no file", () => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
@@ -183,7 +183,7 @@ describe("writing", () => {
     expect(store.newest).toBeNull();
   });
 
-  test("begins anew where an attempt was given up a moment ago", () => {
+  test("can be retried right after an abort", () => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
@@ -196,7 +196,7 @@ describe("writing", () => {
     expect(store.newest?.meta.index).toBe(1);
   });
 
-  test("is seen under its name only when complete", () => {
+  test("uses the final file name only when complete", () => {
     const pump = new Pump();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
@@ -227,7 +227,7 @@ describe("the store", () => {
   }
   const names = (...indexes: number[]) => indexes.map((index) => snapshotName(meta(index, 1)));
 
-  test("keeps the two newest, and lets the log go up to the older", () => {
+  test("keeps the two newest snapshots, and releases the log up to the older one", () => {
     const { disk, store, save } = storeWith();
     expect(store.releasable).toBe(asIndex(0));
     save(10);
@@ -239,14 +239,14 @@ describe("the store", () => {
     expect(disk.list()).toEqual(names(20, 30));
   });
 
-  test("is not put back by an older snapshot that comes late", () => {
+  test("keeps the newest snapshot when an older one completes late", () => {
     const { disk, store } = storeWith(10, 30, 20);
     expect(store.newest?.meta.index).toBe(30);
     expect(store.releasable).toBe(asIndex(20));
     expect(disk.list()).toEqual(names(20, 30));
   });
 
-  test("keeps what is pinned until it is not", () => {
+  test("keeps a pinned snapshot until all pins are released", () => {
     const { disk, store, save } = storeWith(10);
     const [name = ""] = names(10);
     const unpins = [store.pin(name), store.pin(name)];
@@ -262,7 +262,7 @@ describe("the store", () => {
   });
 });
 
-test("reading tells what is wrong with a file", () => {
+test("reading a damaged snapshot reports the bad chunk", () => {
   const pump = new Pump();
   const disk = new SimDisk(pump.schedule);
   const bytes = encode(meta(1, 1), ["one", "two"]);

@@ -1,6 +1,6 @@
 /**
- * The disk of production, seen from the system: which calls it makes before it says that something
- * is durable, and what it does when one of them fails (W3, W6). Linux only, and strace for a part.
+ * NodeDisk at the system call level: which calls precede an acknowledgement, and what happens when
+ * one fails (W3, W6). Needs Linux, and strace for one test.
  */
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -25,10 +25,10 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-test("a failed fsync is told, and nothing is called durable any more", async () => {
+test("a failed fsync is reported, and no later write is acknowledged", async () => {
   const told: string[] = [];
   const disk = await openNodeDisk({ path: data, fail: (_error, what) => told.push(what) });
-  // A pipe takes every write, and no fsync.
+  // A FIFO accepts writes, but fsync on it fails.
   execFileSync("mkfifo", [join(data, "pipe")]);
   const reader = openSync(join(data, "pipe"), constants.O_RDWR | constants.O_NONBLOCK);
   let calls = 0;
@@ -44,7 +44,7 @@ test("a failed fsync is told, and nothing is called durable any more", async () 
 /** One finished system call on a data file, or on the directory. */
 interface Call {
   readonly name: string;
-  /** The name of the file, `.` for the directory, `stdout`, or what else it was. */
+  /** The file name, `.` for the directory, `stdout`, or a label for any other target. */
   readonly file: string;
   readonly creates: boolean;
 }
@@ -74,25 +74,28 @@ function fileOf(name: string, args: string): string {
   return path?.startsWith(data) ? basename(path) : `${name} elsewhere`;
 }
 
-test.skipIf(!canTrace)("what is said to be durable was synced, and so was its name", async () => {
-  const trace = join(folder, "trace");
-  const args = ["-f", "-y", "-s", "256", "-e", `trace=${CALLS}`, "-o", trace];
-  const child = spawn("strace", [...args, process.execPath, writer, data], {
-    stdio: ["ignore", "pipe", "inherit"],
-    detached: true,
-  });
-  const ended = once(child, "close");
-  let output = "";
-  child.stdout.on("data", (part: Buffer) => {
-    output += part.toString();
-  });
-  await expect.poll(() => /^400$/m.test(output)).toBe(true);
-  process.kill(-(child.pid ?? 0), "SIGKILL");
-  await ended;
-  check(callsIn(readFileSync(trace, "utf8")));
-});
+test.skipIf(!canTrace)(
+  "file data and directory entries are synced before each acknowledgement",
+  async () => {
+    const trace = join(folder, "trace");
+    const args = ["-f", "-y", "-s", "256", "-e", `trace=${CALLS}`, "-o", trace];
+    const child = spawn("strace", [...args, process.execPath, writer, data], {
+      stdio: ["ignore", "pipe", "inherit"],
+      detached: true,
+    });
+    const ended = once(child, "close");
+    let output = "";
+    child.stdout.on("data", (part: Buffer) => {
+      output += part.toString();
+    });
+    await expect.poll(() => /^400$/m.test(output)).toBe(true);
+    process.kill(-(child.pid ?? 0), "SIGKILL");
+    await ended;
+    check(callsIn(readFileSync(trace, "utf8")));
+  },
+);
 
-/** Goes through the calls, and knows what is not synced at each moment. */
+/** Replays the calls, tracking which data and directory entries are unsynced. */
 function check(calls: readonly Call[]): void {
   const written = new Set<string>();
   const named = new Set<string>();
@@ -113,7 +116,7 @@ function check(calls: readonly Call[]): void {
       named.add(file);
       seen.renames++;
     } else if (name === "unlink" && file.startsWith("wal-")) {
-      // The snapshots that replace it are there for good.
+      // The snapshots that replace the segment must already be durable.
       expect([...named].filter((it) => it.endsWith(".snap"))).toEqual([]);
       seen.removals++;
     } else if (!file.endsWith("elsewhere")) written.add(file);

@@ -1,4 +1,4 @@
-/** The log: grouping, order, rotation, release, reset. */
+/** The WAL: group commit, ordering, rotation, release and reset. */
 import { expect, test } from "vitest";
 import { asIndex } from "../../src/raft/types.ts";
 import { segmentName } from "../../src/storage/segment.ts";
@@ -20,7 +20,7 @@ import {
 const segmentsOf = (rig: Rig) => rig.disk.list().filter((name) => name.startsWith("wal-"));
 const reopened = (rig: Rig) => openRig(rig.disk).storage.saved;
 
-test("a new node finds nothing saved", () => {
+test("an empty directory yields an empty state", () => {
   const { saved, snapshotName, notes } = openRig().storage;
   expect(saved).toEqual({
     hardState: hardState(0),
@@ -33,7 +33,7 @@ test("a new node finds nothing saved", () => {
   expect(notes).toEqual([]);
 });
 
-test("what was written is read again", () => {
+test("entries and hard state are read back after reopening", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1, "n1"), entries: entries(1, 3, 1) });
   writeNow(rig, { entries: entries(4, 4, 1) });
@@ -50,7 +50,7 @@ test("an entry replaces the one at its index and all after it", () => {
   expect(places(reopened(rig).entries)).toBe("1@1 2@1 3@2 4@2");
 });
 
-test("of the terms and votes that share an append, the last one is saved", () => {
+test("the last hard state in a batch wins", () => {
   const rig = openRig();
   for (const state of [hardState(1, "n1"), hardState(2, "n2"), hardState(3, "n3")]) {
     rig.storage.wal.write(write({ hardState: state }), () => {});
@@ -59,7 +59,7 @@ test("of the terms and votes that share an append, the last one is saved", () =>
   expect(reopened(rig).hardState).toEqual(hardState(3, "n3"));
 });
 
-test("one append is under way at a time, and what waits shares the next", () => {
+test("one append is in flight at a time, and queued writes share the next", () => {
   const { pump, storage } = openRig();
   const { wal } = storage;
   const done: number[] = [];
@@ -77,7 +77,7 @@ test("one append is under way at a time, and what waits shares the next", () => 
   expect(wal.counters().batches).toBe(2);
 });
 
-test("large writes share small batches, as the event loop waits while one is encoded (T1)", () => {
+test("large writes are split into bounded batches, to keep the event loop responsive (T1)", () => {
   const { pump, storage } = openRig();
   const { wal } = storage;
   const data = new Uint8Array(900_000);
@@ -89,7 +89,7 @@ test("large writes share small batches, as the event loop waits while one is enc
   expect(wal.counters().batches).toBe(1 + 3);
 });
 
-test("a barrier waits for what is under way, and is passed at once where nothing is", () => {
+test("a barrier waits for pending writes, and completes at once if there are none", () => {
   const { pump, storage } = openRig();
   const { wal } = storage;
   const done: string[] = [];
@@ -103,7 +103,7 @@ test("a barrier waits for what is under way, and is passed at once where nothing
   expect(wal.counters().batches).toBe(1);
 });
 
-test("what a callback writes comes after all that waited before", () => {
+test("a write from a callback is queued after earlier writes", () => {
   const { pump, storage } = openRig();
   const done: string[] = [];
   storage.wal.write(write({ entries: [entry(1, 1)] }), () => {
@@ -115,7 +115,7 @@ test("what a callback writes comes after all that waited before", () => {
   expect(done).toEqual(["first", "second", "from the callback"]);
 });
 
-test("of one batch, a reset drops the entries before it", () => {
+test("a reset drops earlier entries in the same batch", () => {
   const rig = openRig();
   saveNow(rig, meta(10, 2), ["state"]);
   const { wal } = rig.storage;
@@ -130,7 +130,7 @@ test("of one batch, a reset drops the entries before it", () => {
   expect(places(saved.entries)).toBe("11@2 12@2");
 });
 
-test("segments end when they are full, and each carries the hard state on", () => {
+test("full segments are rotated, and each new one repeats the hard state", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(3, "n2") });
   for (let index = 1; index <= 20; index++) writeNow(rig, { entries: [entry(index, 3)] });
@@ -148,7 +148,7 @@ test("segments end when they are full, and each carries the hard state on", () =
   });
 });
 
-test("release removes whole segments that hold nothing newer, and never the last", () => {
+test("release removes fully covered segments, but never the last", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1, "n1") });
   for (let index = 1; index <= 11; index++) writeNow(rig, { entries: [entry(index, 1)] });
@@ -164,7 +164,7 @@ test("release removes whole segments that hold nothing newer, and never the last
   expect(places(saved.entries)).toBe("8@1 9@1 10@1 11@1");
 });
 
-test("what was released before a segment ended is removed when the next is durable", () => {
+test("a released last segment is removed once the next one is durable", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 4, 1) });
   saveNow(rig, meta(4, 1), ["state"]);
@@ -179,7 +179,7 @@ test("what was released before a segment ended is removed when the next is durab
   expect(places(reopened(next).entries)).toBe("5@1");
 });
 
-test("entries that replace others from before the oldest segment kept move the base", () => {
+test("overwriting entries from before the oldest segment moves the base", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 8, 1) });
   const next = openRig(rig.disk); // Opens a second segment, which begins after entry 8.
@@ -205,19 +205,19 @@ test("a reset begins a segment and removes all before it", () => {
   expect(places(saved.entries)).toBe("21@3");
 });
 
-test("a write that says nothing still makes the log be there", () => {
+test("an empty write creates the first segment", () => {
   const rig = openRig();
   expect(rig.storage.wal.counters().segments).toBe(0);
   writeNow(rig, {});
   expect(segmentsOf(rig)).toEqual([segmentName(1)]);
 });
 
-test("a gap in what is written is a bug", () => {
+test("writing an entry after a gap throws", () => {
   const { storage } = openRig();
   expect(() => storage.wal.write(write({ entries: [entry(2, 1)] }), () => {})).toThrow(/a gap/);
 });
 
-test("values of zeros come back as they were", () => {
+test("an entry of all zeros is read back", () => {
   const rig = openRig();
   const zeros = entry(1, 1, new Uint8Array(5000));
   writeNow(rig, { hardState: hardState(1), entries: [zeros] });

@@ -1,6 +1,6 @@
 /**
- * A process that writes to a log until it is killed: `writer-process.ts <directory>`. Says on
- * standard output `open`, then the index of each entry that is durable, a line each.
+ * A process that writes to a log until it is killed: `writer-process.ts <directory>`. It prints
+ * `open` to stdout, then the index of each durable entry, one per line.
  */
 import { writeSync } from "node:fs";
 import { asTerm, type NodeId } from "../../src/raft/types.ts";
