@@ -12,7 +12,7 @@ import { asIndex, asTerm } from "../src/raft/types.ts";
 import { LockQueues } from "../src/service/locks/queues.ts";
 import { apply, ask, key, run, pageQuery } from "../test/kv/fixtures.ts";
 import { watchLimits } from "../src/watch/limits.ts";
-import { Client, World } from "../test/watch/world.ts";
+import { FakeWatchClient, WatchFixture } from "../test/watch/fixtures.ts";
 
 export interface ScalingCase {
   readonly name: string;
@@ -93,10 +93,10 @@ function leases(count: number): KvStore {
   return store;
 }
 
-class Counter extends Client {
+class Counter extends FakeWatchClient {
   count = 0;
 
-  override events({ events }: Parameters<Client["events"]>[0]): boolean {
+  override events({ events }: Parameters<FakeWatchClient["events"]>[0]): boolean {
     this.count += events.length;
     return true;
   }
@@ -108,8 +108,8 @@ class Counter extends Client {
 
 /** Opens `count` watches, writes one key for each, and closes half of them. */
 function watches(rangeOf: (at: number) => KeyRange, { isLate = false, writes = 1e9 } = {}) {
-  return (count: number): World => {
-    const world = new World({ watchersMax: 2 * count });
+  return (count: number): WatchFixture => {
+    const world = new WatchFixture({ watchersMax: 2 * count });
     const client = new Counter();
     const paced = (length: number, step: (at: number) => void) => {
       times(length, (at) => {
@@ -120,7 +120,7 @@ function watches(rangeOf: (at: number) => KeyRange, { isLate = false, writes = 1
     };
     const write = () => paced(Math.min(count, writes), (at) => putEach(world.store, at));
     if (isLate) write();
-    const opened: Client["watch"][] = [];
+    const opened: FakeWatchClient["watch"][] = [];
     paced(count, (at) => {
       world.openFor(client, { selection: rangeOf(at), since: 1 });
       opened.push(client.watch);

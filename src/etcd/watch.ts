@@ -7,7 +7,7 @@ import { UNCOUNTED_BYTES } from "../request/limits.ts";
 import { bytesOfEvent, type Fragment } from "../watch/batch.ts";
 import type { Watch as OpenWatch, WatchOptions, WatchRefusal } from "../watch/hub.ts";
 import { EVENT_KINDS, type EventKind, type WatchEvent } from "../watch/selection.ts";
-import type { Sink, WatchFailure } from "../watch/watcher.ts";
+import type { WatchSink, WatchFailure } from "../watch/watcher.ts";
 import type { Backend } from "./backend.ts";
 import type { Exchange, Handlers } from "./exchange.ts";
 import { encoded, keyRangeOf } from "./messages.ts";
@@ -273,7 +273,7 @@ class WatchStream {
 }
 
 /** One watch of a stream. */
-class StreamWatch implements Sink {
+class StreamWatch implements WatchSink {
   readonly id: bigint;
   readonly #stream: WatchStream;
   readonly #encodedId: Uint8Array;

@@ -1,15 +1,15 @@
 /** Serves unsynced watchers from the store's history, one slice at a time. */
 import { Batch, bytesOfEvent } from "./batch.ts";
 import { DeleteRun, type EventRun } from "./delete-run.ts";
-import { Groups } from "./groups.ts";
-import type { Live, WatchContext } from "./live.ts";
-import type { Group, PartialBatch, Watcher } from "./watcher.ts";
+import { GroupIndex } from "./groups.ts";
+import type { LiveDelivery, WatchContext } from "./live.ts";
+import type { WatcherGroup, PartialBatch, Watcher } from "./watcher.ts";
 
 /** The first changes are read in small slices, because the code is slow until V8 optimizes it. */
 const WARM_UP = { changes: 4_000, sliceChanges: 250 };
 
 /** Up to this many watchers each skip the changes of other keys. With more, they share one scan. */
-const SKIPPING_MAX = 32;
+const SKIPPING_WATCHERS_MAX = 32;
 
 /** If a revision has too many events, it is read for at most this many groups at a time. */
 const NARROW_GROUPS_MAX = 64;
@@ -19,13 +19,13 @@ interface Slice {
   /** The slice covers the revisions after `from`, up to and including `to`. */
   readonly from: number;
   readonly to: number;
-  readonly events: ReadonlyMap<Group, readonly EventRun[]>;
+  readonly events: ReadonlyMap<WatcherGroup, readonly EventRun[]>;
 }
 
 /** The work of one turn of the event loop. */
 interface Turn {
   /** The batches that were sent. Watchers of a group share them. */
-  readonly batches: Map<Group, Batch>;
+  readonly batches: Map<WatcherGroup, Batch>;
   /** The number of watchers that were written to. */
   count: number;
   /** How many bytes were encoded. */
@@ -39,15 +39,15 @@ interface Turn {
  */
 export class CatchUp {
   readonly #context: WatchContext;
-  readonly #live: Live;
+  readonly #live: LiveDelivery;
   /** The revision that the scan has reached. */
   #position = 0;
-  #isTurnOfPartials = false;
+  #isPartialsTurn = false;
   #changesRead = 0;
   /** The maximum number of groups to read the next slice for; null means all. */
   #groupsMax: number | null = null;
 
-  constructor(context: WatchContext, live: Live) {
+  constructor(context: WatchContext, live: LiveDelivery) {
     this.#context = context;
     this.#live = live;
   }
@@ -62,8 +62,8 @@ export class CatchUp {
    */
   step(): void {
     // Partial batches hold their events in memory, so while groups are limited, finish those first.
-    this.#isTurnOfPartials = !this.#isTurnOfPartials || this.#groupsMax !== null;
-    if (!this.#isTurnOfPartials || !this.#sendPartials()) this.#sendSlice();
+    this.#isPartialsTurn = !this.#isPartialsTurn || this.#groupsMax !== null;
+    if (!this.#isPartialsTurn || !this.#sendPartials()) this.#sendSlice();
   }
 
   /** Sends one fragment to every watcher that needs it next. Returns false if none is pending. */
@@ -89,7 +89,7 @@ export class CatchUp {
   /** Advances the cursors of lagging watchers to their next event. */
   #skipOtherKeys(): void {
     const { unsynced, store, limits } = this.#context;
-    if (unsynced.size > SKIPPING_MAX) return;
+    if (unsynced.size > SKIPPING_WATCHERS_MAX) return;
     for (const watcher of unsynced) {
       if (watcher.partial !== null || store.revision - watcher.cursor <= limits.sliceChanges)
         continue;
@@ -102,7 +102,7 @@ export class CatchUp {
     const from = this.#nextPosition();
     if (from === null) return;
     const { unsynced, limits } = this.#context;
-    const some = this.#someGroupsAt(from);
+    const some = this.#selectGroupsAt(from);
     const slice = this.#read(from, some);
     if (slice === null) {
       this.#groupsMax = some === null ? NARROW_GROUPS_MAX : Math.ceil(some.size / 4);
@@ -125,9 +125,9 @@ export class CatchUp {
   }
 
   /** Selects the groups to read the history after `revision` for; null means all. */
-  #someGroupsAt(revision: number): ReadonlySet<Group> | null {
+  #selectGroupsAt(revision: number): ReadonlySet<WatcherGroup> | null {
     if (this.#groupsMax === null) return null;
-    const some = new Set<Group>();
+    const some = new Set<WatcherGroup>();
     for (const { cursor, partial, group } of this.#context.unsynced) {
       if (partial === null && cursor === revision && some.add(group).size === this.#groupsMax)
         break;
@@ -148,10 +148,10 @@ export class CatchUp {
   }
 
   /** Returns null if a revision has too many events for these groups. A lone group has no limit. */
-  #read(from: number, some: ReadonlySet<Group> | null): Slice | null {
+  #read(from: number, some: ReadonlySet<WatcherGroup> | null): Slice | null {
     const { store, limits } = this.#context;
-    const groups = some === null ? this.#context.groups : Groups.of(some);
-    const events = new Map<Group, EventRun[]>();
+    const groups = some === null ? this.#context.groups : GroupIndex.of(some);
+    const events = new Map<WatcherGroup, EventRun[]>();
     const { sliceChanges } = this.#changesRead < WARM_UP.changes ? WARM_UP : limits;
     const endsAt = this.#changesRead + Math.min(sliceChanges, limits.sliceChanges);
     let bytes = 0;

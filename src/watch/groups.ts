@@ -4,17 +4,17 @@ import { type Change, DeletedRange } from "../kv/mvcc/deleted-range.ts";
 import { spanOf } from "../kv/mvcc/query.ts";
 import { DeleteRun, type EventRun } from "./delete-run.ts";
 import { type RangeEntry, RangeIndex } from "./range-index.ts";
-import { eventOf, nameOf, type Selection } from "./selection.ts";
-import { Group } from "./watcher.ts";
+import { eventOf, selectionId, type Selection } from "./selection.ts";
+import { WatcherGroup } from "./watcher.ts";
 
 /** Holds every group that has at least one watcher. */
-export class Groups {
-  readonly #byName = new Map<string, RangeEntry<Group>>();
-  readonly #byRange = new RangeIndex<Group>();
+export class GroupIndex {
+  readonly #byName = new Map<string, RangeEntry<WatcherGroup>>();
+  readonly #byRange = new RangeIndex<WatcherGroup>();
 
   /** Builds a lookup-only index of a subset of groups. */
-  static of(groups: Iterable<Group>): Pick<Groups, "eventsOf"> {
-    const some = new Groups();
+  static of(groups: Iterable<WatcherGroup>): Pick<GroupIndex, "eventsOf"> {
+    const some = new GroupIndex();
     for (const group of groups) some.#byRange.add(spanOf(group.selection), group);
     return some;
   }
@@ -26,18 +26,18 @@ export class Groups {
   /**
    * Adds a watcher to the count of its group, which is created if needed, and returns the group.
    */
-  enter(selection: Selection, messageBytes: number): Group {
+  enter(selection: Selection, messageBytes: number): WatcherGroup {
     const name = groupName({ selection, messageBytes });
     const entry =
       this.#byName.get(name) ??
-      this.#byRange.add(spanOf(selection), new Group(selection, messageBytes));
+      this.#byRange.add(spanOf(selection), new WatcherGroup(selection, messageBytes));
     this.#byName.set(name, entry);
     entry.value.size += 1;
     return entry.value;
   }
 
   /** Removes a watcher from the count of its group, and drops the group once it is empty. */
-  leave(group: Group): void {
+  leave(group: WatcherGroup): void {
     assert(group.size > 0, "a group without watchers loses one");
     group.size -= 1;
     if (group.size > 0) return;
@@ -50,7 +50,7 @@ export class Groups {
   eventsOf(
     change: Change,
     compactRevision: number,
-    visit: (group: Group, events: EventRun) => void,
+    visit: (group: WatcherGroup, events: EventRun) => void,
   ): void {
     if (change instanceof DeletedRange) {
       return this.#byRange.visit(change.first, change.last, (group) => {
@@ -64,11 +64,14 @@ export class Groups {
     });
   }
 
-  *all(): Iterable<Group> {
+  *all(): Iterable<WatcherGroup> {
     for (const { value } of this.#byName.values()) yield value;
   }
 }
 
-function groupName({ selection, messageBytes }: Pick<Group, "selection" | "messageBytes">): string {
-  return `${messageBytes} ${nameOf(selection)}`;
+function groupName({
+  selection,
+  messageBytes,
+}: Pick<WatcherGroup, "selection" | "messageBytes">): string {
+  return `${messageBytes} ${selectionId(selection)}`;
 }

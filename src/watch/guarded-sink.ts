@@ -1,17 +1,17 @@
 /** Isolates an exception in one client's sink from the other watches and the store. */
 import type { Guard } from "../lib/guard.ts";
 import type { Fragment } from "./batch.ts";
-import type { Sink, WatchFailure } from "./watcher.ts";
+import type { WatchSink, WatchFailure } from "./watcher.ts";
 
 const WHAT = "a watch";
 
-export class GuardedSink implements Sink {
-  readonly #sink: Sink;
+export class GuardedSink implements WatchSink {
+  readonly #sink: WatchSink;
   readonly #guard: Guard;
   readonly #close: () => void;
 
   /** If the sink throws, `close` ends its watch, and its connection is aborted. */
-  constructor(sink: Sink, guard: Guard, close: () => void) {
+  constructor(sink: WatchSink, guard: Guard, close: () => void) {
     this.#sink = sink;
     this.#guard = guard;
     this.#close = close;

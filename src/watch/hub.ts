@@ -4,12 +4,12 @@ import type { Clock } from "../lib/clock.ts";
 import { Meter } from "../lib/sliding-window.ts";
 import { FairShares } from "../lib/fair-shares.ts";
 import { CatchUp } from "./catch-up.ts";
-import { Groups } from "./groups.ts";
+import { GroupIndex } from "./groups.ts";
 import { GuardedSink } from "./guarded-sink.ts";
 import { type WatchLimits, watchLimits } from "./limits.ts";
-import { Live } from "./live.ts";
+import { LiveDelivery } from "./live.ts";
 import type { Selection } from "./selection.ts";
-import { type Sink, Watcher, type WatchFailure } from "./watcher.ts";
+import { type WatchSink, Watcher, type WatchFailure } from "./watcher.ts";
 
 export interface WatchHubDeps {
   readonly store: KvStore;
@@ -25,7 +25,7 @@ export interface WatchOptions {
   readonly selection: Selection;
   /** Sends the changes after this revision, which can be in the future. */
   readonly since: number;
-  readonly sink: Sink;
+  readonly sink: WatchSink;
   /** The approximate size of one write to the sink. Default: `WatchLimits.sliceBytes`. */
   readonly messageBytes?: number;
   /** The idle time before a progress event is sent. Default: `WatchLimits.progressMs`. */
@@ -61,18 +61,18 @@ export class WatchHub {
   readonly eventsSent = new Meter();
   readonly #deps: WatchHubDeps;
   readonly #limits: WatchLimits;
-  readonly #groups = new Groups();
+  readonly #groups = new GroupIndex();
   readonly #watchers = new Set<Watcher>();
   readonly #unsynced = new Set<Watcher>();
   readonly #shares: FairShares;
-  readonly #live: Live;
+  readonly #live: LiveDelivery;
   readonly #catchUp: CatchUp;
   readonly #stopListening: () => void;
   /** When a leader was last known; null while there are no watchers. */
-  #ledAt: number | null = null;
+  #leaderSeenAt: number | null = null;
   #roundAt = Number.NEGATIVE_INFINITY;
   /** Whether users or roles changed since the watchers' permissions were last checked. */
-  #mustCheckRights = false;
+  #mustCheckPermissions = false;
   #isScheduled = false;
   #isTicking = false;
   #isClosed = false;
@@ -85,7 +85,7 @@ export class WatchHub {
     this.#deps = deps;
     this.#limits = limits;
     this.#shares = new FairShares(limits.watchersMax);
-    this.#live = new Live(context);
+    this.#live = new LiveDelivery(context);
     this.#catchUp = new CatchUp(context, this.#live);
     this.#stopListening = store.listen((change) => this.#guarded(() => this.#onChange(change)));
   }
@@ -135,7 +135,7 @@ export class WatchHub {
     );
     this.#watchers.add(watcher);
     this.#resume(watcher);
-    this.#tickLater();
+    this.#scheduleTick();
     return {
       drained: () => {
         watcher.drained();
@@ -183,13 +183,13 @@ export class WatchHub {
   #onChange(change: StoreChange): void {
     if (change === "restored") this.#onRestored();
     if (change === "applied") this.#live.onApplied();
-    else this.#mustCheckRights = true;
+    else this.#mustCheckPermissions = true;
     this.#schedule();
   }
 
   /** Ends watches that lost permission. Runs before events are sent, once for many auth changes. */
   #endForbidden(): void {
-    this.#mustCheckRights = false;
+    this.#mustCheckPermissions = false;
     for (const watcher of this.#watchers) {
       if (!watcher.isPermitted()) this.#fail(watcher, "PERMISSION_DENIED");
     }
@@ -207,7 +207,7 @@ export class WatchHub {
    * Schedules a turn if there is work: at once if it is urgent, or else when the next round is due.
    */
   #schedule(): void {
-    const isUrgent = this.#catchUp.hasWork || this.#mustCheckRights;
+    const isUrgent = this.#catchUp.hasWork || this.#mustCheckPermissions;
     if (this.#isScheduled || !(isUrgent || this.#live.hasWork)) return;
     this.#isScheduled = true;
     const waitMs = isUrgent ? 0 : this.#roundDueMs();
@@ -217,7 +217,7 @@ export class WatchHub {
 
   #turn(): void {
     this.#isScheduled = false;
-    if (this.#mustCheckRights) this.#endForbidden();
+    if (this.#mustCheckPermissions) this.#endForbidden();
     if (this.#live.hasWork && this.#roundDueMs() <= 0) {
       this.#live.step();
       // An unfinished round continues in the next turn.
@@ -239,23 +239,23 @@ export class WatchHub {
   }
 
   /** The tick timer runs only while there are watchers. */
-  #tickLater(): void {
-    if (this.#watchers.size === 0) this.#ledAt = null;
+  #scheduleTick(): void {
+    if (this.#watchers.size === 0) this.#leaderSeenAt = null;
     if (this.#isTicking || this.#watchers.size === 0) return;
     this.#isTicking = true;
     this.#deps.clock.after(this.#limits.tickMs, () => {
       this.#isTicking = false;
       this.#guarded(() => this.#tick());
-      this.#tickLater();
+      this.#scheduleTick();
     });
   }
 
   /** Handles timeouts, progress events and keep-alives, for a bounded number of watchers. */
   #tick(): void {
     const now = this.#deps.clock.now();
-    if (this.#deps.hasLeader()) this.#ledAt = now;
-    else this.#ledAt ??= now;
-    const isCutOff = now - this.#ledAt >= this.#limits.leaderlessMs;
+    if (this.#deps.hasLeader()) this.#leaderSeenAt = now;
+    else this.#leaderSeenAt ??= now;
+    const isCutOff = now - this.#leaderSeenAt >= this.#limits.leaderlessMs;
     let count = 0;
     for (const watcher of this.#watchers) {
       if (count === this.#limits.writesPerTurn) return;

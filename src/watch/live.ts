@@ -2,14 +2,14 @@
 import { assert } from "../lib/assert.ts";
 import type { KvStore } from "../kv/store.ts";
 import { batchesOf, type Batch } from "./batch.ts";
-import type { Groups } from "./groups.ts";
+import type { GroupIndex } from "./groups.ts";
 import type { WatchLimits } from "./limits.ts";
-import type { Group, Watcher } from "./watcher.ts";
+import type { WatcherGroup, Watcher } from "./watcher.ts";
 
 /** The state shared by the code for synced and unsynced watchers. */
 export interface WatchContext {
   readonly store: KvStore;
-  readonly groups: Groups;
+  readonly groups: GroupIndex;
   readonly limits: WatchLimits;
   /** The unsynced watchers that can accept data. Full ones are removed lazily. */
   readonly unsynced: Set<Watcher>;
@@ -20,7 +20,7 @@ export interface WatchContext {
  * Each group holds its pending events, so that a compaction cannot remove them before they are
  * sent. If there are too many for one round, the watchers read them from the history instead.
  */
-export class Live {
+export class LiveDelivery {
   /** The number of messages in the last round. */
   messages = 0;
   readonly #context: WatchContext;
@@ -29,7 +29,7 @@ export class Live {
   /** Changes up to this revision were sent to all synced watchers. */
   #sentTo: number;
   /** The groups that have pending events. */
-  #changed = new Set<Group>();
+  #changed = new Set<WatcherGroup>();
   #pendingCount = 0;
   /** The round that is being sent, and its last revision. */
   #round: { readonly steps: Iterator<void>; readonly to: number } | null = null;
@@ -121,7 +121,7 @@ export class Live {
     return { steps: this.#sendAll(changed), to: this.#appliedTo };
   }
 
-  *#sendAll(changed: ReadonlySet<Group>): Generator<void> {
+  *#sendAll(changed: ReadonlySet<WatcherGroup>): Generator<void> {
     const { limits } = this.#context;
     // Take all pending events before the first step, because changes can be applied between steps.
     const pending = [...changed].map((group) => {

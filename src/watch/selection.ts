@@ -22,7 +22,7 @@ export interface WatchEvent {
 }
 
 /** Returns a string that is equal for equal selections. */
-export function nameOf({ key, end, kinds, withPrevious }: Selection): string {
+export function selectionId({ key, end, kinds, withPrevious }: Selection): string {
   const kindsName = EVENT_KINDS.filter((kind) => kinds.has(kind)).join();
   return JSON.stringify([key, end === undefined ? 0 : end, kindsName, withPrevious]);
 }

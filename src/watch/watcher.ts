@@ -21,7 +21,7 @@ export interface WatchFailure {
  * The connection to a client. A boolean result says whether the sink can accept more data. After
  * `false`, nothing is sent until `Watch.drained` is called. No call follows `fail` or `abort`.
  */
-export interface Sink {
+export interface WatchSink {
   /** Whether there is memory for events now. Called before each fragment. */
   hasRoom(): boolean;
   /** If a fragment does not end its revision, the next call continues that revision or fails. */
@@ -58,10 +58,10 @@ export type WatcherOptions = Pick<
 >;
 
 export class Watcher {
-  readonly group: Group;
+  readonly group: WatcherGroup;
   /** Counts the events of all watches. */
   readonly eventsSent: Meter;
-  readonly sink: Sink;
+  readonly sink: WatchSink;
   readonly client: string;
   state: WatcherState = "unsynced";
   /** All events up to this revision were sent, except those in `partial`. */
@@ -71,7 +71,7 @@ export class Watcher {
   /** When the sink last became full; null while it accepts data. */
   fullSince: number | null = null;
   /** Whether the watcher is paused because other clients use up the memory for unread events. */
-  isHeldBack = false;
+  isPausedForMemory = false;
   /**
    * A progress event is due once all events up to this revision are sent; null if none is due. The
    * first progress event confirms the watch.
@@ -105,18 +105,18 @@ export class Watcher {
 
   /** Nothing may be sent until the sink has drained. */
   get isFull(): boolean {
-    return this.fullSince !== null || this.isHeldBack;
+    return this.fullSince !== null || this.isPausedForMemory;
   }
 
   /** Whether events may be sent now. */
   hasRoom(): boolean {
-    if (!this.isFull) this.isHeldBack = !this.sink.hasRoom();
+    if (!this.isFull) this.isPausedForMemory = !this.sink.hasRoom();
     return !this.isFull;
   }
 
   drained(): void {
     this.fullSince = null;
-    this.isHeldBack = false;
+    this.isPausedForMemory = false;
   }
 
   /** Sends the first fragment of a batch, and keeps the others as `partial`. See `sendPartial`. */
@@ -136,24 +136,24 @@ export class Watcher {
     // Set before the call, as the sink may close the watch.
     this.partial = to < batch.length ? { batch, from: to } : null;
     this.eventsSent.add(now, fragment.events.length);
-    this.#sent(this.sink.events(fragment), now);
+    this.#recordWrite(this.sink.events(fragment), now);
     return fragment.encodedBytes - before;
   }
 
   /** Reports that all events up to `revision` were sent. */
   sendProgress(revision: number, now: number): void {
     this.progressFrom = null;
-    this.#sent(this.sink.progress(revision), now);
+    this.#recordWrite(this.sink.progress(revision), now);
   }
 
-  #sent(takesMore: boolean, now: number): void {
+  #recordWrite(takesMore: boolean, now: number): void {
     this.sentAt = now;
     if (!takesMore) this.fullSince ??= now;
   }
 }
 
 /** The watchers with the same selection and message size, which share encoded events. */
-export class Group {
+export class WatcherGroup {
   readonly selection: Selection;
   /** The approximate size of one write to a watcher. */
   readonly messageBytes: number;

@@ -65,7 +65,7 @@ export interface Change {
 }
 
 /** The uncompacted history of each key. */
-export interface Truth {
+export interface StoredHistory {
   /** The compaction revision. */
   readonly since: number;
   /** By key, in the order of revisions. */
@@ -73,7 +73,7 @@ export interface Truth {
 }
 
 /** Reads the uncompacted history of the keys. */
-export function truthOf(store: KvStore, keys: readonly string[]): Truth {
+export function readStoredHistory(store: KvStore, keys: readonly string[]): StoredHistory {
   const since = store.compactRevision;
   const changes = new Map<string, Change[]>();
   for (const key of keys) {
@@ -102,9 +102,12 @@ function textOf(stored: Stored): string {
  * Describes every put whose response contradicts the stored history. Values are unique, so an
  * acknowledged put must appear exactly at its revision, and a failed put must not appear.
  */
-export function lies(operations: readonly Operation[], truth: Truth): readonly string[] {
+export function falseOutcomes(
+  operations: readonly Operation[],
+  storedHistory: StoredHistory,
+): readonly string[] {
   const places = new Map<string, number[]>();
-  for (const { value, revision } of [...truth.changes.values()].flat()) {
+  for (const { value, revision } of [...storedHistory.changes.values()].flat()) {
     if (value !== null) places.set(value, [...(places.get(value) ?? []), revision]);
   }
   return operations.flatMap((operation) => {
@@ -116,8 +119,8 @@ export function lies(operations: readonly Operation[], truth: Truth): readonly s
     switch (outcome) {
       case "ok": {
         const revision = operation.out?.revision ?? 0;
-        const isThere = at[0] === revision || revision < truth.since;
-        return isThere ? [] : [`${what} was acknowledged at ${revision}, but is at ${at[0]}`];
+        const exists = at[0] === revision || revision < storedHistory.since;
+        return exists ? [] : [`${what} was acknowledged at ${revision}, but is at ${at[0]}`];
       }
       case "refused":
       case "failed":
@@ -134,9 +137,12 @@ export function lies(operations: readonly Operation[], truth: Truth): readonly s
  * Removes the puts of unknown outcome that are absent from the log. They were never applied, and
  * each would double the work of the search. Puts that may have been compacted are kept.
  */
-export function settled(operations: readonly Operation[], truth: Truth): readonly Operation[] {
-  const known = new Set([...truth.changes.values()].flat().map(({ value }) => value));
-  const isKnown = ({ out }: Operation) => (out?.storeRevision ?? 0) >= truth.since;
+export function withoutUnappliedWrites(
+  operations: readonly Operation[],
+  storedHistory: StoredHistory,
+): readonly Operation[] {
+  const known = new Set([...storedHistory.changes.values()].flat().map(({ value }) => value));
+  const isKnown = ({ out }: Operation) => (out?.storeRevision ?? 0) >= storedHistory.since;
   const ends = operations.filter(isKnown).map((operation) => operation.return ?? Infinity);
   const knownFrom = ends.reduce((first, end) => Math.min(first, end), Infinity);
   return operations.filter(({ outcome, op, in: { value }, call }) => {

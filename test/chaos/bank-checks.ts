@@ -3,7 +3,7 @@
  * response reports the true outcome.
  */
 import type { Change } from "../watch/validate.ts";
-import { backwards, type Interval } from "./workload.ts";
+import { realTimeViolations, type Interval } from "./workload.ts";
 
 /** The bank's constant properties. */
 export interface Bank {
@@ -21,11 +21,11 @@ export interface Account {
 }
 
 /** One consistent read of all accounts. */
-export interface Reading extends Interval {
+export interface BankRead extends Interval {
   readonly how: string;
   readonly revision: number;
   /** Whether the read asked for a specific revision, and so need not be current. */
-  readonly isOfThePast: boolean;
+  readonly isHistorical: boolean;
   /** The returned value of each key. */
   readonly values: ReadonlyMap<string, string>;
 }
@@ -40,21 +40,21 @@ export interface Transfer extends Interval {
 /** Describes every violation in the recorded reads and transfers. */
 export function bankProblems(
   bank: Bank,
-  told: { readonly readings: readonly Reading[]; readonly transfers: readonly Transfer[] },
+  observed: { readonly readings: readonly BankRead[]; readonly transfers: readonly Transfer[] },
   history: readonly Change[],
 ): readonly string[] {
   const changes = history.filter(({ key }) => key.startsWith(bank.prefix));
-  const { readings, transfers } = told;
+  const { readings, transfers } = observed;
   return [
     ...readings.flatMap((reading) => sumProblems(bank, reading)),
-    ...staleness(readings, transfers),
+    ...staleReads(readings, transfers),
     ...stateProblems(readings, changes),
-    ...halves(bank, changes),
-    ...lies(transfers, changes),
+    ...partialTransfers(bank, changes),
+    ...falseOutcomes(transfers, changes),
   ];
 }
 
-function sumProblems({ accounts, total }: Bank, { how, revision, values }: Reading): string[] {
+function sumProblems({ accounts, total }: Bank, { how, revision, values }: BankRead): string[] {
   const balances = [...values.values()].map((value) => accountIn(value).balance);
   const sum = balances.reduce((all, balance) => all + balance, 0);
   if (sum === total && balances.length === accounts) return [];
@@ -62,24 +62,24 @@ function sumProblems({ accounts, total }: Bank, { how, revision, values }: Readi
 }
 
 /** A read must see every revision that was returned before it started. */
-export function staleness(
-  readings: readonly Omit<Reading, "values">[],
+export function staleReads(
+  readings: readonly Omit<BankRead, "values">[],
   transfers: readonly Transfer[],
 ): string[] {
   const seen = readings
-    .filter(({ isOfThePast }) => !isOfThePast)
+    .filter(({ isHistorical }) => !isHistorical)
     .map(({ how, revision, call, end }) => ({ name: how, revision, call, end }));
   const done = transfers.flatMap(({ name, revision, call, end }) =>
     revision === null ? [] : [{ name, revision, call, end }],
   );
-  return backwards([...seen, ...done], ({ revision }) => revision).map(
+  return realTimeViolations([...seen, ...done], ({ revision }) => revision).map(
     ([later, earlier]) =>
       `${later.name} at ${later.revision} began after ${earlier.name} at ${earlier.revision}`,
   );
 }
 
 /** Each read must equal the state at its revision. */
-function stateProblems(readings: readonly Reading[], changes: readonly Change[]): string[] {
+function stateProblems(readings: readonly BankRead[], changes: readonly Change[]): string[] {
   const state = new Map<string, string>();
   const problems: string[] = [];
   let at = 0;
@@ -100,7 +100,7 @@ function stateProblems(readings: readonly Reading[], changes: readonly Change[])
 }
 
 /** The total must be intact after every revision, because a transfer is atomic. */
-function halves({ accounts, total }: Bank, changes: readonly Change[]): string[] {
+function partialTransfers({ accounts, total }: Bank, changes: readonly Change[]): string[] {
   const balances = new Map<string, number>();
   const problems: string[] = [];
   for (const [at, { revision, key, now }] of changes.entries()) {
@@ -114,7 +114,10 @@ function halves({ accounts, total }: Bank, changes: readonly Change[]): string[]
 }
 
 /** Each transfer must be applied once, at most once, or never, according to its outcome. */
-export function lies(transfers: readonly Transfer[], changes: readonly Change[]): string[] {
+export function falseOutcomes(
+  transfers: readonly Transfer[],
+  changes: readonly Change[],
+): string[] {
   const places = new Map<string, Set<number>>();
   for (const { now, revision } of changes) {
     if (now === null) continue;

@@ -15,15 +15,15 @@ import { until } from "../support/until.ts";
 import { Volume } from "./volume.ts";
 
 /** Matches the log messages of disk failures. */
-const DISK_LINE = /^cannot (append|cut|rename|read|remove|lock|use)\b|^\S+ cannot be read/;
+const DISK_ERROR = /^cannot (append|cut|rename|read|remove|lock|use)\b|^\S+ cannot be read/;
 /** The node's disk quota, which also lets a plain directory be filled. */
 const DISK_BYTES = 192 * 1024 * 1024;
 /** How long a process may take to exit after its disk has failed. */
-const LAST_WORDS_MS = 1_000;
+const EXIT_TIMEOUT_MS = 1_000;
 /** Most faults wait this long for their nodes to rejoin, or there would never be a quorum. */
-const COME_BACK_MS = 5_000;
+const REJOIN_TIMEOUT_MS = 5_000;
 /** The timeout for a status request, which needs no quorum. */
-const ANSWER_MS = 20_000;
+const STATUS_TIMEOUT_MS = 20_000;
 /** Matches temporary files, which only unfinished work leaves behind. */
 const TEMPORARY = /\.tmp$|^incoming-/;
 
@@ -93,7 +93,7 @@ export class ChaosNode {
     this.#mayFail = false;
     const process = this.member.start(this.#settings);
     this.#processes.push(process);
-    void process.exited.then((exit) => this.#judge(process, exit));
+    void process.exited.then((exit) => this.#checkExit(process, exit));
   }
 
   /** Sends SIGKILL. */
@@ -128,50 +128,50 @@ export class ChaosNode {
     truncateSync(this.#ballast, DISK_BYTES);
   }
 
-  makeRoom(): void {
-    this.volume?.makeRoom();
+  freeSpace(): void {
+    this.volume?.freeSpace();
     rmSync(this.#ballast, { force: true });
   }
 
   /** Allows the current process to exit because of a disk error. */
-  hurtDisk(): void {
+  expectDiskFailure(): void {
     this.#mayFail = true;
   }
 
   /** Ends a disk fault, and restarts the node if the fault made it exit. */
   async healDisk(): Promise<void> {
     // The process may have just seen the failure, and be about to exit.
-    await Promise.race([this.member.process.exited, sleep(LAST_WORDS_MS)]);
+    await Promise.race([this.member.process.exited, sleep(EXIT_TIMEOUT_MS)]);
     if (this.isRunning) this.#mayFail = false;
-    else await this.comeBack();
+    else await this.rejoin();
   }
 
   /** Starts the node, and waits until it is ready or a timeout passes. */
-  async comeBack(): Promise<void> {
+  async rejoin(): Promise<void> {
     this.start();
     const startedAt = performance.now();
     const isBack = async () =>
-      performance.now() - startedAt > COME_BACK_MS || (await this.member.isReady());
-    await until(`${this.name} has come back`, isBack, 2 * COME_BACK_MS);
+      performance.now() - startedAt > REJOIN_TIMEOUT_MS || (await this.member.isReady());
+    await until(`${this.name} has come back`, isBack, 2 * REJOIN_TIMEOUT_MS);
   }
 
   /** Resolves once the node has started and responds to status requests. */
-  async answers(): Promise<void> {
-    const asked = async () => (await this.member.status()) !== null;
-    await until(`${this.name} answers`, asked, ANSWER_MS);
+  async waitUntilResponsive(): Promise<void> {
+    const responds = async () => (await this.member.status()) !== null;
+    await until(`${this.name} answers`, responds, STATUS_TIMEOUT_MS);
   }
 
   /** Cuts the power to the process and its volume, then remounts the volume. */
   async cutPower(): Promise<void> {
     if (this.volume === null) throw new Error("no volume");
-    this.hurtDisk();
+    this.expectDiskFailure();
     await Volume.cutPowerOf([this.volume], this.isRunning ? [this.pid] : []);
     await this.kill();
     await this.volume.restorePower();
   }
 
   /** Resident memory in MiB and the number of open files; null if the node is down. */
-  vitals(): { readonly rssMb: number; readonly files: number } | null {
+  resourceUsage(): { readonly rssMb: number; readonly files: number } | null {
     if (!this.isRunning) return null;
     try {
       const [, kb] = /^VmRSS:\s+(\d+) kB/m.exec(read(`/proc/${this.pid}/status`)) ?? [];
@@ -184,9 +184,9 @@ export class ChaosNode {
   }
 
   /** Resolves once the data directory has no temporary files. */
-  async tidy(): Promise<void> {
-    const isTidy = () => !readdirSync(this.dataDir).some((name) => TEMPORARY.test(name));
-    await until(`${this.name} has no temporary files`, isTidy);
+  async waitForCleanup(): Promise<void> {
+    const isClean = () => !readdirSync(this.dataDir).some((name) => TEMPORARY.test(name));
+    await until(`${this.name} has no temporary files`, isClean);
   }
 
   /** Lists damaged and temporary files in the data directory. */
@@ -196,19 +196,19 @@ export class ChaosNode {
     return readdirSync(this.dataDir).filter(isBad);
   }
 
-  #judge(process: NodeProcess, { code, signal }: Exit): void {
+  #checkExit(process: NodeProcess, { code, signal }: Exit): void {
     const fatal = [...process.messages("fatal"), ...process.messages("error")];
     for (const line of [...process.messages("warn"), ...process.longTurns()]) {
       this.warnings.push(line.replace(/\d+/g, "#").slice(0, 60));
     }
-    const isOfDisk = this.#mayFail && fatal.every((line) => DISK_LINE.test(line));
+    const isDiskFailure = this.#mayFail && fatal.every((line) => DISK_ERROR.test(line));
     const wasKilled = signal === "SIGKILL" && this.#mayBeKilled;
-    const isKnown = wasKilled || code === 0 || (code === 1 && isOfDisk && fatal.length > 0);
-    const isQuiet = process.stderr === "" && (fatal.length === 0 || isOfDisk);
+    const isKnown = wasKilled || code === 0 || (code === 1 && isDiskFailure && fatal.length > 0);
+    const isQuiet = process.stderr === "" && (fatal.length === 0 || isDiskFailure);
     if (isKnown && isQuiet) return;
     const how = `ended with ${signal ?? `code ${code}`}`;
-    const said = [...fatal, process.stderr.trim()].filter((text) => text !== "").join(" | ");
-    this.problems.push(`${this.name} ${how} at start ${this.starts}: ${said || "(silent)"}`);
+    const output = [...fatal, process.stderr.trim()].filter((text) => text !== "").join(" | ");
+    this.problems.push(`${this.name} ${how} at start ${this.starts}: ${output || "(silent)"}`);
   }
 }
 

@@ -15,7 +15,7 @@ test(
       nodes: 3,
       seed: process.env["SEED"] ?? "a minute",
       only: null,
-      tell: () => {},
+      log: () => {},
     });
     expect(report.problems, tableOf(report)).toEqual([]);
   },

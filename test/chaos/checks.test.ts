@@ -1,13 +1,13 @@
 /** Tests that the checks against the log detect false outcomes and ordering violations. */
 import { describe, expect, test } from "vitest";
-import type { Truth } from "./audit.ts";
-import { lies } from "./audit.ts";
-import { RequestSplitter } from "./http-requests.ts";
+import type { StoredHistory } from "./audit.ts";
+import { falseOutcomes } from "./audit.ts";
+import { RequestSplitter } from "./request-splitter.ts";
 import type { Operation } from "../checker/history.ts";
-import { disorder } from "./order.ts";
+import { orderViolations } from "./order.ts";
 
 /** The log: `a` was put at 2 and 4, and deleted at 5; `b` was put at 3. */
-const truth: Truth = {
+const storedHistory: StoredHistory = {
   since: 0,
   changes: new Map([
     [
@@ -38,7 +38,9 @@ function operation(about: Partial<Operation> & Pick<Operation, "op">): Operation
 }
 
 function put(value: string, revision: number, about: Partial<Operation> = {}): Operation {
-  const change = [...truth.changes.values()].flat().find((each) => each.revision === revision);
+  const change = [...storedHistory.changes.values()]
+    .flat()
+    .find((each) => each.revision === revision);
   const out = { version: change?.version ?? 1, revision, storeRevision: revision, deleted: 0 };
   return operation({ op: "put", in: { value }, out, ...about });
 }
@@ -72,8 +74,8 @@ const good: readonly Operation[] = [
 ];
 
 test("a valid history passes both checks", () => {
-  expect(lies(good, truth)).toEqual([]);
-  expect(disorder(good, truth)).toEqual([]);
+  expect(falseOutcomes(good, storedHistory)).toEqual([]);
+  expect(orderViolations(good, storedHistory)).toEqual([]);
 });
 
 describe("the outcome check", () => {
@@ -82,20 +84,20 @@ describe("the outcome check", () => {
     ["a write that was acknowledged at another revision", put("v3", 3)],
     ["an applied write reported as not applied", put("v1", 2, { outcome: "failed" })],
     ["a refused write that was applied", put("v1", 2, { outcome: "refused" })],
-  ])("detects %s", (_name, lie) => {
-    expect(lies([...good, lie], truth)).toHaveLength(1);
+  ])("detects %s", (_name, falseOutcome) => {
+    expect(falseOutcomes([...good, falseOutcome], storedHistory)).toHaveLength(1);
   });
 
   test("detects a write that was applied twice", () => {
     const twice = [{ revision: 6, value: "v2", version: 2 }];
-    const changes = new Map([...truth.changes, ["c", twice]]);
-    expect(lies(good, { since: 0, changes })).toEqual([
+    const changes = new Map([...storedHistory.changes, ["c", twice]]);
+    expect(falseOutcomes(good, { since: 0, changes })).toEqual([
       expect.stringContaining("2 times: at 3, 6"),
     ]);
   });
 
   test("ignores writes in the compacted history", () => {
-    expect(lies([put("v0", 1)], { ...truth, since: 2 })).toEqual([]);
+    expect(falseOutcomes([put("v0", 1)], { ...storedHistory, since: 2 })).toEqual([]);
   });
 });
 
@@ -122,8 +124,8 @@ describe("the order check", () => {
         out: { version: 1, storeRevision: 3 },
       }),
     ],
-  ])("detects %s", (_name, disorderly) => {
-    expect(disorder([...good, disorderly], truth)).not.toEqual([]);
+  ])("detects %s", (_name, violation) => {
+    expect(orderViolations([...good, violation], storedHistory)).not.toEqual([]);
   });
 });
 

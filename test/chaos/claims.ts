@@ -26,7 +26,7 @@ export class Claims {
     });
   }
 
-  giveBack(names: readonly string[]): void {
+  release(names: readonly string[]): void {
     for (const name of names) this.#free.add(name);
     this.#serve();
   }

@@ -2,15 +2,15 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { describe, expect, test } from "vitest";
 import { Event_EventType as EventType, WatchResponseSchema } from "../../src/etcd/proto/etcd_pb.ts";
-import type { Change, Message, Told } from "../watch/validate.ts";
+import type { Change, Message, EventKeyValue } from "../watch/validate.ts";
 import {
-  type EtcdTold,
+  type EtcdObservations,
   type EtcdTxn,
   etcdProblems,
   messagesOf,
   type Range,
 } from "./etcd-checks.ts";
-import { end, put } from "./made-up.ts";
+import { end, put } from "./fixtures.ts";
 import type { Connection } from "./watch-checks.ts";
 
 const value = (name: string) => JSON.stringify({ by: name });
@@ -21,7 +21,7 @@ const [a, b, c] = [
 ];
 const again: Change = {
   ...put("t/a", value("t2"), 4),
-  now: { ...(a.now as Told), value: value("t2"), version: 2, mod_revision: 4 },
+  now: { ...(a.now as EventKeyValue), value: value("t2"), version: 2, mod_revision: 4 },
   before: a.now,
 };
 const gone = { ...end("expire", "t/c", 5), before: c.now };
@@ -29,12 +29,12 @@ const history = [a, b, c, again, gone];
 
 describe("the etcd watch check", () => {
   type Response = MessageInitShape<typeof WatchResponseSchema>;
-  const kv = (told: Told) => ({
-    key: Buffer.from(told.key),
-    value: Buffer.from(told.value),
-    version: BigInt(told.version),
-    modRevision: BigInt(told.mod_revision),
-    createRevision: BigInt(told.create_revision),
+  const kv = (observed: EventKeyValue) => ({
+    key: Buffer.from(observed.key),
+    value: Buffer.from(observed.value),
+    version: BigInt(observed.version),
+    modRevision: BigInt(observed.mod_revision),
+    createRevision: BigInt(observed.create_revision),
   });
   const event = ({ key, revision, now, before }: Change) => ({
     ...(now === null
@@ -109,24 +109,24 @@ describe("the etcd transaction and range check", () => {
   const range: Range = {
     how: "a range",
     revision: 4,
-    isOfThePast: false,
-    items: [again, b, c].map(({ now }) => now as Told),
+    isHistorical: false,
+    items: [again, b, c].map(({ now }) => now as EventKeyValue),
     call: 4,
     end: 5,
   };
-  const old = { ...range, revision: 2, items: [a.now as Told, b.now as Told] };
-  const problems = (told: Partial<EtcdTold>, changes: readonly Change[] = history) =>
-    etcdProblems("t/", { ranges: [], txns: [], watches: [], ...told }, changes);
+  const old = { ...range, revision: 2, items: [a.now as EventKeyValue, b.now as EventKeyValue] };
+  const problems = (observed: Partial<EtcdObservations>, changes: readonly Change[] = history) =>
+    etcdProblems("t/", { ranges: [], txns: [], watches: [], ...observed }, changes);
 
   test("accepts valid responses", () => {
     const lost = { ...unknown, name: "t9" };
     expect(problems({ ranges: [range], txns: [first, second, refused, lost] })).toEqual([]);
     expect(problems({ txns: [unknown] })).toEqual([]);
-    expect(problems({ ranges: [{ ...old, isOfThePast: true }], txns: [second] })).toEqual([]);
+    expect(problems({ ranges: [{ ...old, isHistorical: true }], txns: [second] })).toEqual([]);
   });
 
   const twice = [...history, put("t/b", value("t2"), 6)];
-  test.each<[string, Partial<EtcdTold>, readonly Change[]]>([
+  test.each<[string, Partial<EtcdObservations>, readonly Change[]]>([
     ["a refused transaction was applied", { txns: [{ ...refused, name: "t2" }] }, history],
     [
       "a transaction was refused although its compares held",
@@ -149,10 +149,10 @@ describe("the etcd transaction and range check", () => {
     ["a range left a key out", { ranges: [{ ...range, items: range.items.slice(1) }] }, history],
     [
       "a range returned the wrong version",
-      { ranges: [{ ...range, items: [a.now as Told, ...range.items.slice(1)] }] },
+      { ranges: [{ ...range, items: [a.now as EventKeyValue, ...range.items.slice(1)] }] },
       history,
     ],
-  ])("detects that %s", (_name, told, changes) => {
-    expect(problems(told, changes)).not.toEqual([]);
+  ])("detects that %s", (_name, observed, changes) => {
+    expect(problems(observed, changes)).not.toEqual([]);
   });
 });

@@ -4,13 +4,13 @@ import {
   type KeyValue,
   type WatchResponse,
 } from "../../src/etcd/proto/etcd_pb.ts";
-import type { Change, Message, Told } from "../watch/validate.ts";
-import { lies, type Reading, staleness, type Transfer } from "./bank-checks.ts";
+import type { Change, Message, EventKeyValue } from "../watch/validate.ts";
+import { falseOutcomes, type BankRead, staleReads, type Transfer } from "./bank-checks.ts";
 import { type Connection, connectionProblems } from "./watch-checks.ts";
 
 /** One read of all keys with a prefix. `isHistorical` is set for a serializable read. */
-export interface Range extends Omit<Reading, "values"> {
-  readonly items: readonly Told[];
+export interface Range extends Omit<BankRead, "values"> {
+  readonly items: readonly EventKeyValue[];
 }
 
 /** An equality compare. For a missing key, all numbers are 0 and there is no value. */
@@ -25,7 +25,7 @@ export interface EtcdTxn extends Transfer {
   readonly compares: readonly Compare[];
 }
 
-export interface EtcdTold {
+export interface EtcdObservations {
   readonly ranges: readonly Range[];
   readonly txns: readonly EtcdTxn[];
   readonly watches: readonly Connection[];
@@ -34,7 +34,7 @@ export interface EtcdTold {
 /** Describes every violation. `prefix` covers the keys that the transactions write. */
 export function etcdProblems(
   prefix: string,
-  { ranges, txns, watches }: EtcdTold,
+  { ranges, txns, watches }: EtcdObservations,
   history: readonly Change[],
 ): readonly string[] {
   const changes = history.filter(({ key }) => key.startsWith(prefix));
@@ -43,8 +43,8 @@ export function etcdProblems(
     change.kind === "expire" ? { ...change, kind: "delete" as const } : change,
   );
   return [
-    ...staleness(ranges, txns),
-    ...lies(txns, changes),
+    ...staleReads(ranges, txns),
+    ...falseOutcomes(txns, changes),
     ...contradictions({ ranges, txns }, changes),
     ...watches.flatMap((watch) => connectionProblems(watch, events)),
   ];
@@ -67,14 +67,20 @@ export function messagesOf(
     const revision = Number(kv?.modRevision);
     const isLast = events[at + 1]?.kv?.modRevision !== kv?.modRevision;
     const isPut = type === EventType.PUT;
-    const told = toldOf(kv as KeyValue);
-    const now = isPut ? told : { key: told.key, mod_revision: revision };
-    const data = { ...now, ...(prevKv !== undefined && { prev: toldOf(prevKv) }) };
+    const observed = eventKeyValueOf(kv as KeyValue);
+    const now = isPut ? observed : { key: observed.key, mod_revision: revision };
+    const data = { ...now, ...(prevKv !== undefined && { prev: eventKeyValueOf(prevKv) }) };
     return { id: isLast ? revision : null, event: isPut ? "put" : "delete", data };
   });
 }
 
-export function toldOf({ key, value, version, modRevision, createRevision }: KeyValue): Told {
+export function eventKeyValueOf({
+  key,
+  value,
+  version,
+  modRevision,
+  createRevision,
+}: KeyValue): EventKeyValue {
   return {
     key: Buffer.from(key).toString(),
     value: Buffer.from(value).toString(),
@@ -85,11 +91,11 @@ export function toldOf({ key, value, version, modRevision, createRevision }: Key
   };
 }
 
-type State = ReadonlyMap<string, Told>;
+type State = ReadonlyMap<string, EventKeyValue>;
 
 /** Finds ranges and transaction results that contradict the state at their revision. */
 function contradictions(
-  { ranges, txns }: Pick<EtcdTold, "ranges" | "txns">,
+  { ranges, txns }: Pick<EtcdObservations, "ranges" | "txns">,
   changes: readonly Change[],
 ): string[] {
   const ofRanges = ranges.map(({ how, revision, items }) => ({
@@ -105,7 +111,7 @@ function contradictions(
     // A successful transaction evaluated its compares on the previous revision.
     return [{ revision: isDone ? revision - 1 : revision, isTrue, what }];
   });
-  const state = new Map<string, Told>();
+  const state = new Map<string, EventKeyValue>();
   let at = 0;
   return [...ofRanges, ...ofTxns]
     .sort((a, b) => a.revision - b.revision)
@@ -125,7 +131,7 @@ function holds({ key, target, wanted }: Compare, state: State): boolean {
   return target === "value" ? now?.value === wanted : (now?.[target] ?? 0) === wanted;
 }
 
-function show(items: readonly Told[]): string {
+function show(items: readonly EventKeyValue[]): string {
   const each = items.map(({ key, value, version, mod_revision, create_revision }) =>
     [key, value, version, mod_revision, create_revision].join(" "),
   );

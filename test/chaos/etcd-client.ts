@@ -2,52 +2,52 @@
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { Code } from "../../src/grpc/status.ts";
 import { type methodOf, RpcClient, type Status } from "../etcd/rpc-client.ts";
-import type { Ground, Outcome } from "./ask.ts";
-import { UnexpectedAnswer } from "./exchange.ts";
+import type { ClientContext, Outcome } from "./http-client.ts";
+import { UnexpectedResponse } from "./key-request.ts";
 import type { Interval } from "./workload.ts";
 
 /** The server-side timeout. The client waits slightly longer. */
 const TIMEOUT = { "grpc-timeout": "1000m" };
-const PATIENCE_MS = 1_300;
+const CLIENT_TIMEOUT_MS = 1_300;
 /** The chance of switching nodes after a successful call. */
-const WANDER = 10;
+const SWITCH_NODE_PERCENT = 10;
 /** Codes that mean not applied: the node cannot serve now, or a put's lease has expired. */
-const NOT_DONE: ReadonlySet<number> = new Set([
+const NOT_APPLIED: ReadonlySet<number> = new Set([
   Code.unavailable,
   Code.resourceExhausted,
   Code.notFound,
 ]);
 
-type Answer<Out> = Interval &
-  ({ readonly outcome: "ok"; readonly response: Out } | { readonly outcome: Unserved });
-type Unserved = Extract<Outcome["outcome"], "failed" | "unknown">;
+type RpcResult<Out> = Interval &
+  ({ readonly outcome: "ok"; readonly response: Out } | { readonly outcome: FailureOutcome });
+type FailureOutcome = Extract<Outcome["outcome"], "failed" | "unknown">;
 
 /** A client that switches nodes after each failure, and occasionally at random. */
 export class EtcdClient {
-  readonly #ground: Ground;
+  readonly #context: ClientContext;
   #rpc: RpcClient;
 
-  constructor(ground: Ground) {
-    this.#ground = ground;
-    this.#rpc = new RpcClient(ground.random.pick(ground.urls));
+  constructor(context: ClientContext) {
+    this.#context = context;
+    this.#rpc = new RpcClient(context.random.pick(context.urls));
   }
 
   /** Sends one request. Rejects with UnexpectedResponse if the status is not allowed. */
-  async ask<In extends DescMessage, Out extends DescMessage>(
+  async send<In extends DescMessage, Out extends DescMessage>(
     method: Parameters<typeof methodOf<In, Out>>[0],
     request: MessageInitShape<In>,
-  ): Promise<Answer<MessageShape<Out>>> {
-    if (this.#rpc.session.closed || this.#rpc.session.destroyed) this.#move();
+  ): Promise<RpcResult<MessageShape<Out>>> {
+    if (this.#rpc.session.closed || this.#rpc.session.destroyed) this.#switchNode();
     const call = performance.now();
     const rpc = this.#rpc.open(method, TIMEOUT).send(request);
     rpc.stream.end();
-    const timer = setTimeout(() => rpc.stream.destroy(), PATIENCE_MS);
+    const timer = setTimeout(() => rpc.stream.destroy(), CLIENT_TIMEOUT_MS);
     await new Promise((resolve) => rpc.stream.once("close", resolve));
     clearTimeout(timer);
     const interval = { call, end: performance.now() };
     const [response] = rpc.received;
     const isServed = rpc.status?.code === Code.ok && response !== undefined;
-    if (!isServed || this.#ground.random.chance(WANDER)) this.#move();
+    if (!isServed || this.#context.random.chance(SWITCH_NODE_PERCENT)) this.#switchNode();
     if (isServed) return { ...interval, outcome: "ok", response };
     return { ...interval, outcome: outcomeOf(rpc.status) };
   }
@@ -56,16 +56,16 @@ export class EtcdClient {
     this.#rpc.close();
   }
 
-  #move(): void {
+  #switchNode(): void {
     this.close();
-    this.#rpc = new RpcClient(this.#ground.random.pick(this.#ground.urls));
+    this.#rpc = new RpcClient(this.#context.random.pick(this.#context.urls));
   }
 }
 
 /** The outcome of a failed call. `status` is null if there was no response. */
-function outcomeOf(status: Status | null): Unserved {
+function outcomeOf(status: Status | null): FailureOutcome {
   if (status === null || status.message.includes("timed out")) return "unknown";
   if (status.code === Code.deadlineExceeded) return "unknown";
-  if (NOT_DONE.has(status.code)) return "failed";
-  throw new UnexpectedAnswer(`${status.code} ${status.message}`);
+  if (NOT_APPLIED.has(status.code)) return "failed";
+  throw new UnexpectedResponse(`${status.code} ${status.message}`);
 }

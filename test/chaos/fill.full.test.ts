@@ -5,6 +5,6 @@ import { runFill } from "./fill.ts";
 const SECONDS = 20;
 
 test("a full cluster serves reads and deletes, while nodes are killed", async () => {
-  const { problems, feats } = await runFill({ seconds: SECONDS, seed: "full", tell: () => {} });
+  const { problems, feats } = await runFill({ seconds: SECONDS, seed: "full", log: () => {} });
   expect(problems, JSON.stringify(feats)).toEqual([]);
 });

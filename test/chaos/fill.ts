@@ -9,16 +9,21 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { Prng } from "../support/prng.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
-import { type Answer, Caller, type Ground, type Question } from "./ask.ts";
-import { ProcessorShare } from "./machine.ts";
-import { callers, Crew, type Feat } from "./workload.ts";
-import { neverDone } from "./workloads.ts";
+import {
+  type ApiResponse,
+  HttpClient,
+  type ClientContext,
+  type ApiRequest,
+} from "./http-client.ts";
+import { CpuShare } from "./cpu-share.ts";
+import { createClients, ClientPool, type OperationCount } from "./workload.ts";
+import { missingOperations } from "./workloads.ts";
 
 export interface FillOptions {
   readonly seconds: number;
   readonly seed: string;
   /** Receives a progress message after each restart. */
-  readonly tell: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface FillReport {
@@ -43,13 +48,13 @@ const ATTEMPTS_MAX = 600;
 
 /** If a node does not come back, rejects with an error that gives the location of the logs. */
 export async function runFill(options: FillOptions): Promise<FillReport> {
-  const share = new ProcessorShare();
+  const share = new CpuShare();
   const settings = { "quota-bytes": MEMORY_BYTES, "snapshot-bytes": 4 * MIB };
   const cluster = await Cluster.start({ settings });
   try {
     return await runOn(cluster, options);
   } catch (error) {
-    const folder = await keep(cluster.members);
+    const folder = await saveArtifacts(cluster.members);
     const had = `there was a processor for ${Math.round(100 * share.now)} % of the time`;
     const text = `${(error as Error).message}; ${had}; the logs are in ${folder}`;
     throw new Error(text, { cause: error });
@@ -58,7 +63,7 @@ export async function runFill(options: FillOptions): Promise<FillReport> {
   }
 }
 
-async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Promise<FillReport> {
+async function runOn(cluster: Cluster, { seconds, seed, log }: FillOptions): Promise<FillReport> {
   const random = new Prng(seed);
   const agent = new Agent({ connections: WRITERS + READERS + 2, pipelining: 1 });
   const urls = cluster.members.map(({ url }) => url);
@@ -74,24 +79,27 @@ async function runOn(cluster: Cluster, { seconds, seed, tell }: FillOptions): Pr
     await cluster.ready();
     restarts += 1;
     const second = Math.round((performance.now() - startedAt) / 1_000);
-    const done = fill.feats.map(({ name, count }) => `${count} ${name}`).join(", ");
-    tell(`${second} of ${seconds} s: ${restarts} restarts, ${done}`);
+    const done = fill.operationCounts.map(({ name, count }) => `${count} ${name}`).join(", ");
+    log(`${second} of ${seconds} s: ${restarts} restarts, ${done}`);
   }
   await fill.finish();
   await agent.destroy();
   longTurns.push(...cluster.members.flatMap(longTurnsOf));
-  const feats = [...fill.feats, { name: "restarts", count: restarts, isRequired: true }];
-  const problems = [...fill.problems, ...neverDone(feats)];
-  const counts = Object.fromEntries(feats.map(({ name, count }) => [name, count]));
+  const operationCounts = [
+    ...fill.operationCounts,
+    { name: "restarts", count: restarts, isRequired: true },
+  ];
+  const problems = [...fill.problems, ...missingOperations(operationCounts)];
+  const counts = Object.fromEntries(operationCounts.map(({ name, count }) => [name, count]));
   return { problems, feats: counts, longTurns };
 }
 
 /** Saves each node's latest log and readiness report. Returns the folder. */
-async function keep(members: readonly Member[]): Promise<string> {
+async function saveArtifacts(members: readonly Member[]): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-fill-"));
   for (const { name, url, process } of members) {
     const signal = AbortSignal.timeout(5_000);
-    const ready = fetch(`${url}/readyz?verbose`, { signal }).then((answer) => answer.text());
+    const ready = fetch(`${url}/readyz?verbose`, { signal }).then((result) => result.text());
     const lines = process.lines.map((line) => JSON.stringify(line));
     const text = [...lines, process.stderr, await ready.catch(String)].join("\n");
     writeFileSync(join(folder, `${name}.log`), text);
@@ -112,29 +120,29 @@ async function restart(member: Member): Promise<void> {
 class Fill {
   readonly problems: string[] = [];
   readonly #random: Prng;
-  readonly #last: Caller;
+  readonly #last: HttpClient;
   /** The value length of each key that was acknowledged and not yet deleted. */
   readonly #kept = new Map<string, number>();
   /** The keys whose write has an unknown outcome. */
   readonly #unknown: string[] = [];
-  readonly #crews: readonly Crew[];
+  readonly #pools: readonly ClientPool[];
   #names = 0;
   #written = 0;
   #refused = 0;
   #read = 0;
   #deleted = 0;
 
-  constructor(ground: Ground) {
-    this.#random = ground.random;
-    this.#last = new Caller(ground);
-    this.#crews = [
-      new Crew(callers(ground, WRITERS), (caller) => this.#write(caller)),
-      new Crew(callers(ground, READERS), (caller) => this.#readOne(caller)),
-      new Crew(callers(ground, 1), (caller) => this.#makeRoom(caller)),
+  constructor(context: ClientContext) {
+    this.#random = context.random;
+    this.#last = new HttpClient(context);
+    this.#pools = [
+      new ClientPool(createClients(context, WRITERS), (client) => this.#write(client)),
+      new ClientPool(createClients(context, READERS), (client) => this.#readOne(client)),
+      new ClientPool(createClients(context, 1), (client) => this.#freeSpace(client)),
     ];
   }
 
-  get feats(): readonly Feat[] {
+  get operationCounts(): readonly OperationCount[] {
     return [
       { name: "writes", count: this.#written, isRequired: true },
       { name: "writes refused for want of room", count: this.#refused, isRequired: true },
@@ -147,49 +155,49 @@ class Fill {
    * Stops the clients, verifies all acknowledged keys, and checks that deleting frees the quota.
    */
   async finish(): Promise<void> {
-    await Promise.all(this.#crews.map((crew) => crew.stop()));
-    this.problems.push(...this.#crews.flatMap(({ problems }) => problems));
+    await Promise.all(this.#pools.map((pool) => pool.stop()));
+    this.problems.push(...this.#pools.flatMap(({ problems }) => problems));
     for (const [key, length] of this.#kept) await this.#check(this.#last, key, length);
-    await this.#certainly(this.#last, { method: "DELETE", path: "/v1/kv?prefix=fill/" });
+    await this.#sendWithRetries(this.#last, { method: "DELETE", path: "/v1/kv?prefix=fill/" });
     const body = { value: "x".repeat(MIB) };
     for (let at = 0; at < 10; at++) {
-      await this.#certainly(this.#last, { method: "PUT", path: `/v1/kv/fill/${at}`, body });
+      await this.#sendWithRetries(this.#last, { method: "PUT", path: `/v1/kv/fill/${at}`, body });
     }
   }
 
-  async #write(caller: Caller): Promise<void> {
+  async #write(client: HttpClient): Promise<void> {
     const key = `fill/${++this.#names}`;
     const length = this.#random.between(...VALUE_BYTES);
     const body = { value: "x".repeat(length) };
-    const answer = await caller.ask({ method: "PUT", path: `/v1/kv/${key}`, body });
-    if (answer.outcome === "ok") {
+    const result = await client.send({ method: "PUT", path: `/v1/kv/${key}`, body });
+    if (result.outcome === "ok") {
       this.#written += 1;
       this.#kept.set(key, length);
       return;
     }
-    if (isRefusedForRoom(answer)) this.#refused += 1;
-    if (answer.outcome === "unknown") this.#unknown.push(key);
+    if (isQuotaError(result)) this.#refused += 1;
+    if (result.outcome === "unknown") this.#unknown.push(key);
     await sleep(PAUSE_MS);
   }
 
-  async #readOne(caller: Caller): Promise<void> {
+  async #readOne(client: HttpClient): Promise<void> {
     await sleep(PAUSE_MS);
     const keys = [...this.#kept];
     if (keys.length === 0) return;
     const [key, length] = this.#random.pick(keys);
-    await this.#check(caller, key, length);
+    await this.#check(client, key, length);
     this.#read += 1;
   }
 
   /** Frees space with deletes alone, once a write has been refused. */
-  async #makeRoom(caller: Caller): Promise<void> {
+  async #freeSpace(client: HttpClient): Promise<void> {
     const refused = this.#refused;
     await sleep(10 * PAUSE_MS);
     if (this.#refused === refused) return;
     const keys = [...this.#unknown.splice(0, DELETED), ...this.#kept.keys()];
     for (const key of keys.slice(0, DELETED)) {
       this.#kept.delete(key);
-      await this.#certainly(caller, {
+      await this.#sendWithRetries(client, {
         method: "DELETE",
         path: `/v1/kv/${key}`,
         idempotencyKey: `delete-${key}`,
@@ -198,22 +206,22 @@ class Fill {
     }
   }
 
-  async #check(caller: Caller, key: string, length: number): Promise<void> {
-    const answer = await this.#certainly(caller, { method: "GET", path: `/v1/kv/${key}` });
+  async #check(client: HttpClient, key: string, length: number): Promise<void> {
+    const result = await this.#sendWithRetries(client, { method: "GET", path: `/v1/kv/${key}` });
     const isDeleted = !this.#kept.has(key);
-    const found = answer?.outcome === "ok" ? String(answer.body["value"]).length : null;
+    const found = result?.outcome === "ok" ? String(result.body["value"]).length : null;
     if (!isDeleted && found !== length) {
       this.problems.push(`${key} has ${found} bytes, not ${length}`);
     }
   }
 
   /** Retries until there is a response. Reads and deletes must work even at the quota. */
-  async #certainly(caller: Caller, question: Question): Promise<Answer | null> {
-    const { method, path } = question;
+  async #sendWithRetries(client: HttpClient, apiRequest: ApiRequest): Promise<ApiResponse | null> {
+    const { method, path } = apiRequest;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const answer = await caller.ask(question);
-      if (answer.outcome === "ok" || answer.outcome === "refused") return answer;
-      if (isRefusedForRoom(answer)) {
+      const result = await client.send(apiRequest);
+      if (result.outcome === "ok" || result.outcome === "refused") return result;
+      if (isQuotaError(result)) {
         this.problems.push(`${method} ${path} was refused for want of room`);
         return null;
       }
@@ -224,6 +232,6 @@ class Fill {
   }
 }
 
-function isRefusedForRoom(answer: Answer): boolean {
-  return answer.outcome === "failed" && answer.why.includes("NO_SPACE");
+function isQuotaError(result: ApiResponse): boolean {
+  return result.outcome === "failed" && result.reason.includes("NO_SPACE");
 }

@@ -1,6 +1,6 @@
 /** Faults in which clients flood a node and read nothing, while others must still be served. */
 import { connect, type Socket } from "node:net";
-import type { Field } from "./field.ts";
+import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 /** Few enough to stay within the run's limit on open files. */
@@ -26,17 +26,19 @@ function get(path: string): string {
 
 /** Opens many connections to one node, which send `text` and read nothing. */
 function flood(name: string, text: (at: number) => string): Nemesis {
-  const strike = async (field: Field): Promise<void> => {
-    const leader = await field.leader();
-    const node = leader === null ? field.random.pick(field.nodes) : field.node(leader);
-    const sockets = Array.from({ length: CONNECTIONS }, (_, at) => deaf(node.url, text(at)));
-    await field.hold(1_000, 3_000);
+  const inject = async (context: FaultContext): Promise<void> => {
+    const leader = await context.leader();
+    const node = leader === null ? context.random.pick(context.nodes) : context.node(leader);
+    const sockets = Array.from({ length: CONNECTIONS }, (_, at) =>
+      sendWithoutReading(node.url, text(at)),
+    );
+    await context.hold(1_000, 3_000);
     for (const socket of sockets) socket.destroy();
   };
-  return { name, track: "network", missing: null, strike };
+  return { name, track: "network", missing: null, inject };
 }
 
-function deaf(url: string, text: string): Socket {
+function sendWithoutReading(url: string, text: string): Socket {
   const { hostname, port } = new URL(url);
   const socket = connect(Number(port), hostname);
   // The node may be down, or may close an abusive connection.

@@ -3,14 +3,14 @@ import type { Change } from "../watch/validate.ts";
 import type { Interval } from "./workload.ts";
 
 /** The observations of one lease and its keys, from grant to expiry. */
-export interface LeaseLife {
+export interface LeaseRecord {
   readonly id: number;
   readonly ttlMs: number;
   readonly keys: readonly string[];
   /** The grant and every acknowledged renewal. Each guarantees a full TTL from its `call`. */
   readonly renewals: readonly Interval[];
   /** Sequential observations of whether the lease, or its attached keys, existed. */
-  readonly sightings: readonly (Interval & { readonly isThere: boolean })[];
+  readonly observations: readonly (Interval & { readonly exists: boolean })[];
   /** The reported remaining times in milliseconds, while the lease was not being renewed. */
   readonly left: readonly number[];
 }
@@ -19,12 +19,12 @@ export interface LeaseLife {
  * How much a lease's remaining time may grow between responses. Time that a deposed leader counted
  * but did not replicate is given back.
  */
-const GIVEN_BACK_MS = 3_000;
+const TTL_GAIN_MAX_MS = 3_000;
 const EARLIEST = -Infinity;
 
 /** Describes every violation. */
 export function leaseProblems(
-  lives: readonly LeaseLife[],
+  records: readonly LeaseRecord[],
   history: readonly Change[],
 ): readonly string[] {
   const changes = new Map<string, Change[]>();
@@ -33,39 +33,43 @@ export function leaseProblems(
     if (known === undefined) changes.set(change.key, [change]);
     else known.push(change);
   }
-  return lives.flatMap((life) => [
-    ...early(life),
-    ...anew(life),
-    ...ends(life.keys.map((key) => changes.get(key) ?? [])).map((end) => `${nameOf(life)} ${end}`),
+  return records.flatMap((record) => [
+    ...early(record),
+    ...gainedTime(record),
+    ...ends(record.keys.map((key) => changes.get(key) ?? [])).map(
+      (end) => `${nameOf(record)} ${end}`,
+    ),
   ]);
 }
 
 /** Finds a lease that disappeared before its TTL, or reappeared afterwards. */
-function early(life: LeaseLife): string[] {
+function early(record: LeaseRecord): string[] {
   const problems: string[] = [];
   let goneAt = Infinity;
-  for (const { call, end, isThere } of life.sightings) {
-    const calls = life.renewals.filter((renewal) => renewal.end <= call).map((each) => each.call);
-    const safeUntil = Math.max(EARLIEST, ...calls) + life.ttlMs;
-    if (!isThere && end < safeUntil) {
-      problems.push(`${nameOf(life)} was gone ${Math.round(safeUntil - end)} ms too early`);
+  for (const { call, end, exists } of record.observations) {
+    const calls = record.renewals.filter((renewal) => renewal.end <= call).map((each) => each.call);
+    const safeUntil = Math.max(EARLIEST, ...calls) + record.ttlMs;
+    if (!exists && end < safeUntil) {
+      problems.push(`${nameOf(record)} was gone ${Math.round(safeUntil - end)} ms too early`);
     }
-    if (isThere && call > goneAt) problems.push(`${nameOf(life)} was there again`);
-    if (!isThere) goneAt = Math.min(goneAt, end);
+    if (exists && call > goneAt) problems.push(`${nameOf(record)} was there again`);
+    if (!exists) goneAt = Math.min(goneAt, end);
   }
-  if (life.renewals.some(({ call }) => call > goneAt)) {
-    problems.push(`${nameOf(life)} was renewed after it was gone`);
+  if (record.renewals.some(({ call }) => call > goneAt)) {
+    problems.push(`${nameOf(record)} was renewed after it was gone`);
   }
   return problems;
 }
 
 /** The remaining time of a lease that is not renewed must not grow. */
-function anew(life: LeaseLife): string[] {
+function gainedTime(record: LeaseRecord): string[] {
   let least = Infinity;
-  return life.left.flatMap((left) => {
+  return record.left.flatMap((left) => {
     const more = left - least;
     least = Math.min(least, left);
-    return more <= GIVEN_BACK_MS ? [] : [`${nameOf(life)} had ${more} ms more left than before`];
+    return more <= TTL_GAIN_MAX_MS
+      ? []
+      : [`${nameOf(record)} had ${more} ms more left than before`];
   });
 }
 
@@ -83,6 +87,6 @@ function ends(changes: readonly (readonly Change[])[]): string[] {
   ];
 }
 
-function nameOf({ id, ttlMs }: LeaseLife): string {
+function nameOf({ id, ttlMs }: LeaseRecord): string {
   return `lease ${id} of ${ttlMs} ms`;
 }

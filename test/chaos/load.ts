@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import type { Prng } from "../support/prng.ts";
-import { type Ending, exchange, type Wish } from "./exchange.ts";
+import { type KeyOutcome, sendKeyRequest, type KeyRequest } from "./key-request.ts";
 import { Keys, type LoadedKey } from "./keys.ts";
 import { Recorder } from "./recorder.ts";
 
@@ -18,7 +18,7 @@ export interface LoadOptions {
 /** Few enough that clients contend for each key. */
 const KEYS = 10;
 /** The chance of switching nodes after a successful request. */
-const WANDER = 5;
+const SWITCH_NODE_PERCENT = 5;
 
 /** Each client has at most one request in flight, and switches nodes after a failure. */
 export class Load {
@@ -58,11 +58,11 @@ export class Load {
     const reader = async (at: number): Promise<void> => {
       for (let key = left.pop(), i = at; key !== undefined; key = left.pop(), i++) {
         const url = urls[i % urls.length] ?? "";
-        const ending = await this.#ask(this.recorder.newClient(), {
+        const result = await this.#send(this.recorder.newClient(), {
           url,
-          wish: { op: "get", key },
+          keyRequest: { op: "get", key },
         });
-        if (ending.outcome !== "ok") unread.push(`${key} at ${url}: ${ending.outcome}`);
+        if (result.outcome !== "ok") unread.push(`${key} at ${url}: ${result.outcome}`);
       }
     };
     await Promise.all(Array.from({ length: clients }, (_, at) => reader(at)));
@@ -81,18 +81,18 @@ export class Load {
     while (!this.#isStopping) {
       const nextAt = performance.now() + paceMs * (0.5 + random.below(1_000) / 1_000);
       const key = this.#keys.next();
-      const wish = this.#wish(key);
-      const ending = await this.#ask(client, { url, wish });
-      learn(key, wish, ending);
-      const isServed = ending.outcome === "ok" || ending.outcome === "refused";
-      if (!isServed || random.chance(WANDER)) url = random.pick(urls);
+      const keyRequest = this.#randomRequest(key);
+      const result = await this.#send(client, { url, keyRequest });
+      learn(key, keyRequest, result);
+      const isServed = result.outcome === "ok" || result.outcome === "refused";
+      if (!isServed || random.chance(SWITCH_NODE_PERCENT)) url = random.pick(urls);
       // A request of unknown outcome may still be in flight, so the client needs a new name.
-      if (ending.outcome === "unknown") client = this.recorder.newClient();
+      if (result.outcome === "unknown") client = this.recorder.newClient();
       await sleep(Math.max(0, nextAt - performance.now()));
     }
   }
 
-  #wish({ name, version }: LoadedKey): Wish {
+  #randomRequest({ name, version }: LoadedKey): KeyRequest {
     const { random } = this.#options;
     const dice = random.below(100);
     if (dice < 40) return { op: "get", key: name };
@@ -102,15 +102,18 @@ export class Load {
   }
 
   /** Sends and records a request. Its interval includes any wait for a connection. */
-  async #ask(client: number, { url, wish }: { url: string; wish: Wish }): Promise<Ending> {
+  async #send(
+    client: number,
+    { url, keyRequest }: { url: string; keyRequest: KeyRequest },
+  ): Promise<KeyOutcome> {
     const call = process.hrtime.bigint();
-    const ending = await exchange(this.#agent, url, wish);
-    this.recorder.record({ client, wish, ending, call, end: process.hrtime.bigint() });
-    return ending;
+    const result = await sendKeyRequest(this.#agent, url, keyRequest);
+    this.recorder.record({ client, keyRequest, result, call, end: process.hrtime.bigint() });
+    return result;
   }
 }
 
-function learn(key: LoadedKey, wish: Wish, ending: Ending): void {
-  if (ending.outcome === "unknown" && wish.op !== "get") key.unknown += 1;
-  if ("version" in ending) key.version = ending.version;
+function learn(key: LoadedKey, keyRequest: KeyRequest, result: KeyOutcome): void {
+  if (result.outcome === "unknown" && keyRequest.op !== "get") key.unknown += 1;
+  if ("version" in result) key.version = result.version;
 }

@@ -1,6 +1,6 @@
 /** Checks that each lock has one holder at a time, and that only holders write its guarded key. */
 import type { Change } from "../watch/validate.ts";
-import { backwards, type Interval } from "./workload.ts";
+import { realTimeViolations, type Interval } from "./workload.ts";
 
 /** One attempt to acquire a lock, with a unique owner name. */
 export interface Attempt {
@@ -30,7 +30,7 @@ export interface GuardedWrite {
   readonly revision: number | null;
 }
 
-export interface LocksTold {
+export interface LockObservations {
   readonly attempts: readonly Attempt[];
   readonly holds: readonly Hold[];
   readonly writes: readonly GuardedWrite[];
@@ -38,15 +38,15 @@ export interface LocksTold {
 
 /** Describes every violation. */
 export function lockProblems(
-  { attempts, holds, writes }: LocksTold,
+  { attempts, holds, writes }: LockObservations,
   history: readonly Change[],
 ): readonly string[] {
   const locks = new Set(holds.map(({ lock }) => lock));
   return [
     ...[...locks].flatMap((lock) => overlaps(holds.filter((hold) => hold.lock === lock))),
-    ...leftBehind(attempts, history),
-    ...lies(writes, history),
-    ...regressions(writes, history),
+    ...queueProblems(attempts, history),
+    ...falseOutcomes(writes, history),
+    ...tokenRegressions(writes, history),
   ];
 }
 
@@ -60,14 +60,14 @@ function overlaps(holds: readonly Hold[]): string[] {
     }
     if (longest === null || hold.end > longest.end) longest = hold;
   }
-  for (const [later, earlier] of backwards(holds, ({ token }) => token)) {
+  for (const [later, earlier] of realTimeViolations(holds, ({ token }) => token)) {
     problems.push(`${later.lock}: the token ${later.token} came after ${earlier.token}`);
   }
   return problems;
 }
 
 /** A failed attempt must never enter the queue, a successful one must, and all must leave it. */
-function leftBehind(attempts: readonly Attempt[], history: readonly Change[]): string[] {
+function queueProblems(attempts: readonly Attempt[], history: readonly Change[]): string[] {
   const entered = new Map<string, number>();
   const present = new Set<string>();
   for (const { key, now, revision } of history) {
@@ -87,7 +87,7 @@ function leftBehind(attempts: readonly Attempt[], history: readonly Change[]): s
   });
 }
 
-function lies(writes: readonly GuardedWrite[], history: readonly Change[]): string[] {
+function falseOutcomes(writes: readonly GuardedWrite[], history: readonly Change[]): string[] {
   const places = new Map<string, number[]>();
   for (const { key, now, revision } of history) {
     if (now === null) continue;
@@ -107,7 +107,7 @@ function lies(writes: readonly GuardedWrite[], history: readonly Change[]): stri
 }
 
 /** The tokens of applied writes must never decrease. */
-function regressions(writes: readonly GuardedWrite[], history: readonly Change[]): string[] {
+function tokenRegressions(writes: readonly GuardedWrite[], history: readonly Change[]): string[] {
   const tokens = new Map(writes.map(({ key, value, token }) => [`${key} ${value}`, token]));
   const newest = new Map<string, number>();
   return history.flatMap(({ key, now, revision }) => {

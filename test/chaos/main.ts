@@ -22,17 +22,17 @@ const { values } = parseArgs({
 });
 
 const { seed } = values;
-const tell = (line: string) => void process.stderr.write(`${line}\n`);
+const log = (line: string) => void process.stderr.write(`${line}\n`);
 const seconds = Number(values.seconds);
 if (values.fill) {
-  const report = await runFill({ seconds, seed, tell });
+  const report = await runFill({ seconds, seed, log });
   end(JSON.stringify(report, null, 2), report.problems);
 } else {
   const nodes = Number(values.nodes);
-  const report = await runChaos({ seconds, nodes, seed, only: values.nemesis ?? null, tell });
+  const report = await runChaos({ seconds, nodes, seed, only: values.nemesis ?? null, log });
   const text = process.stdout.isTTY ? tableOf(report) : JSON.stringify(report, null, 2);
   end(text, report.problems);
-  tell(summaryOf(report));
+  log(summaryOf(report));
 }
 
 function end(text: string, problems: readonly string[]): void {

@@ -1,99 +1,99 @@
 /** Network faults: partitions, one-way loss, delays, resets and replayed requests. */
 import type { ChaosNode } from "./chaos-node.ts";
-import type { Field } from "./field.ts";
+import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 export const networkNemeses: readonly Nemesis[] = [
-  network("isolate one", async (field) => {
-    isolate(field, field.random.pick(field.nodes));
-    await field.hold(1_000, 2_500);
+  network("isolate one", async (context) => {
+    isolate(context, context.random.pick(context.nodes));
+    await context.hold(1_000, 2_500);
   }),
-  network("isolate the leader", async (field) => {
-    const leader = await field.leader();
-    if (leader !== null) isolate(field, field.node(leader));
-    await field.hold(1_000, 2_500);
+  network("isolate the leader", async (context) => {
+    const leader = await context.leader();
+    if (leader !== null) isolate(context, context.node(leader));
+    await context.hold(1_000, 2_500);
   }),
-  network("cut in halves", async (field) => {
-    const shuffled = field.shuffled(field.nodes);
+  network("cut in halves", async (context) => {
+    const shuffled = context.shuffled(context.nodes);
     const half = shuffled.slice(0, Math.floor(shuffled.length / 2));
     const rest = shuffled.filter((node) => !half.includes(node));
-    for (const a of half) for (const b of rest) cut(field, a, b);
-    await field.hold(1_000, 2_500);
+    for (const a of half) for (const b of rest) cut(context, a, b);
+    await context.hold(1_000, 2_500);
   }),
-  network("chain", async (field) => {
+  network("chain", async (context) => {
     // Each node can reach only its neighbors in the chain.
-    const chain = field.shuffled(field.nodes);
-    for (const [at, a] of chain.entries()) for (const b of chain.slice(at + 2)) cut(field, a, b);
-    await field.hold(1_000, 3_000);
+    const chain = context.shuffled(context.nodes);
+    for (const [at, a] of chain.entries()) for (const b of chain.slice(at + 2)) cut(context, a, b);
+    await context.hold(1_000, 3_000);
   }),
-  network("requests lost one way", async (field) => {
-    const [from, ...others] = await leaderFirst(field);
+  network("requests lost one way", async (context) => {
+    const [from, ...others] = await leaderFirst(context);
     if (from === undefined) return;
-    for (const to of field.random.chance(50) ? others : others.slice(0, 1)) {
-      field.proxyOf(to).loseRequests(from.name);
+    for (const to of context.random.chance(50) ? others : others.slice(0, 1)) {
+      context.proxyOf(to).loseRequests(from.name);
     }
-    await field.hold(1_000, 2_500);
+    await context.hold(1_000, 2_500);
   }),
-  network("answers lost one way", async (field) => {
-    const [to, ...others] = await leaderFirst(field);
+  network("answers lost one way", async (context) => {
+    const [to, ...others] = await leaderFirst(context);
     if (to === undefined) return;
-    for (const from of others) field.proxyOf(to).loseAnswers(from.name);
-    await field.hold(1_000, 2_500);
+    for (const from of others) context.proxyOf(to).loseAnswers(from.name);
+    await context.hold(1_000, 2_500);
   }),
-  network("slow links", async (field) => {
-    for (const node of field.nodes) {
-      const minMs = field.random.between(0, 40);
-      field.proxyOf(node).slowDown({ minMs, maxMs: minMs + field.random.between(0, 80) });
+  network("slow links", async (context) => {
+    for (const node of context.nodes) {
+      const minMs = context.random.between(0, 40);
+      context.proxyOf(node).slowDown({ minMs, maxMs: minMs + context.random.between(0, 80) });
     }
-    await field.hold(1_000, 3_000);
+    await context.hold(1_000, 3_000);
   }),
-  network("connections reset", async (field) => {
-    for (let i = 0; i < 8 && !field.isOver; i++) {
-      field.proxyOf(field.random.pick(field.nodes)).reset();
-      await field.hold(50, 300);
+  network("connections reset", async (context) => {
+    for (let i = 0; i < 8 && !context.isOver; i++) {
+      context.proxyOf(context.random.pick(context.nodes)).reset();
+      await context.hold(50, 300);
     }
   }),
   {
     name: "old requests again",
     track: "replay",
     missing: null,
-    strike: async (field) => {
-      for (let i = 0; i < 15 && !field.isOver; i++) {
+    inject: async (context) => {
+      for (let i = 0; i < 15 && !context.isOver; i++) {
         await Promise.all(
-          field.replayers.map((replayer) => replayer.replay(field.random.between(1, 8))),
+          context.replayers.map((replayer) => replayer.replay(context.random.between(1, 8))),
         );
-        await field.hold(10, 150);
+        await context.hold(10, 150);
       }
     },
   },
 ];
 
 /** Creates a network fault that heals all links when it ends. */
-function network(name: string, act: (field: Field) => Promise<void>): Nemesis {
+function network(name: string, act: (context: FaultContext) => Promise<void>): Nemesis {
   return {
     name,
     track: "network",
     missing: null,
-    strike: async (field) => {
-      await act(field);
-      field.heal();
+    inject: async (context) => {
+      await act(context);
+      context.heal();
     },
   };
 }
 
-function cut(field: Field, a: ChaosNode, b: ChaosNode): void {
-  field.proxyOf(a).cut(b.name);
-  field.proxyOf(b).cut(a.name);
+function cut(context: FaultContext, a: ChaosNode, b: ChaosNode): void {
+  context.proxyOf(a).cut(b.name);
+  context.proxyOf(b).cut(a.name);
 }
 
-function isolate(field: Field, node: ChaosNode): void {
-  for (const other of field.nodes) if (other !== node) cut(field, node, other);
+function isolate(context: FaultContext, node: ChaosNode): void {
+  for (const other of context.nodes) if (other !== node) cut(context, node, other);
 }
 
 /** All nodes in random order, with the leader first half of the time. */
-async function leaderFirst(field: Field): Promise<readonly ChaosNode[]> {
-  const leader = field.random.chance(50) ? await field.leader() : null;
-  const shuffled = field.shuffled(field.nodes);
+async function leaderFirst(context: FaultContext): Promise<readonly ChaosNode[]> {
+  const leader = context.random.chance(50) ? await context.leader() : null;
+  const shuffled = context.shuffled(context.nodes);
   const first = shuffled.filter(({ name }) => name === leader);
   return [...first, ...shuffled.filter(({ name }) => name !== leader)];
 }

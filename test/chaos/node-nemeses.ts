@@ -1,7 +1,7 @@
 /** Node faults: kills, pauses, power cuts and disk failures. */
 import { canInject, FaultInjector } from "../integration/fault-injector.ts";
 import type { ChaosNode } from "./chaos-node.ts";
-import type { Field } from "./field.ts";
+import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 /** `volumesMissing` says why the nodes have no volumes of their own, or is null if they do. */
@@ -12,8 +12,8 @@ export function nodeNemeses(volumesMissing: string | null): readonly Nemesis[] {
     onVolumes("power cut of one", 1, volumesMissing),
     onVolumes("power cut of several", 2, volumesMissing),
     onVolumes("power cut of all", Number.POSITIVE_INFINITY, volumesMissing),
-    injected("slow fsync", straceMissing, (field) => {
-      const effect = `delay_enter=${field.random.between(20, 150)}000`;
+    injected("slow fsync", straceMissing, (context) => {
+      const effect = `delay_enter=${context.random.between(20, 150)}000`;
       return { effect, holdMs: [1_000, 3_000] };
     }),
     injected("hung fsync", straceMissing, () => {
@@ -24,67 +24,75 @@ export function nodeNemeses(volumesMissing: string | null): readonly Nemesis[] {
 }
 
 const processNemeses: readonly Nemesis[] = [
-  onNodes("kill one", (field) => field.strike(1, "any", (nodes) => killFor(field, nodes))),
-  onNodes("kill the leader", (field) =>
-    field.strike(1, "leader", (nodes) => killFor(field, nodes)),
+  onNodes("kill one", (context) => context.withNodes(1, "any", (nodes) => killFor(context, nodes))),
+  onNodes("kill the leader", (context) =>
+    context.withNodes(1, "leader", (nodes) => killFor(context, nodes)),
   ),
-  onNodes("kill several", (field) =>
-    field.strike(Math.ceil(field.nodes.length / 2), "leader", (nodes) => killFor(field, nodes)),
+  onNodes("kill several", (context) =>
+    context.withNodes(Math.ceil(context.nodes.length / 2), "leader", (nodes) =>
+      killFor(context, nodes),
+    ),
   ),
-  onNodes("kill all", (field) =>
-    field.strike(field.nodes.length, "any", (nodes) => killFor(field, nodes)),
+  onNodes("kill all", (context) =>
+    context.withNodes(context.nodes.length, "any", (nodes) => killFor(context, nodes)),
   ),
-  onNodes("disk full", (field) => field.strike(1, "leader", (nodes) => fillFor(field, nodes))),
-  onNodes("all disks full", (field) =>
-    field.strike(field.nodes.length, "any", (nodes) => fillFor(field, nodes)),
+  onNodes("disk full", (context) =>
+    context.withNodes(1, "leader", (nodes) => fillFor(context, nodes)),
   ),
-  onNodes("pause one", (field) => field.strike(1, "any", (nodes) => pauseFor(field, nodes))),
-  onNodes("pause the leader", (field) =>
-    field.strike(1, "leader", (nodes) => pauseFor(field, nodes)),
+  onNodes("all disks full", (context) =>
+    context.withNodes(context.nodes.length, "any", (nodes) => fillFor(context, nodes)),
   ),
-  onNodes("pause several", (field) =>
-    field.strike(Math.ceil(field.nodes.length / 2), "any", (nodes) => pauseFor(field, nodes)),
+  onNodes("pause one", (context) =>
+    context.withNodes(1, "any", (nodes) => pauseFor(context, nodes)),
+  ),
+  onNodes("pause the leader", (context) =>
+    context.withNodes(1, "leader", (nodes) => pauseFor(context, nodes)),
+  ),
+  onNodes("pause several", (context) =>
+    context.withNodes(Math.ceil(context.nodes.length / 2), "any", (nodes) =>
+      pauseFor(context, nodes),
+    ),
   ),
 ];
 
-function onNodes(name: string, strike: (field: Field) => Promise<void>): Nemesis {
-  return { name, track: "node", missing: null, strike };
+function onNodes(name: string, inject: (context: FaultContext) => Promise<void>): Nemesis {
+  return { name, track: "node", missing: null, inject };
 }
 
-async function killFor(field: Field, nodes: readonly ChaosNode[]): Promise<void> {
+async function killFor(context: FaultContext, nodes: readonly ChaosNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.kill()));
-  await comeBack(field, nodes);
+  await rejoin(context, nodes);
 }
 
 /** Restarts the nodes in turn. Sometimes it does not wait, so that a fault can hit a startup. */
-async function comeBack(field: Field, nodes: readonly ChaosNode[]): Promise<void> {
+async function rejoin(context: FaultContext, nodes: readonly ChaosNode[]): Promise<void> {
   for (const node of nodes) {
-    await field.hold(0, 400);
+    await context.hold(0, 400);
     node.start();
   }
-  if (field.random.chance(75)) await Promise.all(nodes.map((node) => node.comeBack()));
+  if (context.random.chance(75)) await Promise.all(nodes.map((node) => node.rejoin()));
 }
 
-async function pauseFor(field: Field, nodes: readonly ChaosNode[]): Promise<void> {
+async function pauseFor(context: FaultContext, nodes: readonly ChaosNode[]): Promise<void> {
   for (const node of nodes) node.pause();
-  await field.hold(200, 2_000);
+  await context.hold(200, 2_000);
   for (const node of nodes) node.resume();
 }
 
 /** A node must survive a full disk, and recover without intervention. */
-async function fillFor(field: Field, nodes: readonly ChaosNode[]): Promise<void> {
+async function fillFor(context: FaultContext, nodes: readonly ChaosNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.fillDisk()));
-  await field.hold(500, 4_000);
-  for (const node of nodes) node.makeRoom();
+  await context.hold(500, 4_000);
+  for (const node of nodes) node.freeSpace();
 }
 
 function onVolumes(name: string, count: number, missing: string | null): Nemesis {
-  const strike = (field: Field) =>
-    field.strike(Math.min(count, field.nodes.length), "leader", async (nodes) => {
+  const inject = (context: FaultContext) =>
+    context.withNodes(Math.min(count, context.nodes.length), "leader", async (nodes) => {
       await Promise.all(nodes.map((node) => node.cutPower()));
-      await comeBack(field, nodes);
+      await rejoin(context, nodes);
     });
-  return { name, track: "node", missing, strike };
+  return { name, track: "node", missing, inject };
 }
 
 interface Injection {
@@ -96,18 +104,18 @@ interface Injection {
 function injected(
   name: string,
   missing: string | null,
-  choose: (field: Field) => Injection,
+  choose: (context: FaultContext) => Injection,
 ): Nemesis {
-  const strike = (field: Field) =>
-    field.strike(1, field.random.chance(50) ? "leader" : "any", async ([node]) => {
+  const inject = (context: FaultContext) =>
+    context.withNodes(1, context.random.chance(50) ? "leader" : "any", async ([node]) => {
       if (node === undefined) return;
-      await node.answers();
-      const { effect, holdMs } = choose(field);
-      node.hurtDisk();
+      await node.waitUntilResponsive();
+      const { effect, holdMs } = choose(context);
+      node.expectDiskFailure();
       const injector = await FaultInjector.attach(node.pid, effect);
-      await field.hold(...holdMs);
+      await context.hold(...holdMs);
       await injector.detach();
       await node.healDisk();
     });
-  return { name, track: "node", missing, strike };
+  return { name, track: "node", missing, inject };
 }

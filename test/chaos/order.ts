@@ -3,7 +3,7 @@
  * changes, each response gives its position in that order, and the order must respect real time.
  * The check covers all keys together, and needs no search.
  */
-import type { Change, Truth } from "./audit.ts";
+import type { Change, StoredHistory } from "./audit.ts";
 import type { Operation } from "../checker/history.ts";
 
 /** An operation whose response has a revision. */
@@ -15,9 +15,15 @@ interface Placed {
 }
 
 /** Describes everything in the history that contradicts the log or real time. */
-export function disorder(operations: readonly Operation[], truth: Truth): readonly string[] {
+export function orderViolations(
+  operations: readonly Operation[],
+  storedHistory: StoredHistory,
+): readonly string[] {
   const placed = operations.flatMap(place);
-  return [...placed.flatMap((each) => contradiction(each, truth)), ...backwards(placed)];
+  return [
+    ...placed.flatMap((each) => contradiction(each, storedHistory)),
+    ...realTimeViolations(placed),
+  ];
 }
 
 function place(operation: Operation): Placed[] {
@@ -31,31 +37,32 @@ function place(operation: Operation): Placed[] {
 }
 
 /** Compares a response with the key's state in the log at that revision. */
-function contradiction({ operation, place: at }: Placed, truth: Truth): string[] {
-  const { key, op, in: wish, out, outcome } = operation;
+function contradiction({ operation, place: at }: Placed, storedHistory: StoredHistory): string[] {
+  const { key, op, in: keyRequest, out, outcome } = operation;
   const revision = Math.floor(at);
-  if (out === undefined || revision < truth.since) return [];
-  const past = truth.changes.get(key) ?? [];
+  if (out === undefined || revision < storedHistory.since) return [];
+  const past = storedHistory.changes.get(key) ?? [];
   const now = lastAt(past, revision);
   const problems: string[] = [];
   const version = now?.version ?? 0;
   if (out.version !== version) problems.push(`the key was at version ${version}`);
   if (op === "get" && out.value !== (now?.value ?? null)) problems.push(`it was ${now?.value}`);
-  if (outcome === "ok" && op === "put" && now?.value !== wish.value) {
+  if (outcome === "ok" && op === "put" && now?.value !== keyRequest.value) {
     problems.push(`the change there is ${now?.value}`);
   }
-  if (outcome === "ok" && wish.ifVersion !== undefined) {
+  if (outcome === "ok" && keyRequest.ifVersion !== undefined) {
     const before = Number.isInteger(at) ? lastAt(past, revision - 1) : now;
     const had = before?.version ?? 0;
-    const isKnown = revision > truth.since;
-    if (isKnown && had !== wish.ifVersion) problems.push(`its condition met version ${had}`);
+    const isKnown = revision > storedHistory.since;
+    if (isKnown && had !== keyRequest.ifVersion) problems.push(`its condition met version ${had}`);
   }
-  if (outcome === "refused" && wish.ifVersion === version) problems.push("its condition held");
+  if (outcome === "refused" && keyRequest.ifVersion === version)
+    problems.push("its condition held");
   return problems.map((problem) => `${show(operation)}: ${problem}, says the log`);
 }
 
 /** Finds operations that started after another had returned, but precede it in the log. */
-function backwards(placed: readonly Placed[]): string[] {
+function realTimeViolations(placed: readonly Placed[]): string[] {
   const byCall = placed.toSorted((a, b) => a.operation.call - b.operation.call);
   const byEnd = placed.toSorted((a, b) => a.end - b.end);
   const problems: string[] = [];
@@ -79,7 +86,7 @@ function lastAt(changes: readonly Change[], revision: number): Change | null {
 }
 
 function show(operation: Operation): string {
-  const { client, op, key, in: wish, outcome, out } = operation;
-  const asked = `${op} ${key} ${JSON.stringify(wish)}`;
+  const { client, op, key, in: keyRequest, outcome, out } = operation;
+  const asked = `${op} ${key} ${JSON.stringify(keyRequest)}`;
   return `client ${client}'s ${asked} (${outcome} ${JSON.stringify(out)})`;
 }

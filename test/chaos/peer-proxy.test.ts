@@ -9,37 +9,37 @@ const GREETING = "POST / HTTP/1.1\r\nquorate-from: n1\r\n\r\n";
 
 let server: Server;
 let proxy: PeerProxy;
-let near: Socket;
+let client: Socket;
 /** The data that the server and the client received through the proxy. */
-let asked: string;
-let answered: string;
+let serverReceived: string;
+let clientReceived: string;
 
 beforeEach(async () => {
-  asked = "";
-  answered = "";
+  serverReceived = "";
+  clientReceived = "";
   server = createServer((socket) => {
     socket.on("error", () => socket.destroy());
     socket.on("data", (chunk: Buffer) => {
-      asked += chunk.toString();
+      serverReceived += chunk.toString();
       socket.write(`<${chunk.length}>`);
     });
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   proxy = new PeerProxy((server.address() as AddressInfo).port);
-  near = connect(await proxy.listen(), "127.0.0.1");
-  near.on("error", () => near.destroy());
-  near.on("data", (chunk: Buffer) => {
-    answered += chunk.toString();
+  client = connect(await proxy.listen(), "127.0.0.1");
+  client.on("error", () => client.destroy());
+  client.on("data", (chunk: Buffer) => {
+    clientReceived += chunk.toString();
   });
-  near.write(GREETING);
-  await until("the greeting is answered", () => answered !== "");
-  asked = "";
-  answered = "";
+  client.write(GREETING);
+  await until("the greeting is answered", () => clientReceived !== "");
+  serverReceived = "";
+  clientReceived = "";
 });
 
 afterEach(() => {
-  near.destroy();
+  client.destroy();
   proxy.close();
   server.close();
 });
@@ -51,20 +51,20 @@ function isClosed(socket: Socket): Promise<void> {
 
 test("dropping responses still delivers requests", async () => {
   proxy.loseAnswers("n1");
-  near.write("one");
-  await until("it arrives", () => asked === "one");
+  client.write("one");
+  await until("it arrives", () => serverReceived === "one");
   expect(proxy.hears("n1")).toBe(true);
-  expect(answered).toBe("");
+  expect(clientReceived).toBe("");
 });
 
 test("dropping requests delivers nothing, and healing closes the connection", async () => {
   proxy.loseRequests("n1");
-  near.write("one");
+  client.write("one");
   expect(proxy.hears("n1")).toBe(false);
-  const closed = isClosed(near);
+  const closed = isClosed(client);
   proxy.heal();
   await closed;
-  expect(asked).toBe("");
+  expect(serverReceived).toBe("");
 });
 
 test("delayed data arrives in order, even after the delay is removed", async () => {
@@ -72,17 +72,17 @@ test("delayed data arrives in order, even after the delay is removed", async () 
   const startedAt = performance.now();
   const letters = "abcdefghijklmnopqrstuvwxyz";
   for (const letter of letters) {
-    near.write(letter);
+    client.write(letter);
     if (letter === "m") proxy.slowDown(null);
     await new Promise((resolve) => setImmediate(resolve));
   }
-  await until("all arrived", () => asked.length === letters.length);
-  expect(asked).toBe(letters);
+  await until("all arrived", () => serverReceived.length === letters.length);
+  expect(serverReceived).toBe(letters);
   expect(performance.now() - startedAt).toBeGreaterThan(55);
 });
 
 test("a reset closes open connections", async () => {
-  const closed = isClosed(near);
+  const closed = isClosed(client);
   proxy.reset();
   await closed;
 });

@@ -1,7 +1,7 @@
 /** Records the outcomes of writes, and checks later reads against them. */
-import type { Ending } from "./exchange.ts";
+import type { KeyOutcome } from "./key-request.ts";
 
-type Read = Extract<Ending, { outcome: "ok" }>;
+type Read = Extract<KeyOutcome, { outcome: "ok" }>;
 
 interface Known {
   /** The key's acknowledged write with the highest revision. */
@@ -24,11 +24,11 @@ export class PowerLedger {
   }
 
   /** Records the outcome of a write. */
-  note(key: string, value: string, ending: Ending): void {
+  note(key: string, value: string, result: KeyOutcome): void {
     const known = this.#known(key);
-    switch (ending.outcome) {
+    switch (result.outcome) {
       case "ok": {
-        const revision = ending.revision ?? 0;
+        const revision = result.revision ?? 0;
         this.#revision = Math.max(this.#revision, revision);
         if (revision > (known.acknowledged?.revision ?? 0))
           known.acknowledged = { revision, value };

@@ -55,7 +55,7 @@ const MODES: readonly (PowerMode & { readonly share: number })[] = [
 /** Each round uses a new cluster, so that the state stays small and restarts stay fast. */
 const ROUND_CYCLES = 25;
 /** A cycle mostly waits for elections and the disk, so several rounds run at once. */
-const SIDE_BY_SIDE = 3;
+const CONCURRENT_ROUNDS = 3;
 const PROBLEM_LENGTH = 400;
 
 /** Returns why this machine cannot simulate power cuts, or null if it can. */
@@ -71,7 +71,7 @@ export async function powerMissing(): Promise<string | null> {
 }
 
 /** Runs the cycles, and stops at the first problem. */
-export async function cutPowerOften(options: PowerOptions): Promise<PowerReport> {
+export async function runPowerCuts(options: PowerOptions): Promise<PowerReport> {
   const compiled = mkdtempSync(join(tmpdir(), "quorate-power-"));
   const before = process.env[COMPILE_CACHE];
   process.env[COMPILE_CACHE] = compiled;
@@ -104,7 +104,7 @@ class PowerLoop {
   }
 
   async run(): Promise<PowerReport> {
-    await Promise.all(Array.from({ length: SIDE_BY_SIDE }, () => this.#work()));
+    await Promise.all(Array.from({ length: CONCURRENT_ROUNDS }, () => this.#work()));
     const names = [...this.#times.keys()].sort();
     const modes = Object.fromEntries(names.map((name) => [name, this.#modeTally(name)]));
     return {
@@ -150,7 +150,7 @@ class PowerLoop {
   #fail(what: string, problems: readonly unknown[]): void {
     if (problems.length === 0 || this.#options.interrupted.aborted) return;
     this.#failed.abort();
-    this.#problems.push(...problems.map((problem) => inShort(`${what}, ${String(problem)}`)));
+    this.#problems.push(...problems.map((problem) => truncate(`${what}, ${String(problem)}`)));
   }
 
   #tally(): PowerTally {
@@ -199,7 +199,7 @@ function plan({ cycles, seed, only }: PowerOptions): Round[] {
 }
 
 /** Shortens a message, as values and the output of failed commands can be long. */
-function inShort(text: string): string {
+function truncate(text: string): string {
   const line = text.replace(/\s+/g, " ");
   if (line.length <= PROBLEM_LENGTH) return line;
   return `${line.slice(0, PROBLEM_LENGTH / 2)} … ${line.slice(-PROBLEM_LENGTH / 2)}`;

@@ -4,7 +4,7 @@
  * simulate power cuts.
  */
 import { parseArgs } from "node:util";
-import { cutPowerOften, type PowerReport, powerMissing, type PowerTally } from "./power-loop.ts";
+import { runPowerCuts, type PowerReport, powerMissing, type PowerTally } from "./power-loop.ts";
 
 const PROGRESS_MS = 3_000;
 
@@ -33,7 +33,7 @@ async function run(): Promise<void> {
     saidAt = performance.now();
     process.stdout.write(`${cycles} of ${values.cycles} cycles in ${seconds.toFixed(0)} s\n`);
   };
-  const report = await cutPowerOften({
+  const report = await runPowerCuts({
     cycles: Number(values.cycles),
     seed: values.seed,
     only: values.mode ?? null,

@@ -3,12 +3,12 @@ import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../support/prng.ts";
-import { quiet } from "./agreement.ts";
-import { lies, recover, truthOf } from "./audit.ts";
+import { waitForConvergence } from "./agreement.ts";
+import { falseOutcomes, recover, readStoredHistory } from "./audit.ts";
 import type { ChaosNode } from "./chaos-node.ts";
-import { keep } from "./judge.ts";
-import { disorder } from "./order.ts";
-import { PowerArena } from "./power-arena.ts";
+import { saveArtifacts } from "./checkers.ts";
+import { orderViolations } from "./order.ts";
+import { PowerCluster } from "./power-cluster.ts";
 import { PowerWriters } from "./power-writers.ts";
 
 /** The cluster's size, and which nodes lose power. */
@@ -48,32 +48,32 @@ export interface RoundResult {
 /** The longest time from a cycle's first acknowledged write to the power cut. */
 const WRITE_MS = 100;
 /** The chance of a second power cut during the restart. */
-const AGAIN = 15;
+const SECOND_CUT_PERCENT = 15;
 /** The approximate duration of a restart. */
 const START_MS = 400;
 
 /** Rejects only if the cluster cannot be created or its volumes cannot be removed. */
 export async function runRound(options: RoundOptions): Promise<RoundResult> {
-  const arena = await PowerArena.open(options.mode.nodes);
-  const writers = new PowerWriters(arena.urls, options.seed);
+  const chaosCluster = await PowerCluster.open(options.mode.nodes);
+  const writers = new PowerWriters(chaosCluster.urls, options.seed);
   try {
-    return await new PowerRound(arena, writers, options).run();
+    return await new PowerRound(chaosCluster, writers, options).run();
   } finally {
     await writers.close();
-    await arena.close();
+    await chaosCluster.close();
   }
 }
 
 class PowerRound {
-  readonly #arena: PowerArena;
+  readonly #chaosCluster: PowerCluster;
   readonly #writers: PowerWriters;
   readonly #options: RoundOptions;
   readonly #random: Prng;
   readonly #problems: string[] = [];
   #cuts = 0;
 
-  constructor(arena: PowerArena, writers: PowerWriters, options: RoundOptions) {
-    this.#arena = arena;
+  constructor(chaosCluster: PowerCluster, writers: PowerWriters, options: RoundOptions) {
+    this.#chaosCluster = chaosCluster;
     this.#writers = writers;
     this.#options = options;
     this.#random = new Prng(options.seed);
@@ -88,7 +88,7 @@ class PowerRound {
     }
     await this.#writers.stop();
     if (this.#isFine) await this.#guard("in the end", () => this.#audit());
-    const kept = this.#isFine ? null : await this.#keep();
+    const kept = this.#isFine ? null : await this.#saveArtifacts();
     const { operations } = this.#writers.recorder;
     const writes = operations.filter(({ op }) => op === "put");
     const count = (outcome: string) => writes.filter((each) => each.outcome === outcome).length;
@@ -97,7 +97,7 @@ class PowerRound {
       acknowledged: count("ok"),
       unknown: count("unknown"),
       notApplied: count("failed"),
-      ...this.#arena.counts(),
+      ...this.#chaosCluster.counts(),
       problems: this.#problems,
       kept,
     };
@@ -111,56 +111,61 @@ class PowerRound {
   async #guard(what: string, step: () => Promise<readonly string[]>): Promise<void> {
     const found = await step().catch((error: unknown) => [String(error)]);
     if (this.#options.interrupted.aborted) return;
-    const all = [...this.#arena.complaints(), ...this.#writers.problems, ...found];
+    const all = [...this.#chaosCluster.unexpectedMessages(), ...this.#writers.problems, ...found];
     this.#problems.push(...all.map((problem) => `${what}: ${problem}`));
   }
 
   /** Runs one cycle. Returns the violations that the reads after the restart show. */
   async #cycle(cycle: number): Promise<readonly string[]> {
     const { cut, nodes: size } = this.#options.mode;
-    const { nodes } = this.#arena;
+    const { nodes } = this.#chaosCluster;
     const victims = cut === "all" ? nodes : [this.#random.pick(nodes)];
     await this.#writers.start(cycle);
     await sleep(this.#random.below(WRITE_MS));
     await this.#cut(victims);
     // If some nodes still have power, the clients keep writing to them.
     if (victims.length === size) await this.#writers.stop();
-    await this.#arena.restorePower(victims);
-    if (this.#random.chance(AGAIN)) {
+    await this.#chaosCluster.restorePower(victims);
+    if (this.#random.chance(SECOND_CUT_PERCENT)) {
       await sleep(this.#random.below(START_MS));
       await this.#cut(victims);
-      await this.#arena.restorePower(victims);
+      await this.#chaosCluster.restorePower(victims);
     }
-    await this.#arena.ready();
+    await this.#chaosCluster.ready();
     await this.#writers.stop();
     const { url } = this.#random.pick(victims);
-    return [...(await this.#writers.contradictions(url)), ...this.#arena.damaged()];
+    return [...(await this.#writers.contradictions(url)), ...this.#chaosCluster.damaged()];
   }
 
   async #cut(victims: readonly ChaosNode[]): Promise<void> {
     this.#cuts += 1;
-    await this.#arena.cutPower(victims);
+    await this.#chaosCluster.cutPower(victims);
   }
 
   /**
    * Stops all nodes, and verifies every write of the round on each disk. Returns the violations.
    */
   async #audit(): Promise<readonly string[]> {
-    const { nodes } = this.#arena;
+    const { nodes } = this.#chaosCluster;
     const { recorder, keys } = this.#writers;
-    const { log } = await quiet(nodes);
-    for (const node of nodes) await node.tidy();
+    const { log } = await waitForConvergence(nodes);
+    for (const node of nodes) await node.waitForCleanup();
     await Promise.all(nodes.map((node) => node.stop()));
     const problems: string[] = [];
     const digests = new Set<string>();
     for (const { name, dataDir } of nodes) {
       const { store, notes } = await recover(dataDir, log.applied);
       digests.add(store.digest);
-      const truth = truthOf(store, keys);
+      const storedHistory = readStoredHistory(store, keys);
       // Compacted history could not be checked.
-      if (truth.since > 1) problems.push(`${name} has compacted up to ${truth.since}`);
+      if (storedHistory.since > 1)
+        problems.push(`${name} has compacted up to ${storedHistory.since}`);
       const { operations } = recorder;
-      const wrong = [...notes, ...lies(operations, truth), ...disorder(operations, truth)];
+      const wrong = [
+        ...notes,
+        ...falseOutcomes(operations, storedHistory),
+        ...orderViolations(operations, storedHistory),
+      ];
       problems.push(...wrong.map((problem) => `${name}: ${problem}`));
     }
     if (digests.size > 1) problems.push(`states differ: ${[...digests].join("; ")}`);
@@ -168,11 +173,11 @@ class PowerRound {
   }
 
   /** Copies the logs and data directories before the volumes are removed. Returns the folder. */
-  async #keep(): Promise<string> {
-    const { nodes } = this.#arena;
+  async #saveArtifacts(): Promise<string> {
+    const { nodes } = this.#chaosCluster;
     await Promise.all(nodes.map((node) => node.kill()));
     const seed = this.#options.seed.replace(/\W+/g, "-");
-    const folder = keep(this.#writers.recorder.operations, nodes, { seed, timeline: [] });
+    const folder = saveArtifacts(this.#writers.recorder.operations, nodes, { seed, timeline: [] });
     for (const { name, dataDir } of nodes) {
       if (!existsSync(dataDir)) continue;
       // The sockets that lock a directory cannot be copied.

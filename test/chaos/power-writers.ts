@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "undici";
 import { Prng } from "../support/prng.ts";
 import { until } from "../support/until.ts";
-import { type Ending, exchange, type Wish } from "./exchange.ts";
+import { type KeyOutcome, sendKeyRequest, type KeyRequest } from "./key-request.ts";
 import { PowerLedger } from "./power-ledger.ts";
 import { Recorder } from "./recorder.ts";
 
@@ -64,11 +64,11 @@ export class PowerWriters {
       this.keys.map(async (key) => {
         const client = this.recorder.newClient();
         const read = async () => {
-          const ending = await this.#ask(client, url, { op: "get", key });
-          return ending.outcome === "ok" ? ending : null;
+          const result = await this.#send(client, url, { op: "get", key });
+          return result.outcome === "ok" ? result : null;
         };
-        const ending = await until(`${key} can be read`, read, READ_MS);
-        return this.#ledger.contradictions(key, ending);
+        const result = await until(`${key} can be read`, read, READ_MS);
+        return this.#ledger.contradictions(key, result);
       }),
     );
     return [...new Set(found.flat())];
@@ -87,19 +87,19 @@ export class PowerWriters {
       const length = random.below(random.pick(VALUE_BYTES));
       const value = `c${cycle}.${++this.#values}.${"x".repeat(length)}`;
       const url = this.#urls[node % this.#urls.length] ?? "";
-      const ending = await this.#ask(client, url, { op: "put", key, value });
-      this.#ledger.note(key, value, ending);
-      if (ending.outcome === "ok") continue;
-      if (ending.outcome === "unknown") client = this.recorder.newClient();
+      const result = await this.#send(client, url, { op: "put", key, value });
+      this.#ledger.note(key, value, result);
+      if (result.outcome === "ok") continue;
+      if (result.outcome === "unknown") client = this.recorder.newClient();
       node += 1;
       await sleep(PAUSE_MS);
     }
   }
 
-  async #ask(client: number, url: string, wish: Wish): Promise<Ending> {
+  async #send(client: number, url: string, keyRequest: KeyRequest): Promise<KeyOutcome> {
     const call = process.hrtime.bigint();
-    const ending = await exchange(this.#agent, url, wish);
-    this.recorder.record({ client, wish, ending, call, end: process.hrtime.bigint() });
-    return ending;
+    const result = await sendKeyRequest(this.#agent, url, keyRequest);
+    this.recorder.record({ client, keyRequest, result, call, end: process.hrtime.bigint() });
+    return result;
   }
 }

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { PowerLedger } from "./power-ledger.ts";
-import { cutPowerOften, powerMissing } from "./power-loop.ts";
+import { runPowerCuts, powerMissing } from "./power-loop.ts";
 import { Volume } from "./volume.ts";
 
 const CYCLES = 20;
@@ -21,7 +21,7 @@ describe.skipIf(missing !== null)(
       try {
         await volume.fill();
         execFileSync("sync", ["--file-system", disk]);
-        volume.makeRoom();
+        volume.freeSpace();
         await volume.cutPower();
         await volume.restorePower();
         expect(statfsSync(disk).bavail).toBeGreaterThan(0);
@@ -32,7 +32,7 @@ describe.skipIf(missing !== null)(
     });
 
     test("every acknowledged write survives repeated power cuts", async () => {
-      const report = await cutPowerOften({
+      const report = await runPowerCuts({
         cycles: CYCLES,
         seed: process.env["SEED"] ?? "a few",
         only: null,
@@ -50,19 +50,19 @@ describe.skipIf(missing !== null)(
 describe("the ledger", () => {
   /** A key with "old" acknowledged at 4, "new" at 7, one unknown write and one failed write. */
   function ledger(): PowerLedger {
-    const told = new PowerLedger();
-    told.note("k", "old", answer("old", 4));
-    told.note("k", "lost on the way", { outcome: "unknown", why: "ECONNRESET" });
-    told.note("k", "new", answer("new", 7));
-    told.note("k", "refused", { outcome: "failed", why: "503 NO_LEADER" });
-    return told;
+    const recorded = new PowerLedger();
+    recorded.note("k", "old", okResult("old", 4));
+    recorded.note("k", "lost on the way", { outcome: "unknown", reason: "ECONNRESET" });
+    recorded.note("k", "new", okResult("new", 7));
+    recorded.note("k", "refused", { outcome: "failed", reason: "503 NO_LEADER" });
+    return recorded;
   }
 
   test.each([
     ["its last acknowledged write", "new", 7],
     ["a later write of unknown outcome", "lost on the way", 8],
   ])("accepts %s", (_what, value, revision) => {
-    expect(ledger().contradictions("k", answer(value, revision))).toEqual([]);
+    expect(ledger().contradictions("k", okResult(value, revision))).toEqual([]);
   });
 
   test.each([
@@ -73,16 +73,16 @@ describe("the ledger", () => {
     ["a different value at the last acknowledged revision", "lost on the way", 7],
     ["a missing key", null, null],
   ])("detects a read of %s", (_what, value, revision) => {
-    expect(ledger().contradictions("k", answer(value, revision))).not.toEqual([]);
+    expect(ledger().contradictions("k", okResult(value, revision))).not.toEqual([]);
   });
 
   test("detects a store revision below one acknowledged for another key", () => {
-    expect(ledger().contradictions("other", { ...answer(null, null), storeRevision: 6 })).toEqual([
-      "the store is at revision 6, but 7 was acknowledged",
-    ]);
+    expect(ledger().contradictions("other", { ...okResult(null, null), storeRevision: 6 })).toEqual(
+      ["the store is at revision 6, but 7 was acknowledged"],
+    );
   });
 
-  function answer(value: string | null, revision: number | null) {
+  function okResult(value: string | null, revision: number | null) {
     return { outcome: "ok", version: 1, revision, storeRevision: 9, value, deleted: 0 } as const;
   }
 });

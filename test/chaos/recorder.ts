@@ -1,13 +1,13 @@
 /** Records the history: every operation with its times and its outcome. */
 import type { Operation } from "../checker/history.ts";
-import type { Ending, Wish } from "./exchange.ts";
+import type { KeyOutcome, KeyRequest } from "./key-request.ts";
 import type { Acknowledged } from "./watch-checks.ts";
 
 /** A completed request, timed by one monotonic clock in nanoseconds. */
-export interface Seen {
+export interface CompletedRequest {
   readonly client: number;
-  readonly wish: Wish;
-  readonly ending: Ending;
+  readonly keyRequest: KeyRequest;
+  readonly result: KeyOutcome;
   readonly call: bigint;
   readonly end: bigint;
 }
@@ -41,16 +41,17 @@ export class Recorder {
     });
   }
 
-  record(seen: Seen): void {
-    const { ending } = seen;
+  record(seen: CompletedRequest): void {
+    const { result } = seen;
     const { tally } = this;
-    tally[ending.outcome] += 1;
-    if ("why" in ending) tally.failures[ending.why] = (tally.failures[ending.why] ?? 0) + 1;
+    tally[result.outcome] += 1;
+    if ("reason" in result)
+      tally.failures[result.reason] = (tally.failures[result.reason] ?? 0) + 1;
     this.operations.push(this.#operation(seen));
   }
 
-  #operation({ client, wish, ending, call, end }: Seen): Operation {
-    const { op, key, value, ifVersion } = wish;
+  #operation({ client, keyRequest, result, call, end }: CompletedRequest): Operation {
+    const { op, key, value, ifVersion } = keyRequest;
     return {
       client: String(client),
       key,
@@ -58,22 +59,22 @@ export class Recorder {
       in: { ...(value !== undefined && { value }), ...(ifVersion !== undefined && { ifVersion }) },
       call: Number(call - this.#origin),
       // A write of unknown outcome may still take effect, so it has no return time.
-      return: ending.outcome === "unknown" ? null : Number(end - this.#origin),
-      outcome: ending.outcome,
-      ...outOf(wish, ending),
+      return: result.outcome === "unknown" ? null : Number(end - this.#origin),
+      outcome: result.outcome,
+      ...outOf(keyRequest, result),
     };
   }
 }
 
-function outOf(wish: Wish, ending: Ending): Pick<Operation, "out"> {
-  if ("why" in ending) return {};
-  const { version, revision, storeRevision } = ending;
-  const more = ending.outcome === "refused" ? {} : moreOf(wish.op, ending);
+function outOf(keyRequest: KeyRequest, result: KeyOutcome): Pick<Operation, "out"> {
+  if ("reason" in result) return {};
+  const { version, revision, storeRevision } = result;
+  const more = result.outcome === "refused" ? {} : moreOf(keyRequest.op, result);
   return { out: { version, ...(revision !== null && { revision }), storeRevision, ...more } };
 }
 
 /** The response fields that are specific to a get or a delete. */
-function moreOf(op: Wish["op"], { value, deleted }: Ending & { readonly outcome: "ok" }) {
+function moreOf(op: KeyRequest["op"], { value, deleted }: KeyOutcome & { readonly outcome: "ok" }) {
   if (op === "get") return { value };
   return op === "delete" ? { deleted } : {};
 }

@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import type { Prng } from "../support/prng.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import type { PeerProxy } from "../support/peer-proxy.ts";
-import { type RawRequest, RequestSplitter } from "./http-requests.ts";
+import { type RawRequest, RequestSplitter } from "./request-splitter.ts";
 
 /**
  * Raft's own requests must tolerate any duplication. Forwarded writes are excluded: nodes send them
@@ -19,7 +19,7 @@ const REPEATABLE: readonly string[] = [
 const KEPT_MAX = 4_000;
 const REQUEST_BYTES_MAX = 64 * 1024;
 /** The timeout for a replay, because a paused node never responds. */
-const PATIENCE_MS = 3_000;
+const CLIENT_TIMEOUT_MS = 3_000;
 
 interface Recorded extends RawRequest {
   readonly at: number;
@@ -74,7 +74,7 @@ export class Replayer {
 function sendAll(port: number, bytes: Buffer): Promise<void> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1");
-    const timer = setTimeout(() => socket.destroy(), PATIENCE_MS);
+    const timer = setTimeout(() => socket.destroy(), CLIENT_TIMEOUT_MS);
     // A node that is down refuses the connection, and the requests are lost.
     socket.on("error", () => socket.destroy());
     socket.on("close", () => {

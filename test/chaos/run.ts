@@ -1,23 +1,29 @@
 /** One chaos run: injects faults into a cluster under load, and then runs all checks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../support/prng.ts";
-import { differences, quiet, type Standing } from "./agreement.ts";
-import { Arena } from "./arena.ts";
-import { lies, recover, settled, type Truth, truthOf } from "./audit.ts";
-import { Field } from "./field.ts";
+import { differences, waitForConvergence, type NodeProgress } from "./agreement.ts";
+import { ChaosCluster } from "./chaos-cluster.ts";
+import {
+  falseOutcomes,
+  recover,
+  withoutUnappliedWrites,
+  type StoredHistory,
+  readStoredHistory,
+} from "./audit.ts";
+import { FaultContext } from "./fault-context.ts";
 import { floodNemeses } from "./floods.ts";
-import { judge, keep } from "./judge.ts";
+import { runCheckers, saveArtifacts } from "./checkers.ts";
 import { changesOf, type OnDisk } from "./changes.ts";
 import { Load } from "./load.ts";
-import { type Nemesis, type Strike, storm } from "./nemesis.ts";
+import { type Nemesis, type FaultRecord, runFaultSchedule } from "./nemesis.ts";
 import { networkNemeses } from "./network-nemeses.ts";
-import { stranger } from "./stranger.ts";
-import { ProcessorShare } from "./machine.ts";
+import { forgedRequests } from "./forged-requests.ts";
+import { CpuShare } from "./cpu-share.ts";
 import { nodeNemeses } from "./node-nemeses.ts";
 import type { Tally } from "./recorder.ts";
-import { disorder } from "./order.ts";
+import { orderViolations } from "./order.ts";
 import { Replayer } from "./replayer.ts";
-import { type Peaks, Vitals } from "./vitals.ts";
+import { type Peaks, ResourceMonitor } from "./resource-monitor.ts";
 import { Workloads } from "./workloads.ts";
 
 export interface ChaosOptions {
@@ -27,7 +33,7 @@ export interface ChaosOptions {
   /** The faults to inject; null means all that the machine supports. */
   readonly only: readonly string[] | null;
   /** Receives periodic progress messages. */
-  readonly tell: (line: string) => void;
+  readonly log: (line: string) => void;
 }
 
 export interface ChaosReport {
@@ -49,7 +55,7 @@ export interface ChaosReport {
   readonly replayed: Readonly<Record<string, number>>;
   readonly oldestReplayMs: number;
   readonly starts: number;
-  readonly standing: Standing;
+  readonly standing: NodeProgress;
   readonly peaks: Peaks;
   /** Each node's memory use, early and late in the run. */
   readonly memory: Readonly<Record<string, string>>;
@@ -68,69 +74,74 @@ const RATE_MAX = 1_500;
 /** All operations stay in memory until the end, and the checkers add data for each. */
 const OPERATIONS_MAX = 1_000_000;
 /** After the faults have ended, no request may fail for this long. */
-const CALM_MS = 2_000;
+const HEALTHY_MS = 2_000;
 /** On a busy machine, requests can time out without any fault. */
-const CALM_TRIES = 30;
+const HEALTHY_ATTEMPTS = 30;
 /** The interval between progress messages. */
-const TELL_MS = 15_000;
+const PROGRESS_INTERVAL_MS = 15_000;
 /** The number of keys that are compared across all nodes. */
 const COMPARED_MAX = 500;
 
 /** Rejects if the harness or the machine fails, or if a node does not come back. */
 export async function runChaos(options: ChaosOptions): Promise<ChaosReport> {
-  const arena = await Arena.open(options.nodes);
+  const chaosCluster = await ChaosCluster.open(options.nodes);
   try {
-    return await new ChaosRun(arena, options).run();
+    return await new ChaosRun(chaosCluster, options).run();
   } finally {
-    await arena.close();
+    await chaosCluster.close();
   }
 }
 
 class ChaosRun {
-  readonly #arena: Arena;
+  readonly #chaosCluster: ChaosCluster;
   readonly #options: ChaosOptions;
   readonly #random: Prng;
   readonly #load: Load;
   readonly #workloads: Workloads;
   readonly #replayers: readonly Replayer[];
   readonly #problems: string[] = [];
-  readonly #timeline: Strike[] = [];
-  readonly #share = new ProcessorShare();
+  readonly #timeline: FaultRecord[] = [];
+  readonly #share = new CpuShare();
 
-  constructor(arena: Arena, options: ChaosOptions) {
-    this.#arena = arena;
+  constructor(chaosCluster: ChaosCluster, options: ChaosOptions) {
+    this.#chaosCluster = chaosCluster;
     this.#options = options;
     this.#random = new Prng(options.seed);
-    this.#replayers = arena.nodes.map((node) => {
+    this.#replayers = chaosCluster.nodes.map((node) => {
       const { proxy } = node.member;
       if (proxy === null) throw new Error(`${node.name} has no proxy`);
       return new Replayer(proxy, this.#random);
     });
     const rate = Math.min(RATE_MAX, OPERATIONS_MAX / options.seconds);
-    this.#load = new Load({ urls: arena.urls, clients: CLIENTS, rate, random: this.#random });
+    this.#load = new Load({
+      urls: chaosCluster.urls,
+      clients: CLIENTS,
+      rate,
+      random: this.#random,
+    });
     const random = new Prng(`${options.seed}, workloads`);
-    this.#workloads = new Workloads({ urls: arena.urls, random });
+    this.#workloads = new Workloads({ urls: chaosCluster.urls, random });
   }
 
   async run(): Promise<ChaosReport> {
     const { seed, nodes, only } = this.#options;
     const { recorder } = this.#load;
-    const vitals = new Vitals(this.#arena.nodes);
-    const onNodes = nodeNemeses(this.#arena.volumesMissing);
-    const all = [...networkNemeses, stranger, ...floodNemeses, ...onNodes];
+    const resourceUsage = new ResourceMonitor(this.#chaosCluster.nodes);
+    const onNodes = nodeNemeses(this.#chaosCluster.volumesMissing);
+    const all = [...networkNemeses, forgedRequests, ...floodNemeses, ...onNodes];
     const wanted = all.filter(({ name }) => only?.includes(name) ?? true);
     const startedAt = performance.now();
-    await this.#rage(wanted);
+    await this.#injectFaults(wanted);
     const strikes = count(this.#timeline.map(({ name }) => name));
-    const { tell } = this.#options;
-    tell("the storm is over: all nodes must come back, and serve");
+    const { log } = this.#options;
+    log("the storm is over: all nodes must come back, and serve");
     const share = this.#share.now;
     try {
-      await this.#calm();
+      await this.#awaitRecovery();
     } catch (error) {
-      const folder = this.#keep();
-      const why = this.#arena.nodes.flatMap(({ problems }) => problems).join("\n");
-      const text = `${(error as Error).message}; the logs are in ${folder}\n${why}`;
+      const folder = this.#saveArtifacts();
+      const reason = this.#chaosCluster.nodes.flatMap(({ problems }) => problems).join("\n");
+      const text = `${(error as Error).message}; the logs are in ${folder}\n${reason}`;
       throw new Error(text, { cause: error });
     }
     const seconds = (performance.now() - startedAt) / 1_000;
@@ -138,23 +149,26 @@ class ChaosRun {
     await this.#workloads.finish();
     const { ok, refused, unknown } = recorder.tally;
     const operationsPerSecond = (ok + refused + unknown) / seconds;
-    const peaks = await vitals.stop();
-    this.#problems.push(...vitals.problems);
+    const peaks = await resourceUsage.stop();
+    this.#problems.push(...resourceUsage.problems);
     for (const { name, missing } of wanted) {
       if (missing === null && strikes[name] === undefined) this.#problems.push(`never: ${name}`);
     }
-    const standing = await this.#agree();
-    tell("all nodes agree; reading what is on their disks");
-    const { truth, onDisk } = await this.#audit(standing);
-    const { feats } = this.#workloads;
+    const standing = await this.#checkAgreement();
+    log("all nodes agree; reading what is on their disks");
+    const { storedHistory, onDisk } = await this.#audit(standing);
+    const { operationCounts } = this.#workloads;
     const { acknowledged } = recorder;
     this.#problems.push(...this.#workloads.problems({ onDisk, acknowledged }));
-    tell(`looking for one order of ${recorder.operations.length} operations`);
-    const verdicts = judge(recorder.operations, settled(recorder.operations, truth));
+    log(`looking for one order of ${recorder.operations.length} operations`);
+    const verdicts = runCheckers(
+      recorder.operations,
+      withoutUnappliedWrites(recorder.operations, storedHistory),
+    );
     for (const [checker, verdict] of Object.entries(verdicts)) {
       if (verdict !== "ok") this.#problems.push(`${checker}: ${verdict}`);
     }
-    const warnings = this.#arena.nodes.flatMap((node) => node.warnings);
+    const warnings = this.#chaosCluster.nodes.flatMap((node) => node.warnings);
     return {
       seed,
       nodes,
@@ -163,37 +177,40 @@ class ChaosRun {
       operations: recorder.tally,
       operationsPerSecond: Math.round(operationsPerSecond),
       keys: this.#load.keys.length,
-      feats: Object.fromEntries(feats.map(({ name, count: times }) => [name, times])),
+      feats: Object.fromEntries(operationCounts.map(({ name, count: times }) => [name, times])),
       strikes,
       leftOut: Object.fromEntries(
         wanted.flatMap(({ name, missing }) => (missing === null ? [] : [[name, missing]])),
       ),
       replayed: count(this.#replayers.flatMap(({ replayed }) => replayed)),
       oldestReplayMs: Math.round(Math.max(...this.#replayers.map(({ oldestMs }) => oldestMs))),
-      starts: this.#arena.nodes.reduce((sum, node) => sum + node.starts, 0),
+      starts: this.#chaosCluster.nodes.reduce((sum, node) => sum + node.starts, 0),
       standing,
       peaks,
-      memory: vitals.memory,
+      memory: resourceUsage.memory,
       processorPercent: Math.round(100 * share),
       warnings: count(warnings),
       verdicts,
-      kept: this.#problems.length === 0 ? null : this.#keep(),
+      kept: this.#problems.length === 0 ? null : this.#saveArtifacts(),
     };
   }
 
-  #keep(): string {
+  #saveArtifacts(): string {
     const { seed } = this.#options;
     const { operations } = this.#load.recorder;
-    const folder = keep(operations, this.#arena.nodes, { seed, timeline: this.#timeline });
-    this.#workloads.keep(folder);
+    const folder = saveArtifacts(operations, this.#chaosCluster.nodes, {
+      seed,
+      timeline: this.#timeline,
+    });
+    this.#workloads.saveArtifacts(folder);
     return folder;
   }
 
   /** Injects faults for the duration of the run. */
-  async #rage(nemeses: readonly Nemesis[]): Promise<void> {
-    const { seconds, tell } = this.#options;
-    const field = new Field({
-      nodes: this.#arena.nodes,
+  async #injectFaults(nemeses: readonly Nemesis[]): Promise<void> {
+    const { seconds, log } = this.#options;
+    const context = new FaultContext({
+      nodes: this.#chaosCluster.nodes,
       replayers: this.#replayers,
       random: this.#random,
     });
@@ -201,11 +218,11 @@ class ChaosRun {
     const startedAt = performance.now();
     const timer = setInterval(() => {
       const second = Math.round((performance.now() - startedAt) / 1_000);
-      tell(`${second} of ${seconds} s: ${this.#progress()}`);
-    }, TELL_MS);
-    const onStrike = (strike: Strike) => this.#timeline.push(strike);
+      log(`${second} of ${seconds} s: ${this.#progress()}`);
+    }, PROGRESS_INTERVAL_MS);
+    const onFault = (fault: FaultRecord) => this.#timeline.push(fault);
     try {
-      await storm(field, possible, { seconds, onStrike });
+      await runFaultSchedule(context, possible, { seconds, onFault });
     } finally {
       clearInterval(timer);
     }
@@ -213,21 +230,21 @@ class ChaosRun {
 
   #progress(): string {
     const { ok } = this.#load.recorder.tally;
-    const problems = this.#arena.nodes.flatMap((node) => node.problems);
+    const problems = this.#chaosCluster.nodes.flatMap((node) => node.problems);
     const found = problems.length === 0 ? "nothing wrong" : `${problems.length} problems: `;
     const last = problems.at(-1) ?? "";
     return `${this.#timeline.length} faults, ${ok} operations done, ${found}${last}`;
   }
 
   /** Waits for all nodes to recover, and then for an interval in which no request fails. */
-  async #calm(): Promise<void> {
-    for (const node of this.#arena.nodes) node.start();
-    await this.#arena.cluster.ready();
-    await sleep(CALM_MS / 2);
+  async #awaitRecovery(): Promise<void> {
+    for (const node of this.#chaosCluster.nodes) node.start();
+    await this.#chaosCluster.cluster.ready();
+    await sleep(HEALTHY_MS / 2);
     const { tally } = this.#load.recorder;
-    for (let left = CALM_TRIES; ; left--) {
+    for (let left = HEALTHY_ATTEMPTS; ; left--) {
       const before = { ...tally };
-      await sleep(CALM_MS);
+      await sleep(HEALTHY_MS);
       const bad = tally.failed - before.failed + tally.unknown - before.unknown;
       const good = tally.ok - before.ok;
       const isServed = bad === 0 && good > 0;
@@ -239,34 +256,40 @@ class ChaosRun {
   }
 
   /** Checks that every key is readable, and that all nodes hold the same values. */
-  async #agree(): Promise<Standing> {
-    const { nodes } = this.#arena;
+  async #checkAgreement(): Promise<NodeProgress> {
+    const { nodes } = this.#chaosCluster;
     this.#problems.push(...(await this.#load.readAll()));
     await this.#load.close();
-    const standing = await quiet(nodes);
+    const standing = await waitForConvergence(nodes);
     await this.#workloads.finishWatches(standing.revision);
     const compared = this.#load.keys.slice(-COMPARED_MAX);
     this.#problems.push(...(await differences(nodes, compared)));
-    for (const node of nodes) await node.tidy();
+    for (const node of nodes) await node.waitForCleanup();
     return standing;
   }
 
   /** Stops all nodes and checks their disks. Returns the history from the first node. */
-  async #audit({ log, revision }: Standing): Promise<{ truth: Truth; onDisk: OnDisk }> {
-    const { nodes } = this.#arena;
+  async #audit({
+    log,
+    revision,
+  }: NodeProgress): Promise<{ storedHistory: StoredHistory; onDisk: OnDisk }> {
+    const { nodes } = this.#chaosCluster;
     await Promise.all(nodes.map((node) => node.stop()));
     const digests = new Set<string>();
-    const found: { truth: Truth; onDisk: OnDisk }[] = [];
+    const found: { storedHistory: StoredHistory; onDisk: OnDisk }[] = [];
     for (const node of nodes) {
       const left = node.leftovers();
       if (left.length > 0) this.#problems.push(`${node.name} left ${left.join(", ")}`);
       const { store, notes } = await recover(node.dataDir, log.applied);
       for (const note of notes) this.#problems.push(`${node.name} after its stop: ${note}`);
       digests.add(`revision ${store.revision}, digest ${store.digest}`);
-      const truth = truthOf(store, this.#load.keys);
-      found.push({ truth, onDisk: changesOf(store) });
+      const storedHistory = readStoredHistory(store, this.#load.keys);
+      found.push({ storedHistory, onDisk: changesOf(store) });
       const { operations } = this.#load.recorder;
-      this.#problems.push(...lies(operations, truth), ...disorder(operations, truth));
+      this.#problems.push(
+        ...falseOutcomes(operations, storedHistory),
+        ...orderViolations(operations, storedHistory),
+      );
     }
     if (digests.size > 1) this.#problems.push(`states differ: ${[...digests].join("; ")}`);
     const expected = `revision ${revision},`;

@@ -109,7 +109,7 @@ export class Volume {
     }
   }
 
-  makeRoom(): void {
+  freeSpace(): void {
     rmSync(this.#ballast, { force: true });
     // Otherwise a power cut would bring the file back.
     const folder = openSync(this.#mount, "r");

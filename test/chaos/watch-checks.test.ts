@@ -1,13 +1,13 @@
 /** Tests that the watch checks accept valid streams and detect each violation. */
 import { describe, expect, test } from "vitest";
-import type { Change, Message, Told } from "../watch/validate.ts";
-import { end, put } from "./made-up.ts";
+import type { Change, Message, EventKeyValue } from "../watch/validate.ts";
+import { end, put } from "./fixtures.ts";
 import {
   type Connection,
   connectionProblems,
   contradictions,
   historyOf,
-  untold,
+  missingEvents,
 } from "./watch-checks.ts";
 
 describe("the watch check (K1 to K6)", () => {
@@ -61,7 +61,7 @@ describe("the watch check (K1 to K6)", () => {
     expect(connectionProblems(connection(messages), changes)).not.toEqual([]);
   });
 
-  const listed = [first, second, third].map(({ now }) => now as Told);
+  const listed = [first, second, third].map(({ now }) => now as EventKeyValue);
   test("accepts a watch that starts at the revision of a listing", () => {
     const good = connection([event(fourth, 4)], { since: 3, listed });
     expect(connectionProblems(good, changes)).toEqual([]);
@@ -101,8 +101,8 @@ describe("the watch check (K1 to K6)", () => {
   });
 
   test("detects an acknowledged write without an event", () => {
-    expect(untold([{ key: "a", value: "1", revision: 2 }], changes)).toEqual([]);
-    expect(untold([{ key: "a", value: "1", revision: 3 }], changes)).toHaveLength(1);
-    expect(untold([{ key: "a", value: "9", revision: 2 }], changes)).toHaveLength(1);
+    expect(missingEvents([{ key: "a", value: "1", revision: 2 }], changes)).toEqual([]);
+    expect(missingEvents([{ key: "a", value: "1", revision: 3 }], changes)).toHaveLength(1);
+    expect(missingEvents([{ key: "a", value: "9", revision: 2 }], changes)).toHaveLength(1);
   });
 });

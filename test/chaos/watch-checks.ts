@@ -2,10 +2,10 @@
 import {
   type Change,
   type Message,
-  problemsOf,
-  resumeAt,
+  validateStream,
+  lastEventId,
   type Stream,
-  type Told,
+  type EventKeyValue,
 } from "../watch/validate.ts";
 import { EVENT_KINDS, type EventKind } from "../../src/watch/selection.ts";
 
@@ -15,7 +15,7 @@ export interface Connection {
   /** The watch covers the changes after this revision. */
   readonly since: number;
   /** All keys at `since`, if the client listed them first; otherwise null. */
-  readonly listed: readonly Told[] | null;
+  readonly listed: readonly EventKeyValue[] | null;
   readonly withPrevious: boolean;
   readonly messages: readonly Message[];
   /** The stream must be complete up to this revision; null if it was interrupted. */
@@ -30,13 +30,13 @@ const KINDS: ReadonlySet<EventKind> = new Set(EVENT_KINDS);
  */
 export function historyOf(connections: readonly Connection[]): readonly Change[] {
   const history: Change[] = [];
-  const state = new Map<string, Told>();
+  const state = new Map<string, EventKeyValue>();
   for (const { messages } of connections) {
     const last = messages.findLastIndex(({ id }) => id !== null);
     for (const { event, data } of messages.slice(0, last + 1)) {
       if (!isKind(event)) continue;
       const key = String(data["key"]);
-      const now = event === "put" ? (data as unknown as Told) : null;
+      const now = event === "put" ? (data as unknown as EventKeyValue) : null;
       const before = state.get(key) ?? null;
       history.push({ kind: event, revision: Number(data["mod_revision"]), key, now, before });
       if (now === null) state.delete(key);
@@ -48,11 +48,11 @@ export function historyOf(connections: readonly Connection[]): readonly Change[]
 
 /** Finds the first difference between the watched history and the one on disk, after `since`. */
 export function contradictions(
-  told: readonly Change[],
+  observed: readonly Change[],
   onDisk: readonly Change[],
   since: number,
 ): readonly string[] {
-  const known = told.filter(({ revision }) => revision > since);
+  const known = observed.filter(({ revision }) => revision > since);
   const problems: string[] = [];
   for (let at = 0; at < Math.max(known.length, onDisk.length); at++) {
     const [wanted, got] = [show(onDisk[at]), show(known[at])];
@@ -71,7 +71,7 @@ export interface Acknowledged {
 }
 
 /** Finds acknowledged writes that are missing from the watched history. */
-export function untold(
+export function missingEvents(
   writes: readonly Acknowledged[],
   history: readonly Change[],
 ): readonly string[] {
@@ -105,21 +105,23 @@ function streamProblems(
   history: readonly Change[],
   compacted: number,
 ): readonly string[] {
-  const told = stream.messages.map(({ data }) => Number(data["mod_revision"] ?? data["revision"]));
-  const to = Math.max(stream.completeTo ?? 0, ...lastOf(told));
+  const observed = stream.messages.map(({ data }) =>
+    Number(data["mod_revision"] ?? data["revision"]),
+  );
+  const to = Math.max(stream.completeTo ?? 0, ...lastOf(observed));
   const begin = firstAfter(history, stream.since);
   const end = firstAfter(history, to);
-  const problems = problemsOf(stream, history.slice(begin, end), compacted);
+  const problems = validateStream(stream, history.slice(begin, end), compacted);
   return problems.map((problem) => `a watch from ${stream.since} on: ${problem}`);
 }
 
 /** Whether the list has each key that existed at the revision, once. */
 function listingProblems(
-  listed: readonly Told[],
+  listed: readonly EventKeyValue[],
   history: readonly Change[],
   revision: number,
 ): readonly string[] {
-  const state = new Map<string, Told>();
+  const state = new Map<string, EventKeyValue>();
   for (const { key, now } of history.slice(0, firstAfter(history, revision))) {
     if (now === null) state.delete(key);
     else state.set(key, now);
@@ -143,12 +145,12 @@ function firstAfter(history: readonly Change[], revision: number): number {
 
 /** The revision after which the watcher resumes. */
 export function positionAfter({ since, messages }: Connection): number {
-  return resumeAt(messages) ?? since;
+  return lastEventId(messages) ?? since;
 }
 
 /** The last revisions, which suffice to find the highest. Their order is checked elsewhere. */
-function lastOf(told: readonly number[]): readonly number[] {
-  return told.filter(Number.isFinite).slice(-100);
+function lastOf(observed: readonly number[]): readonly number[] {
+  return observed.filter(Number.isFinite).slice(-100);
 }
 
 function isKind(event: string): event is EventKind {
@@ -161,7 +163,7 @@ function show(change: Change | undefined): string {
   return `${kind} of ${key} at ${revision}${now === null ? "" : ` ${fieldsOf(now)}`}`;
 }
 
-function fieldsOf({ key, value, version, mod_revision, create_revision }: Told): string {
+function fieldsOf({ key, value, version, mod_revision, create_revision }: EventKeyValue): string {
   return JSON.stringify([key, value, version, mod_revision, create_revision]);
 }
 

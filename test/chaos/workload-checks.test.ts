@@ -3,15 +3,15 @@ import { Agent } from "undici";
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import type { Change } from "../watch/validate.ts";
-import { outcomeOf, withoutAnswer } from "./ask.ts";
-import { type Bank, bankProblems, type Reading, type Transfer } from "./bank-checks.ts";
-import { type Count, countProblems } from "./count-checks.ts";
-import { UnexpectedAnswer } from "./exchange.ts";
-import { type LeaseLife, leaseProblems } from "./lease-checks.ts";
-import { lockProblems, type LocksTold } from "./lock-checks.ts";
-import { end, put } from "./made-up.ts";
-import { callers, Crew } from "./workload.ts";
-import { neverDone } from "./workloads.ts";
+import { outcomeOf, outcomeOfError } from "./http-client.ts";
+import { type Bank, bankProblems, type BankRead, type Transfer } from "./bank-checks.ts";
+import { type Increment, counterProblems } from "./counter-checks.ts";
+import { UnexpectedResponse } from "./key-request.ts";
+import { type LeaseRecord, leaseProblems } from "./lease-checks.ts";
+import { lockProblems, type LockObservations } from "./lock-checks.ts";
+import { end, put } from "./fixtures.ts";
+import { createClients, ClientPool } from "./workload.ts";
+import { missingOperations } from "./workloads.ts";
 
 describe("response classification", () => {
   const body = (outcome: string) => JSON.stringify({ code: "NO_LEADER", outcome });
@@ -30,37 +30,37 @@ describe("response classification", () => {
     [200, "no JSON"],
     [503, "{}"],
   ])("rejects a response that violates the API: %s %s", (status, text) => {
-    expect(() => outcomeOf(status, text, false)).toThrow(UnexpectedAnswer);
+    expect(() => outcomeOf(status, text, false)).toThrow(UnexpectedResponse);
   });
 
   test("treats a missing response as unknown, unless the connection was refused", () => {
-    expect(withoutAnswer({ code: "ECONNREFUSED" }).outcome).toBe("failed");
-    expect(withoutAnswer({ code: "ECONNRESET" }).outcome).toBe("unknown");
-    expect(withoutAnswer({ name: "TimeoutError" }).outcome).toBe("unknown");
+    expect(outcomeOfError({ code: "ECONNREFUSED" }).outcome).toBe("failed");
+    expect(outcomeOfError({ code: "ECONNRESET" }).outcome).toBe("unknown");
+    expect(outcomeOfError({ name: "TimeoutError" }).outcome).toBe("unknown");
   });
 });
 
 test("a client that throws is reported, and the other clients continue", async () => {
   let steps = 0;
-  const ground = { urls: ["http://127.0.0.1:1"], agent: new Agent(), random: new Prng("crew") };
-  const crew = new Crew(callers(ground, 2), async (_caller, at) => {
+  const context = { urls: ["http://127.0.0.1:1"], agent: new Agent(), random: new Prng("crew") };
+  const pool = new ClientPool(createClients(context, 2), async (_client, at) => {
     if (at === 0) throw new Error("no such thing");
     steps += 1;
     await new Promise(setImmediate);
   });
   await new Promise(setImmediate);
-  await crew.stop();
-  expect(crew.problems).toEqual([expect.stringContaining("no such thing")]);
+  await pool.stop();
+  expect(pool.problems).toEqual([expect.stringContaining("no such thing")]);
   expect(steps).toBeGreaterThan(1);
 });
 
 test("a run fails if a required operation never happened", () => {
-  const feats = [
+  const operationCounts = [
     { name: "transfers", count: 0, isRequired: true },
     { name: "audits", count: 1, isRequired: true },
     { name: "expiries", count: 0, isRequired: false },
   ];
-  expect(neverDone(feats)).toEqual(["no transfers"]);
+  expect(missingOperations(operationCounts)).toEqual(["no transfers"]);
 });
 
 describe("the bank check", () => {
@@ -69,10 +69,10 @@ describe("the bank check", () => {
   const opened = [put("b/0", account(5, "open"), 2), put("b/1", account(5, "open"), 2)];
   const moved = [put("b/0", account(3, "t1"), 4), put("b/1", account(7, "t1"), 4)];
   const history = [...opened, put("elsewhere", "x", 3), ...moved];
-  const reading = (revision: number, balances: readonly string[], call = 0): Reading => ({
+  const reading = (revision: number, balances: readonly string[], call = 0): BankRead => ({
     how: "list",
     revision,
-    isOfThePast: false,
+    isHistorical: false,
     values: new Map(balances.map((value, at) => [`b/${at}`, value])),
     call,
     end: call + 1,
@@ -98,7 +98,7 @@ describe("the bank check", () => {
       ["b/1", account(5, "open")],
     ]),
   };
-  test.each<[string, readonly Reading[], readonly Transfer[], readonly Change[]]>([
+  test.each<[string, readonly BankRead[], readonly Transfer[], readonly Change[]]>([
     ["half a transfer in a read", [half], [], history],
     [
       "a missing account",
@@ -139,13 +139,13 @@ describe("the bank check", () => {
   });
 
   test("accepts a historical read of an old state", () => {
-    const past = { ...before, isOfThePast: true, call: 6, end: 7 };
+    const past = { ...before, isHistorical: true, call: 6, end: 7 };
     expect(bankProblems(bank, { ...good, readings: [after, past] }, history)).toEqual([]);
   });
 });
 
 describe("the counter check (X1, X2)", () => {
-  const count = (value: number | null, call: number): Count => ({
+  const count = (value: number | null, call: number): Increment => ({
     name: `c${call}`,
     counter: "n",
     value,
@@ -157,13 +157,13 @@ describe("the counter check (X1, X2)", () => {
   const good = [count(1, 0), count(2, 2), count(null, 4)];
 
   test("accepts increments applied once, with or without those of unknown outcome", () => {
-    expect(countProblems(good, finals(2))).toEqual([]);
-    expect(countProblems(good, finals(3))).toEqual([]);
+    expect(counterProblems(good, finals(2))).toEqual([]);
+    expect(counterProblems(good, finals(3))).toEqual([]);
     const replayed = { ...count(1, 0), again: { value: 1, isReplayed: true } };
-    expect(countProblems([replayed], finals(1))).toEqual([]);
+    expect(counterProblems([replayed], finals(1))).toEqual([]);
   });
 
-  test.each<[string, readonly Count[], number]>([
+  test.each<[string, readonly Increment[], number]>([
     ["an increment applied twice", good, 4],
     ["a lost increment", good, 1],
     ["two increments with the same result", [count(1, 0), count(1, 2)], 2],
@@ -180,12 +180,12 @@ describe("the counter check (X1, X2)", () => {
       1,
     ],
   ])("detects %s", (_name, counts, final) => {
-    expect(countProblems(counts, finals(final))).not.toEqual([]);
+    expect(counterProblems(counts, finals(final))).not.toEqual([]);
   });
 });
 
 describe("the lease check (X8)", () => {
-  const life: LeaseLife = {
+  const record: LeaseRecord = {
     id: 7,
     ttlMs: 1_000,
     keys: ["l/a", "l/b"],
@@ -193,9 +193,9 @@ describe("the lease check (X8)", () => {
       { call: 0, end: 10 },
       { call: 500, end: 510 },
     ],
-    sightings: [
-      { call: 600, end: 610, isThere: true },
-      { call: 1_490, end: 1_500, isThere: false },
+    observations: [
+      { call: 600, end: 610, exists: true },
+      { call: 1_490, end: 1_500, exists: false },
     ],
     left: [900, 400, 600],
   };
@@ -203,20 +203,20 @@ describe("the lease check (X8)", () => {
   const history = [put("l/a", "held", 3), put("l/b", "held", 3), ...ends];
 
   test("accepts a lease that expires on time", () => {
-    expect(leaseProblems([life], history)).toEqual([]);
+    expect(leaseProblems([record], history)).toEqual([]);
   });
 
-  const gone = (at: number) => ({ call: at, end: at + 10, isThere: false });
-  test.each<[string, Partial<LeaseLife>, readonly Change[]]>([
-    ["expired early", { sightings: [gone(1_400)] }, history],
+  const gone = (at: number) => ({ call: at, end: at + 10, exists: false });
+  test.each<[string, Partial<LeaseRecord>, readonly Change[]]>([
+    ["expired early", { observations: [gone(1_400)] }, history],
     [
       "reappeared",
-      { sightings: [...life.sightings, { call: 1_600, end: 1_610, isThere: true }] },
+      { observations: [...record.observations, { call: 1_600, end: 1_610, exists: true }] },
       history,
     ],
     [
       "was renewed after it expired",
-      { renewals: [...life.renewals, { call: 1_600, end: 1_610 }] },
+      { renewals: [...record.renewals, { call: 1_600, end: 1_610 }] },
       history,
     ],
     ["gained time without a renewal", { left: [5_000, 1_000, 8_000] }, history],
@@ -225,7 +225,7 @@ describe("the lease check (X8)", () => {
     ["expired over several revisions", {}, [...history.slice(0, 3), end("expire", "l/b", 6)]],
     ["expired twice", {}, [...history, put("l/a", "held", 6), end("expire", "l/a", 7)]],
   ])("detects a lease that %s", (_name, about, changes) => {
-    expect(leaseProblems([{ ...life, ...about }], changes)).not.toEqual([]);
+    expect(leaseProblems([{ ...record, ...about }], changes)).not.toEqual([]);
   });
 });
 
@@ -241,7 +241,7 @@ describe("the lock check (X7)", () => {
   ];
   const write = (value: string, token: number, revision: number | null) =>
     ({ lock, key: "guarded", token, value, outcome: "ok", revision }) as const;
-  const good: LocksTold = {
+  const good: LockObservations = {
     attempts: [
       { lock, key: "locks/k/a", outcome: "ok" },
       { lock, key: "locks/k/b", outcome: "ok" },
@@ -259,7 +259,7 @@ describe("the lock check (X7)", () => {
     expect(lockProblems(good, history)).toEqual([]);
   });
 
-  test.each<[string, Partial<LocksTold>, readonly Change[]]>([
+  test.each<[string, Partial<LockObservations>, readonly Change[]]>([
     [
       "two simultaneous holders",
       { holds: [...good.holds, { lock, token: 9, call: 18, end: 30 }] },

@@ -1,9 +1,9 @@
 /** The interface and shared helpers of the workloads that run beside the single-key load. */
 import type { Change } from "../watch/validate.ts";
-import { Caller, type Ground } from "./ask.ts";
+import { HttpClient, type ClientContext } from "./http-client.ts";
 
 /** How often one kind of operation occurred in a run. */
-export interface Feat {
+export interface OperationCount {
   readonly name: string;
   readonly count: number;
   /** Whether the run fails if the count is zero. */
@@ -13,7 +13,7 @@ export interface Feat {
 /** A workload starts when it is constructed. */
 export interface Workload {
   readonly name: string;
-  readonly feats: readonly Feat[];
+  readonly operationCounts: readonly OperationCount[];
   /**
    * Stops the workload, after the faults have ended. Resolves once no request is in flight and none
    * of its keys can still expire.
@@ -24,12 +24,12 @@ export interface Workload {
 }
 
 /** Creates `count` clients, each on a random node. */
-export function callers(ground: Ground, count: number): readonly Caller[] {
-  return Array.from({ length: count }, () => new Caller(ground));
+export function createClients(context: ClientContext, count: number): readonly HttpClient[] {
+  return Array.from({ length: count }, () => new HttpClient(context));
 }
 
 /** Runs several clients, each repeating a step until stopped. */
-export class Crew<Client = Caller> {
+export class ClientPool<Client = HttpClient> {
   /** The errors that ended clients early. */
   readonly problems: string[] = [];
   readonly #running: Promise<void>[];
@@ -65,7 +65,7 @@ export interface Interval {
 }
 
 /** Finds operations that started after another had ended, but have a lower `place`. */
-export function backwards<T extends Interval>(
+export function realTimeViolations<T extends Interval>(
   all: readonly T[],
   place: (each: T) => number,
 ): readonly (readonly [later: T, earlier: T])[] {

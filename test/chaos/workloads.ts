@@ -3,15 +3,15 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Agent } from "undici";
 import type { Prng } from "../support/prng.ts";
-import { BankWork } from "./bank-work.ts";
+import { BankWorkload } from "./bank-workload.ts";
 import type { OnDisk } from "./changes.ts";
-import { CountWork } from "./count-work.ts";
-import { EtcdWork } from "./etcd-work.ts";
-import { LeaseWork } from "./lease-work.ts";
-import { LockWork } from "./lock-work.ts";
-import { type Acknowledged, contradictions, untold } from "./watch-checks.ts";
-import { WatchWork } from "./watch-work.ts";
-import type { Feat, Workload } from "./workload.ts";
+import { CounterWorkload } from "./counter-workload.ts";
+import { EtcdWorkload } from "./etcd-workload.ts";
+import { LeaseWorkload } from "./lease-workload.ts";
+import { LockWorkload } from "./lock-workload.ts";
+import { type Acknowledged, contradictions, missingEvents } from "./watch-checks.ts";
+import { WatchWorkload } from "./watch-workload.ts";
+import type { OperationCount, Workload } from "./workload.ts";
 
 export interface WorkloadsOptions {
   /** The nodes' client URLs. */
@@ -28,23 +28,26 @@ export class Workloads {
   /** Watch streams have no body timeout, because they may be idle. */
   readonly #streams = new Agent({ bodyTimeout: 0, pipelining: 0 });
   readonly #all: readonly Workload[];
-  readonly #watches: WatchWork;
+  readonly #watches: WatchWorkload;
 
   constructor({ urls, random }: WorkloadsOptions) {
-    this.#watches = new WatchWork({ urls, random, agent: this.#streams });
-    const ground = { urls, random, agent: this.#requests };
+    this.#watches = new WatchWorkload({ urls, random, agent: this.#streams });
+    const context = { urls, random, agent: this.#requests };
     this.#all = [
-      new BankWork(ground),
-      new CountWork(ground),
-      new LeaseWork(ground),
-      new LockWork(ground),
-      new EtcdWork(ground),
+      new BankWorkload(context),
+      new CounterWorkload(context),
+      new LeaseWorkload(context),
+      new LockWorkload(context),
+      new EtcdWorkload(context),
     ];
   }
 
   /** The operation counts of all workloads. */
-  get feats(): readonly Feat[] {
-    return [...this.#all.flatMap(({ feats }) => feats), ...this.#watches.feats];
+  get operationCounts(): readonly OperationCount[] {
+    return [
+      ...this.#all.flatMap(({ operationCounts }) => operationCounts),
+      ...this.#watches.operationCounts,
+    ];
   }
 
   /** Stops all writers, after the faults have ended. The store does not change afterwards. */
@@ -73,10 +76,10 @@ export class Workloads {
     const { history } = this.#watches;
     const { since, changes } = onDisk ?? { since: Number.POSITIVE_INFINITY, changes: [] };
     return [
-      ...neverDone(this.feats),
+      ...missingOperations(this.operationCounts),
       ...this.#watches.problems(onDisk?.since ?? 0).map((problem) => `watches: ${problem}`),
       ...contradictions(history, changes, since).map((problem) => `watches: ${problem}`),
-      ...untold(acknowledged, history).map((problem) => `watches: ${problem}`),
+      ...missingEvents(acknowledged, history).map((problem) => `watches: ${problem}`),
       ...this.#all.flatMap((workload) =>
         workload.problems(history).map((problem) => `${workload.name}: ${problem}`),
       ),
@@ -84,14 +87,14 @@ export class Workloads {
   }
 
   /** Writes the watched history into a folder. */
-  keep(folder: string): void {
+  saveArtifacts(folder: string): void {
     const lines = this.#watches.history.map((change) => `${JSON.stringify(change)}\n`);
     writeFileSync(join(folder, "changes.jsonl"), lines.join(""));
   }
 }
 
 /** A run proves nothing about an operation that never succeeded. */
-export function neverDone(feats: readonly Feat[]): readonly string[] {
-  const missing = feats.filter(({ count, isRequired }) => isRequired && count === 0);
+export function missingOperations(operationCounts: readonly OperationCount[]): readonly string[] {
+  const missing = operationCounts.filter(({ count, isRequired }) => isRequired && count === 0);
   return missing.map(({ name }) => `no ${name}`);
 }

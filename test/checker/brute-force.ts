@@ -1,7 +1,7 @@
 /** A reference linearizability check that tries every order. Only feasible for small histories. */
 import { groupsOf } from "./groups.ts";
 import type { AnyOperation } from "./history.ts";
-import { carryOut, emptyStore, type StoreState } from "./store.ts";
+import { execute, emptyStore, type StoreState } from "./store.ts";
 import type { Task } from "./task.ts";
 
 /** Whether each group of keys has an order that explains every response and respects real time. */
@@ -17,7 +17,7 @@ function explore(left: readonly Task[], state: StoreState): boolean {
     const { call } = task.operation;
     const isTooEarly = others.some((other) => (other.operation.return ?? call) < call);
     if (isTooEarly) return false;
-    const after = carryOut(state, task);
+    const after = execute(state, task);
     return after !== null && explore(others, after);
   });
 }

@@ -98,17 +98,17 @@ describe("single-key histories", () => {
 });
 
 describe("the revision-based check", () => {
-  const told = (time: readonly [number, number], value: string, at: readonly [number, number]) =>
+  const putAt = (time: readonly [number, number], value: string, at: readonly [number, number]) =>
     op(time, "put", { in: { value }, out: { version: at[0], revision: at[1] } });
 
   test("rejects two writes with the same revision", () => {
-    const b = { ...told([0, 1], "b", [1, 2]), key: "k1" };
-    expect(checkWitness([told([0, 1], "a", [1, 2]), b])?.what).toMatch(/both told revision 2/);
+    const b = { ...putAt([0, 1], "b", [1, 2]), key: "k1" };
+    expect(checkWitness([putAt([0, 1], "a", [1, 2]), b])?.what).toMatch(/both told revision 2/);
   });
 
   test("rejects keys that are linearizable separately but not together", () => {
-    const later = { ...told([10, 11], "b", [1, 2]), key: "k1" };
-    const history = [told([0, 1], "a", [1, 3]), later];
+    const later = { ...putAt([10, 11], "b", [1, 2]), key: "k1" };
+    const history = [putAt([0, 1], "a", [1, 3]), later];
     expect(checkHistory(history).verdict).toBe("ok");
     expect(checkWitness(history)?.what).toBe(
       "what is at revision 3 had ended before what is at 2 began",
@@ -116,7 +116,7 @@ describe("the revision-based check", () => {
   });
 
   test("rejects a version gap unless a write of unknown outcome can fill it", () => {
-    const history = [told([0, 1], "a", [1, 2]), told([2, 3], "b", [3, 4])];
+    const history = [putAt([0, 1], "a", [1, 2]), putAt([2, 3], "b", [3, 4])];
     expect(checkWitness(history)?.what).toMatch(/was at version 1 of revision 2 .* but put with/);
     const unknown = op([2, null], "put", { in: { value: "c" } });
     expect(checkWitness([...history, unknown])).toBeNull();
@@ -129,7 +129,7 @@ test("accepts a valid history with thousands of operations", () => {
     clients: 10,
     groups: 50,
     keys: 2,
-    joinedPercent: 20,
+    multiKeyPercent: 20,
     unknownPercent: 3,
   };
   const history = generate(new Prng("wide"), shape);

@@ -6,8 +6,8 @@ import { isLinearizable } from "./brute-force.ts";
 import { generate } from "./generate.ts";
 import type { AnyOperation } from "./history.ts";
 import { checkHistory } from "./linearizable.ts";
-import { LIES } from "./mutate.ts";
-import { JOINED_LIES } from "./mutate-joined.ts";
+import { KEY_MUTATIONS } from "./mutate.ts";
+import { MULTI_KEY_MUTATIONS } from "./mutate-multi-key.ts";
 import { shrink } from "./shrink.ts";
 import { timeline } from "./timeline.ts";
 import { checkWitness } from "./witness.ts";
@@ -17,7 +17,7 @@ const SMALL = {
   clients: 3,
   groups: 1,
   keys: 1,
-  joinedPercent: 0,
+  multiKeyPercent: 0,
   unknownPercent: 15,
 };
 const LARGE = {
@@ -25,22 +25,22 @@ const LARGE = {
   clients: 8,
   groups: 2,
   keys: 2,
-  joinedPercent: 30,
+  multiKeyPercent: 30,
   unknownPercent: 5,
 };
-const ALL_LIES = { ...LIES, ...JOINED_LIES };
+const ALL_MUTATIONS = { ...KEY_MUTATIONS, ...MULTI_KEY_MUTATIONS };
 
 /** The fraction of the generated histories that this test tier checks. */
 const SHARE = sized(0.04, 1);
 
 test("the search agrees with brute force on small valid and mutated histories", () => {
   const random = new Prng("small");
-  const lies = Object.values(ALL_LIES);
+  const mutations = Object.values(ALL_MUTATIONS);
   const count = { ok: 0, illegal: 0 };
   for (let round = 0; round < 20_000 * SHARE; round++) {
-    const isJoined = round % 2 === 0;
-    const truth = generate(random, isJoined ? { ...SMALL, keys: 2, joinedPercent: 60 } : SMALL);
-    const history = random.chance(20) ? truth : (random.pick(lies)(truth, random) ?? truth);
+    const isMultiKey = round % 2 === 0;
+    const valid = generate(random, isMultiKey ? { ...SMALL, keys: 2, multiKeyPercent: 60 } : SMALL);
+    const history = random.chance(20) ? valid : (random.pick(mutations)(valid, random) ?? valid);
     const expected = isLinearizable(history) ? "ok" : "illegal";
     const { verdict } = checkHistory(history);
     if (verdict !== expected) expect({ verdict, history }).toEqual({ verdict: expected, history });
@@ -60,14 +60,14 @@ test("valid histories pass, with and without revisions", () => {
   }
 });
 
-describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
+describe.each(Object.entries(ALL_MUTATIONS))("%s", (name, mutate) => {
   test("is detected", () => {
     const random = new Prng(name);
-    const found = { lies: 0, bySearch: 0, byWitness: 0 };
+    const found = { mutations: 0, bySearch: 0, byWitness: 0 };
     for (let round = 0; round < sized(10, 150); round++) {
-      const history = lie(generate(random, { ...LARGE, unknownPercent: 0 }), random);
+      const history = mutate(generate(random, { ...LARGE, unknownPercent: 0 }), random);
       if (history === null) continue;
-      found.lies++;
+      found.mutations++;
       const isFound = checkHistory(history).verdict === "illegal";
       const isWitnessed = checkWitness(history) !== null;
       if (isFound) found.bySearch++;
@@ -75,17 +75,17 @@ describe.each(Object.entries(ALL_LIES))("%s", (name, lie) => {
       // The witness has more information, so it must detect whatever the search detects.
       if (isFound && !isWitnessed) throw new Error(`unseen, in round ${round}`);
     }
-    expect(found.lies).toBeGreaterThan(sized(2, 40));
+    expect(found.mutations).toBeGreaterThan(sized(2, 40));
     // A mutated history can still be valid, such as an old response for a key that has not changed.
-    expect(found.byWitness).toBeGreaterThanOrEqual(found.lies * 0.9);
-    expect(found.bySearch).toBeGreaterThan(found.lies * 0.3);
+    expect(found.byWitness).toBeGreaterThanOrEqual(found.mutations * 0.9);
+    expect(found.bySearch).toBeGreaterThan(found.mutations * 0.3);
   });
 });
 
 test("a failing history is shrunk and rendered as an HTML timeline", () => {
   const random = new Prng("page");
-  const lie = LIES["a value from nowhere is read"];
-  const history = lie?.(generate(random, LARGE), random) ?? [];
+  const mutate = KEY_MUTATIONS["a value from nowhere is read"];
+  const history = mutate?.(generate(random, LARGE), random) ?? [];
   const fails = (operations: readonly AnyOperation[]) => checkWitness(operations) !== null;
   expect(shrink(history, fails).length).toBeLessThan(4);
   const result = checkHistory(history);

@@ -21,7 +21,7 @@ export function groupsOf(
 ): Group[] {
   const present = operations.filter((each) => each.op !== "range" || each.in.at === undefined);
   const keys = new Keys(present);
-  const union = new Union(keys.names.length);
+  const union = new DisjointSets(keys.names.length);
   const members = tasksOf(present, keys).map((task) => {
     const [first, ...others] = keysOf(task);
     for (const other of others) union.join(first ?? 0, other);
@@ -35,7 +35,7 @@ export function groupsOf(
     const names = namesByRoot.get(root) ?? [];
     const ofGroup = found.map(({ operation }) => operation).sort((a, b) => a.call - b.call);
     const tasks = tasksOf(ofGroup, new Keys(ofGroup, names), options);
-    return { names, tasks: tasks.flatMap(eitherWay) };
+    return { names, tasks: tasks.flatMap(possibleBranches) };
   });
 }
 
@@ -43,7 +43,7 @@ export function groupsOf(
  * If a transaction has no response and compares revisions, which may be unknown, it can have taken
  * either branch. Returns one task for each possible branch.
  */
-function eitherWay(task: Task): Task[] {
+function possibleBranches(task: Task): Task[] {
   const isOpen = task.compares.some(({ target }) => {
     return target === "createRevision" || target === "modRevision";
   });
@@ -52,7 +52,7 @@ function eitherWay(task: Task): Task[] {
 }
 
 /** A disjoint-set forest. */
-class Union {
+class DisjointSets {
   private readonly parents: number[];
 
   constructor(size: number) {

@@ -9,7 +9,7 @@
  * actual version. `failed`: never takes effect. `unknown`: a write that may take effect at any
  * time.
  */
-interface Asked {
+interface OperationBase {
   readonly client: string;
   readonly call: number;
   readonly return: number | null;
@@ -17,7 +17,7 @@ interface Asked {
 }
 
 /** One operation of one client on one key. */
-export interface Operation extends Asked {
+export interface Operation extends OperationBase {
   readonly key: string;
   readonly op: "get" | "put" | "delete" | "increment";
   readonly in: {
@@ -30,11 +30,11 @@ export interface Operation extends Asked {
     /** The amount of an increment. An increment keeps the key's lease. */
     readonly by?: number | undefined;
   };
-  readonly out?: Out | undefined;
+  readonly out?: KeyResult | undefined;
 }
 
 /** The response to a single-key operation. Revisions are optional. */
-export interface Out {
+export interface KeyResult {
   /** The key's version after the operation; 0 if the key does not exist. */
   readonly version: number;
   /** The revision of the write or, for a read, of the key's last change. */
@@ -69,7 +69,7 @@ export interface Compare {
 }
 
 /** Runs `success` if all compares hold, and `failure` otherwise, at a single revision. */
-export interface TxnOperation extends Asked {
+export interface TxnOperation extends OperationBase {
   readonly op: "txn";
   readonly in: {
     readonly compare: readonly Compare[];
@@ -82,13 +82,13 @@ export interface TxnOperation extends Asked {
         /** The store's revision after the transaction. */
         readonly revision?: number | undefined;
         /** One result for each executed step, in order. */
-        readonly results: readonly StepOut[];
+        readonly results: readonly StepResult[];
       }
     | undefined;
 }
 
-/** The result of a transaction step; see `Out`. A delete sets only `deleted`. */
-export interface StepOut {
+/** The result of a transaction step; see `KeyResult`. A delete sets only `deleted`. */
+export interface StepResult {
   readonly version?: number | undefined;
   readonly revision?: number | undefined;
   readonly value?: string | null | undefined;
@@ -104,7 +104,7 @@ export interface Item {
 }
 
 /** Reads several keys at one revision, selected by prefix or by name. */
-export interface RangeOperation extends Asked {
+export interface RangeOperation extends OperationBase {
   readonly op: "range";
   readonly in: {
     readonly prefix?: string | undefined;
@@ -129,7 +129,7 @@ export interface RangeOperation extends Asked {
  * The expiry of a lease, which deletes its keys. No client observes it, so its outcome is unknown,
  * and its call time is the earliest time at which the lease may expire.
  */
-export interface ExpireOperation extends Asked {
+export interface ExpireOperation extends OperationBase {
   readonly op: "expire";
   readonly in: { readonly lease: string };
   readonly out?: undefined;
@@ -138,6 +138,6 @@ export interface ExpireOperation extends Asked {
 export type AnyOperation = Operation | TxnOperation | RangeOperation | ExpireOperation;
 
 /** Encodes an operation as a JSON line, including the newline. */
-export function lineOf(operation: AnyOperation): string {
+export function toJsonLine(operation: AnyOperation): string {
   return `${JSON.stringify(operation)}\n`;
 }

@@ -34,11 +34,11 @@ export interface Failure {
 const STEPS_MAX = 20_000_000;
 const FIRST_STEPS = 2_000;
 /** The limit on memoized states, which take about 100 bytes each. */
-const REMEMBERED_MAX = 4_000_000;
+const MEMOIZED_MAX = 4_000_000;
 /** The most operations to search in a multi-key group. Memory per step grows with this count. */
-const JOINED_MAX = 5_000;
+const MULTI_KEY_OPERATIONS_MAX = 5_000;
 
-interface Searched {
+interface GroupSearch {
   readonly key: string;
   readonly group: Group;
   readonly search: Search;
@@ -54,9 +54,9 @@ export function checkHistory(
 ): Verdict {
   const { ignoreRevisions = false, stepsMax = STEPS_MAX } = options;
   const groups = groupsOf(operations, { ignoreRevisions });
-  const left = groups.filter(isForWitness).map(nameOf);
+  const left = groups.filter(isLeftToWitness).map(nameOf);
   const searched = groups
-    .filter((group) => !isForWitness(group))
+    .filter((group) => !isLeftToWitness(group))
     .map((group) => {
       const search = new Search(group.tasks, group.names.length);
       return { key: nameOf(group), group, search };
@@ -66,12 +66,12 @@ export function checkHistory(
   return { verdict: "ok", leftToWitness: left };
 }
 
-function searchAll(all: readonly Searched[], stepsMax: number): Verdict {
+function searchAll(all: readonly GroupSearch[], stepsMax: number): Verdict {
   let open = all;
   let left = stepsMax;
   const givenUp = (): Verdict => ({ verdict: "unknown", keys: open.map(({ key }) => key) });
   for (let steps = FIRST_STEPS; open.length > 0; steps *= 4) {
-    const undecided: Searched[] = [];
+    const undecided: GroupSearch[] = [];
     for (const each of open) {
       const grant = Math.min(steps, left);
       if (grant === 0) return givenUp();
@@ -82,18 +82,18 @@ function searchAll(all: readonly Searched[], stepsMax: number): Verdict {
       if (result === "more") undecided.push(each);
     }
     open = undecided;
-    const remembered = open.reduce((sum, { search }) => sum + search.remembered, 0);
-    if (remembered > REMEMBERED_MAX) return givenUp();
+    const memoized = open.reduce((sum, { search }) => sum + search.memoized, 0);
+    if (memoized > MEMOIZED_MAX) return givenUp();
   }
   return { verdict: "ok" };
 }
 
 /** Whether the group is too large to search, and revisions order all of its responses. */
-function isForWitness({ names, tasks }: Group): boolean {
-  return names.length > 1 && tasks.length > JOINED_MAX && tasks.every(hasPlace);
+function isLeftToWitness({ names, tasks }: Group): boolean {
+  return names.length > 1 && tasks.length > MULTI_KEY_OPERATIONS_MAX && tasks.every(hasRevision);
 }
 
-function hasPlace({ operation, revision, storeRevision }: Task): boolean {
+function hasRevision({ operation, revision, storeRevision }: Task): boolean {
   return operation.outcome === "unknown" || revision !== null || storeRevision !== null;
 }
 
@@ -101,7 +101,7 @@ function nameOf({ names }: Group): string {
   return names.join(", ");
 }
 
-function failureOf({ key, group, search }: Searched): Failure {
+function failureOf({ key, group, search }: GroupSearch): Failure {
   const operationOf = (id: number) => group.tasks[id]?.operation as AnyOperation;
   const operations = [...new Set(group.tasks.map(({ operation }) => operation))];
   return { key, operations, placed: search.longest.map(operationOf) };

@@ -9,6 +9,6 @@ export function longHistory(operations: number): ReturnType<typeof generate> {
     unknownPercent: 1,
     clients: 8,
     keys: 2,
-    joinedPercent: 30,
+    multiKeyPercent: 30,
   });
 }

@@ -11,7 +11,7 @@ import { HistoryError, readHistory } from "./read-history.ts";
 import { describe, timeline } from "./timeline.ts";
 import { checkWitness } from "./witness.ts";
 
-const STEPS_A_SECOND = 1_000_000;
+const STEPS_PER_SECOND = 1_000_000;
 const EXIT = { ok: 0, illegal: 1, unknown: 2 } as const;
 
 interface Report {
@@ -41,7 +41,7 @@ function main(): void {
   const operations = readHistory(path);
   const ignoreRevisions = values["ignore-revisions"];
   const { report, failure } = check(operations, { ignoreRevisions, seconds });
-  tell(report);
+  printReport(report);
   if (values.html !== undefined && failure !== null) {
     writeFileSync(values.html, timeline(failure));
     process.stderr.write(`the timeline is in ${values.html}\n`);
@@ -54,14 +54,14 @@ function check(
   { ignoreRevisions, seconds }: { ignoreRevisions: boolean; seconds: number },
 ): { readonly report: Report; readonly failure: Failure | null } {
   const contradiction = ignoreRevisions ? null : checkWitness(operations);
-  const stepsMax = seconds * STEPS_A_SECOND;
+  const stepsMax = seconds * STEPS_PER_SECOND;
   const result = checkHistory(operations, { ignoreRevisions, stepsMax });
   const covered = coverage(result, ignoreRevisions);
   const about = { operations: operations.length, covered };
   if (result.verdict === "illegal") {
     const { failure } = result;
     const what = contradiction?.what ?? `no order explains the answers about ${failure.key}`;
-    const involved = contradiction?.operations ?? stuck(failure);
+    const involved = contradiction?.operations ?? firstUnexplained(failure);
     return { report: { ...about, verdict: "illegal", what, involved }, failure };
   }
   if (contradiction !== null) {
@@ -83,14 +83,14 @@ function coverage(result: Verdict, ignoreRevisions: boolean): string {
 }
 
 /** The first operations that the search could not linearize. */
-function stuck({ operations, placed }: Failure): readonly AnyOperation[] {
+function firstUnexplained({ operations, placed }: Failure): readonly AnyOperation[] {
   const explained = new Set(placed);
   const left = operations.filter((each) => !explained.has(each) && each.outcome !== "unknown");
   return left.slice(0, 3);
 }
 
 /** Prints text to a terminal, or JSON to a pipe. */
-function tell(report: Report): void {
+function printReport(report: Report): void {
   if (!process.stdout.isTTY) {
     process.stdout.write(`${JSON.stringify(report)}\n`);
     return;

@@ -1,5 +1,5 @@
 /** The sequential specification of a single key: put, increment and compare. */
-import type { StepOut } from "./history.ts";
+import type { StepResult } from "./history.ts";
 
 /** The state of a key. Version 0 means that the key does not exist. */
 export interface KeyState {
@@ -29,27 +29,27 @@ export interface Comparison {
 
 /** A write's reported result and its revision. Either is null if unknown. */
 export interface Change {
-  readonly told: StepOut | null;
+  readonly reported: StepResult | null;
   readonly revision: number | null;
 }
 
 /** Returns the state with any revision that the result adds, or null if the two conflict. */
-export function agreed(state: KeyState, told: StepOut): KeyState | null {
-  if (told.version !== undefined && told.version !== state.version) return null;
-  if (told.value !== undefined && told.value !== state.value) return null;
-  if (state.version === 0 || told.revision === undefined) return state;
-  if (state.revision === null) return { ...state, revision: told.revision };
-  return state.revision === told.revision ? state : null;
+export function reconcile(state: KeyState, reported: StepResult): KeyState | null {
+  if (reported.version !== undefined && reported.version !== state.version) return null;
+  if (reported.value !== undefined && reported.value !== state.value) return null;
+  if (state.version === 0 || reported.revision === undefined) return state;
+  if (state.revision === null) return { ...state, revision: reported.revision };
+  return state.revision === reported.revision ? state : null;
 }
 
 /** Returns the state after a put, or null if it conflicts with the reported result. */
 export function afterPut(
   state: KeyState,
   { value, lease }: Pick<KeyState, "value" | "lease">,
-  { told, revision }: Change,
+  { reported, revision }: Change,
 ): KeyState | null {
   const version = state.version + 1;
-  if (told?.version !== undefined && told.version !== version) return null;
+  if (reported?.version !== undefined && reported.version !== version) return null;
   if (revision !== null && state.revision !== null && revision < state.revision) return null;
   const created = version === 1 ? revision : state.created;
   return { value, version, revision, created, lease };
@@ -60,8 +60,8 @@ export function afterIncrement(state: KeyState, by: number, change: Change): Key
   const text = state.version === 0 ? "0" : (state.value ?? "");
   if (!/^(0|-?[1-9]\d*)$/.test(text)) return null;
   const value = String(Number(text) + by);
-  const { told } = change;
-  if (told?.value !== undefined && told.value !== value) return null;
+  const { reported } = change;
+  if (reported?.value !== undefined && reported.value !== value) return null;
   return afterPut(state, { value, lease: state.lease }, change);
 }
 

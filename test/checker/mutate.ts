@@ -1,14 +1,14 @@
 /** Mutations of single-key responses that imitate a faulty store. */
 import type { Prng } from "../support/prng.ts";
-import type { AnyOperation, Operation, Out } from "./history.ts";
+import type { AnyOperation, Operation, KeyResult } from "./history.ts";
 
 /** Returns the mutated history, or null if no operation fits the mutation. */
-export type Lie = (
+export type Mutation = (
   operations: readonly AnyOperation[],
   random: Prng,
 ) => readonly AnyOperation[] | null;
 
-export const LIES: Readonly<Record<string, Lie>> = {
+export const KEY_MUTATIONS: Readonly<Record<string, Mutation>> = {
   "two reads are exchanged": (operations, random) => {
     const a = pick(operations, random, isGet);
     const b = a && pick(operations, random, isGetOf(a.key));
@@ -24,15 +24,15 @@ export const LIES: Readonly<Record<string, Lie>> = {
     return older === undefined || !later ? null : change(operations, later, { out: older.out });
   },
   "a value from nowhere is read": (operations, random) => {
-    const read = pick(operations, random, isGetOfSome);
+    const read = pick(operations, random, isGetOfExistingKey);
     return (
       read && change(operations, read, { out: { ...outOf(read), value: "nobody wrote this" } })
     );
   },
   "an acknowledged put is lost": (operations, random) => {
-    const read = pick(operations, random, isGetOfSome);
+    const read = pick(operations, random, isGetOfExistingKey);
     if (!read) return null;
-    const absent: Out = { version: 0, value: null, storeRevision: outOf(read).storeRevision };
+    const absent: KeyResult = { version: 0, value: null, storeRevision: outOf(read).storeRevision };
     return change(operations, read, { out: absent });
   },
   "a refusal is a success": (operations, random) => {
@@ -43,14 +43,14 @@ export const LIES: Readonly<Record<string, Lie>> = {
     return change(operations, put, { outcome: "ok", out });
   },
   "a success is a refusal": (operations, random) => {
-    const put = pick(operations, random, isPutOnCondition);
+    const put = pick(operations, random, isConditionalPut);
     if (!put) return null;
     const { version, revision = 1 } = outOf(put);
     const out = { version: version - 1, storeRevision: revision - 1 };
     return change(operations, put, { outcome: "refused", out });
   },
   "a version is told twice": (operations, random) => {
-    const a = pick(operations, random, isPutDone);
+    const a = pick(operations, random, isAppliedPut);
     const b = a && pick(operations, random, isPutOf(a.key));
     if (!b || outOf(a).version === outOf(b).version) return null;
     return change(operations, b, { out: { ...outOf(b), version: outOf(a).version } });
@@ -64,7 +64,7 @@ export const LIES: Readonly<Record<string, Lie>> = {
     return change(operations, found, { out: { version: 0, deleted: 0, storeRevision } });
   },
   "an answer came before": (operations, random) => {
-    const operation = pick(operations, random, isKeyedDone);
+    const operation = pick(operations, random, isSuccessfulKeyOperation);
     if (!operation) return null;
     const shift = 60;
     const end = (operation.return ?? 0) - shift;
@@ -80,8 +80,8 @@ export const LIES: Readonly<Record<string, Lie>> = {
     return change(operations, counted, { out: { ...out, value } });
   },
   "a lease ends early": (operations, random) => {
-    const reads = operations.filter(isGetOfSome).filter((read) => {
-      const put = operations.find((each) => isPutDone(each) && isReadBy(each, read));
+    const reads = operations.filter(isGetOfExistingKey).filter((read) => {
+      const put = operations.find((each) => isAppliedPut(each) && isReadBy(each, read));
       const expire = operations.find((each) => {
         return each.op === "expire" && put?.op === "put" && each.in.lease === put.in.lease;
       });
@@ -112,7 +112,7 @@ export function change<Kind extends AnyOperation>(
   return operations.map((each) => (each === which ? { ...each, ...fields } : each));
 }
 
-function outOf(operation: Operation): Out {
+function outOf(operation: Operation): KeyResult {
   return operation.out ?? { version: 0 };
 }
 
@@ -120,7 +120,7 @@ function isGet(each: AnyOperation): each is Operation {
   return each.op === "get";
 }
 
-function isGetOfSome(each: AnyOperation): each is Operation {
+function isGetOfExistingKey(each: AnyOperation): each is Operation {
   return each.op === "get" && outOf(each).version > 0;
 }
 
@@ -128,23 +128,23 @@ function isGetOf(key: string) {
   return (each: AnyOperation): each is Operation => isGet(each) && each.key === key;
 }
 
-function isPutDone(each: AnyOperation): each is Operation {
+function isAppliedPut(each: AnyOperation): each is Operation {
   return each.op === "put" && each.outcome === "ok";
 }
 
 function isPutOf(key: string) {
-  return (each: AnyOperation): each is Operation => isPutDone(each) && each.key === key;
+  return (each: AnyOperation): each is Operation => isAppliedPut(each) && each.key === key;
 }
 
 function isPutRefused(each: AnyOperation): each is Operation {
   return each.op === "put" && each.outcome === "refused";
 }
 
-function isPutOnCondition(each: AnyOperation): each is Operation {
-  return isPutDone(each) && each.in.ifVersion !== undefined;
+function isConditionalPut(each: AnyOperation): each is Operation {
+  return isAppliedPut(each) && each.in.ifVersion !== undefined;
 }
 
-function isKeyedDone(each: AnyOperation): each is Operation {
+function isSuccessfulKeyOperation(each: AnyOperation): each is Operation {
   return "key" in each && each.outcome === "ok";
 }
 

@@ -9,7 +9,7 @@ const value = z.string().nullable().optional();
 const lease = z.string().optional();
 const key = z.string();
 
-const asked = {
+const base = {
   client: z.string(),
   call: z.number(),
   return: z.number().nullable(),
@@ -17,7 +17,7 @@ const asked = {
 };
 
 const keySchema = z.strictObject({
-  ...asked,
+  ...base,
   key,
   op: z.enum(["get", "put", "delete", "increment"]),
   in: z.strictObject({
@@ -50,7 +50,7 @@ const compareSchema = z.strictObject({
 const stepOut = z.strictObject({ version: revision, revision, value, deleted: revision });
 
 const txnSchema = z.strictObject({
-  ...asked,
+  ...base,
   op: z.literal("txn"),
   in: z.strictObject({
     compare: z.array(compareSchema),
@@ -68,7 +68,7 @@ const itemSchema = z.strictObject({
 });
 
 const rangeSchema = z.strictObject({
-  ...asked,
+  ...base,
   op: z.literal("range"),
   in: z.strictObject({
     prefix: z.string().optional(),
@@ -82,7 +82,7 @@ const rangeSchema = z.strictObject({
 });
 
 const expireSchema = z.strictObject({
-  ...asked,
+  ...base,
   op: z.literal("expire"),
   in: z.strictObject({ lease: z.string() }),
   out: z.undefined().optional(),
@@ -125,13 +125,13 @@ export function parseLine(line: string, where: string): AnyOperation {
     const [issue] = parsed.error.issues;
     throw new HistoryError(`${where}: ${issue?.path.join(".")}: ${issue?.message}`);
   }
-  const problem = inconsistency(parsed.data) ?? inconsistencyOf(parsed.data);
+  const problem = commonProblem(parsed.data) ?? specificProblem(parsed.data);
   if (problem !== null) throw new HistoryError(`${where}: ${problem}`);
   return parsed.data;
 }
 
 /** Validates the fields common to all operations. Returns the problem, or null. */
-function inconsistency({ op, call, return: end, outcome, out }: AnyOperation): string | null {
+function commonProblem({ op, call, return: end, outcome, out }: AnyOperation): string | null {
   if ((outcome === "ok" || outcome === "refused") !== (out !== undefined)) {
     return "out belongs to ok and refused, and to nothing else";
   }
@@ -141,7 +141,7 @@ function inconsistency({ op, call, return: end, outcome, out }: AnyOperation): s
 }
 
 /** Validates the fields specific to the operation's type. Returns the problem, or null. */
-function inconsistencyOf(operation: AnyOperation): string | null {
+function specificProblem(operation: AnyOperation): string | null {
   const { op, outcome } = operation;
   if (op === "expire") return null;
   if (op === "range") {

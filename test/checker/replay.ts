@@ -1,9 +1,9 @@
 /** Replays all tasks in revision order, and checks each response against the resulting state. */
 import { must } from "../../src/lib/assert.ts";
-import type { StepOut } from "./history.ts";
+import type { StepResult } from "./history.ts";
 import type { Keys } from "./keys.ts";
-import { agreed, holds, type KeyState, ABSENT } from "./model.ts";
-import { PossibleKey, type UnseenWrite, unseenOn } from "./possible.ts";
+import { reconcile, holds, type KeyState, ABSENT } from "./model.ts";
+import { PossibleKey, type UnseenWrite, unseenOn } from "./possible-states.ts";
 import { afterStep } from "./store.ts";
 import { keysOf, type Step, type Task } from "./task.ts";
 
@@ -24,7 +24,7 @@ interface Turn {
 }
 
 /** A key's possible states, and the number of unattributed revisions at its last access. */
-interface Looked {
+interface TrackedKey {
   readonly key: PossibleKey;
   gaps: number;
   /** The key's last write, if known. */
@@ -34,10 +34,10 @@ interface Looked {
 /** Tasks must be replayed in revision order, with each revision's write before its reads. */
 export class Replay {
   private readonly deps: ReplayDeps;
-  private readonly looked: (Looked | undefined)[] = [];
+  private readonly tracked: (TrackedKey | undefined)[] = [];
   private readonly unseenBy = new Map<number, UnseenWrite[]>();
   /** The revisions of transactions whose branch is unknown. */
-  private readonly eitherWay = new Set<number>();
+  private readonly unknownBranches = new Set<number>();
   private owned = 0;
   private lastOwned = 0;
 
@@ -59,12 +59,12 @@ export class Replay {
       this.lastOwned = task.revision;
     }
     const turn = { task, revision };
-    if (task.succeeded === null) return this.takeEitherWay(turn);
-    const wrong = this.judge(turn);
-    if (wrong !== null) return wrong;
+    if (task.succeeded === null) return this.takeUnknownBranch(turn);
+    const mismatch = this.evaluateCompares(turn);
+    if (mismatch !== null) return mismatch;
     const steps = task.succeeded ? task.success : task.failure;
     for (const step of steps) {
-      const problem = this.carryOut(turn, step);
+      const problem = this.execute(turn, step);
       if (problem !== null) return problem;
     }
     return null;
@@ -73,56 +73,59 @@ export class Replay {
   /**
    * Replays a transaction of unknown branch. Its compares select the branch, if they are certain.
    */
-  private takeEitherWay(turn: Turn): ReturnType<Replay["take"]> {
+  private takeUnknownBranch(turn: Turn): ReturnType<Replay["take"]> {
     const { task, revision } = turn;
-    const judged = task.compares.map((compare) => {
-      const { key } = this.look(turn, compare.at);
+    const evaluated = task.compares.map((compare) => {
+      const { key } = this.advance(turn, compare.at);
       const isOne = key.isCertain && key.example !== null;
       return isOne ? holds(key.example, compare) : null;
     });
-    if (judged.includes(false)) return this.take({ task: { ...task, succeeded: false }, revision });
-    if (!judged.includes(null)) return this.take({ task: { ...task, succeeded: true }, revision });
-    this.eitherWay.add(revision);
-    for (const at of new Set(keysOf(task))) this.look(turn, at).key.let([unseenOn(task, at)], 1);
+    if (evaluated.includes(false))
+      return this.take({ task: { ...task, succeeded: false }, revision });
+    if (!evaluated.includes(null))
+      return this.take({ task: { ...task, succeeded: true }, revision });
+    this.unknownBranches.add(revision);
+    for (const at of new Set(keysOf(task)))
+      this.advance(turn, at).key.allowWrites([unseenOn(task, at)], 1);
     return null;
   }
 
   /** Returns the key's states as of its last access. */
-  private last(at: number): Looked {
-    const looked = this.looked[at] ?? { key: new PossibleKey(), gaps: 0, by: null };
-    this.looked[at] = looked;
-    return looked;
+  private last(at: number): TrackedKey {
+    const tracked = this.tracked[at] ?? { key: new PossibleKey(), gaps: 0, by: null };
+    this.tracked[at] = tracked;
+    return tracked;
   }
 
   /** Returns the key's states, including the effects of unseen writes up to this revision. */
-  private look({ task, revision }: Turn, at: number): Looked {
-    const looked = this.last(at);
+  private advance({ task, revision }: Turn, at: number): TrackedKey {
+    const tracked = this.last(at);
     const gaps = revision - this.owned;
-    if (gaps > looked.gaps) {
+    if (gaps > tracked.gaps) {
       const end = task.operation.return ?? Number.POSITIVE_INFINITY;
       const writes = this.unseenBy.get(at) ?? [];
       const inTime = writes.filter((write) => write.task.operation.call <= end);
-      if (inTime.length > 0) looked.key.let(inTime, gaps - looked.gaps);
-      looked.gaps = gaps;
+      if (inTime.length > 0) tracked.key.allowWrites(inTime, gaps - tracked.gaps);
+      tracked.gaps = gaps;
     }
-    return looked;
+    return tracked;
   }
 
   /** Advances a key to this revision when no unseen write can have changed it. */
-  private unchanged({ revision }: Turn, looked: Looked): Looked {
-    looked.gaps = Math.max(looked.gaps, revision - this.owned);
-    return looked;
+  private unchanged({ revision }: Turn, tracked: TrackedKey): TrackedKey {
+    tracked.gaps = Math.max(tracked.gaps, revision - this.owned);
+    return tracked;
   }
 
-  private judge(turn: Turn): ReturnType<Replay["take"]> {
+  private evaluateCompares(turn: Turn): ReturnType<Replay["take"]> {
     const { compares, succeeded } = turn.task;
     let allHold = true;
     for (const compare of compares) {
-      const { key, by } = this.look(turn, compare.at);
+      const { key, by } = this.advance(turn, compare.at);
       const before = key.example;
       const isThis = (state: KeyState) => holds(state, compare);
       if (succeeded === true && !key.narrow((state) => (isThis(state) === false ? null : state))) {
-        return this.wrong(compare.at, { before, by, told: `compared as ${show(compare)}` });
+        return this.mismatch(compare.at, { before, by, reported: `compared as ${show(compare)}` });
       }
       const { example } = key;
       if (example === null || isThis(example) !== true || !key.isCertain) allHold = false;
@@ -137,14 +140,14 @@ export class Replay {
   private narrowSingle(turn: Turn): boolean {
     const [compare, ...others] = turn.task.compares;
     if (compare === undefined || others.length > 0) return true;
-    const { key } = this.look(turn, compare.at);
+    const { key } = this.advance(turn, compare.at);
     return key.narrow((state) => (holds(state, compare) === true ? null : state));
   }
 
-  private carryOut(turn: Turn, step: Step): ReturnType<Replay["take"]> {
+  private execute(turn: Turn, step: Step): ReturnType<Replay["take"]> {
     switch (step.kind) {
       case "get":
-        return step.told === null ? null : this.observe(turn, step.at, step.told);
+        return step.reported === null ? null : this.observe(turn, step.at, step.reported);
       case "put":
       case "increment":
         return this.change(turn, step);
@@ -157,23 +160,24 @@ export class Replay {
     }
   }
 
-  private observe(turn: Turn, at: number, told: StepOut): ReturnType<Replay["take"]> {
-    const looked = this.last(at);
-    if (looked.key.isSurely(told)) {
-      this.unchanged(turn, looked);
+  private observe(turn: Turn, at: number, reported: StepResult): ReturnType<Replay["take"]> {
+    const tracked = this.last(at);
+    if (tracked.key.isCertainly(reported)) {
+      this.unchanged(turn, tracked);
       return null;
     }
-    const { key, by } = this.look(turn, at);
+    const { key, by } = this.advance(turn, at);
     const before = key.example;
     // A known write would have recorded its revision in the key's state.
-    const isKnown = (of: number) => this.deps.owners.has(of) && !this.eitherWay.has(of);
-    const mayBeUnseen = told.revision === undefined || !isKnown(told.revision);
+    const isKnown = (of: number) => this.deps.owners.has(of) && !this.unknownBranches.has(of);
+    const mayBeUnseen = reported.revision === undefined || !isKnown(reported.revision);
     const isKept = key.narrow((state) => {
       if (state.version > 0 && state.revision === null && !mayBeUnseen) return null;
-      return agreed(state, told);
+      return reconcile(state, reported);
     });
-    if (!isKept) return this.wrong(at, { before, by, told: `read as ${describe(told)}` });
-    if (!this.deps.keys.isLeased(at)) key.believe(told, null);
+    if (!isKept)
+      return this.mismatch(at, { before, by, reported: `read as ${describe(reported)}` });
+    if (!this.deps.keys.isLeased(at)) key.adopt(reported, null);
     return null;
   }
 
@@ -181,21 +185,22 @@ export class Replay {
     turn: Turn,
     step: Extract<Step, { readonly kind: "put" | "increment" }>,
   ): ReturnType<Replay["take"]> {
-    const { told } = step;
+    const { reported } = step;
     const { revision } = turn.task;
-    const learn = (state: KeyState) => afterStep(state, step, { told, revision });
+    const learn = (state: KeyState) => afterStep(state, step, { reported, revision });
     const last = this.last(step.at);
     // If the response fits the key's only state, unseen writes need not be considered.
-    const isAsExpected = told?.version !== undefined && last.key.isCertain && last.key.may(learn);
-    const looked = isAsExpected ? this.unchanged(turn, last) : this.look(turn, step.at);
-    const { key, by } = looked;
+    const isAsExpected =
+      reported?.version !== undefined && last.key.isCertain && last.key.may(learn);
+    const tracked = isAsExpected ? this.unchanged(turn, last) : this.advance(turn, step.at);
+    const { key, by } = tracked;
     const before = key.example;
     if (!key.narrow(learn)) {
-      const told = `${step.kind} with the answer ${describe(step.told ?? {})}`;
-      return this.wrong(step.at, { before, by, told });
+      const reported = `${step.kind} with the answer ${describe(step.reported ?? {})}`;
+      return this.mismatch(step.at, { before, by, reported });
     }
-    if (step.kind === "put") key.believe({ ...told, value: step.value }, step.lease);
-    looked.by = turn.task;
+    if (step.kind === "put") key.adopt({ ...reported, value: step.value }, step.lease);
+    tracked.by = turn.task;
     return null;
   }
 
@@ -205,11 +210,11 @@ export class Replay {
   ): ReturnType<Replay["take"]> {
     const counted = this.count(turn, step.keys);
     for (const at of step.keys) {
-      const looked = this.look(turn, at);
-      looked.key.become(ABSENT);
-      looked.by = turn.task;
+      const tracked = this.advance(turn, at);
+      tracked.key.setState(ABSENT);
+      tracked.by = turn.task;
     }
-    return misCounted(turn, counted, step.told?.deleted ?? null, "deleted");
+    return checkCount(turn, counted, step.reported?.deleted ?? null, "deleted");
   }
 
   private list(
@@ -219,51 +224,54 @@ export class Replay {
     const isWhole = step.items.size < step.limit;
     const last = [...step.items.keys()].reduce((a, b) => Math.max(a, b), -1);
     for (const at of step.keys) {
-      const told = step.items.get(at);
-      if (told === undefined && !isWhole && at > last) continue;
-      const problem = this.observe(turn, at, told ?? { version: 0 });
+      const reported = step.items.get(at);
+      if (reported === undefined && !isWhole && at > last) continue;
+      const problem = this.observe(turn, at, reported ?? { version: 0 });
       if (problem !== null) return problem;
     }
     const isForeign = [...step.items.keys()].some((at) => !step.keys.includes(at));
     if (isForeign || step.items.size > step.limit) {
       return { what: "a list tells of more than was asked for", by: null };
     }
-    return misCounted(turn, this.count(turn, step.keys), step.count, "counted");
+    return checkCount(turn, this.count(turn, step.keys), step.count, "counted");
   }
 
   /** Counts the keys that certainly exist, and those that possibly do. */
   private count(turn: Turn, keys: readonly number[]) {
-    const present = keys.map((at) => this.look(turn, at).key.presence);
+    const present = keys.map((at) => this.advance(turn, at).key.presence);
     const certain = present.filter((each) => each.certain).length;
     return { certain, possible: present.filter((each) => each.possible).length };
   }
 
-  private wrong(
+  private mismatch(
     at: number,
-    { before, by, told }: { before: KeyState | null; by: Task | null; told: string },
+    { before, by, reported }: { before: KeyState | null; by: Task | null; reported: string },
   ) {
     const name = must(this.deps.keys.names[at], "a key of the history");
     const was = before === null ? "perhaps anything" : describe(before);
-    return { what: `key ${name} was ${was}, but ${told}`, by };
+    return { what: `key ${name} was ${was}, but ${reported}`, by };
   }
 }
 
-function misCounted(
+function checkCount(
   { revision }: Turn,
   { certain, possible }: { readonly certain: number; readonly possible: number },
-  told: number | null,
+  reported: number | null,
   done: string,
 ): ReturnType<Replay["take"]> {
-  if (told === null || (told >= certain && told <= possible)) return null;
+  if (reported === null || (reported >= certain && reported <= possible)) return null;
   const range = certain === possible ? String(certain) : `${certain} to ${possible}`;
-  return { what: `at revision ${revision} there were ${range} keys, ${told} ${done}`, by: null };
+  return {
+    what: `at revision ${revision} there were ${range} keys, ${reported} ${done}`,
+    by: null,
+  };
 }
 
 function show({ target, relation, to }: Task["compares"][number]): string {
   return `${target} ${relation} ${to}`;
 }
 
-function describe({ version, revision, value }: StepOut | KeyState): string {
+function describe({ version, revision, value }: StepResult | KeyState): string {
   if (version === 0) return "not there";
   const of = value === undefined ? "" : ` with ${JSON.stringify(value)}`;
   return `at version ${version} of revision ${revision}${of}`;

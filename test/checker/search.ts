@@ -2,7 +2,7 @@
  * A resumable backtracking search for an order of operations that explains all responses (Wing and
  * Gong, with Lowe's memoization).
  */
-import { carryOut, emptyStore, storeIdentity, type StoreState } from "./store.ts";
+import { execute, emptyStore, storeIdentity, type StoreState } from "./store.ts";
 import type { Task } from "./task.ts";
 
 /** A call or a return, in a linked list sorted by time. */
@@ -24,7 +24,7 @@ export class Search {
   /** The task indexes of the longest valid order so far. */
   longest: number[] = [];
   /** The number of memoized pairs of a state and a set of linearized operations. */
-  remembered = 0;
+  memoized = 0;
   /** The number of steps taken. */
   steps = 0;
   private readonly tasks: readonly Task[];
@@ -53,14 +53,14 @@ export class Search {
       if (this.open === 0) return "ok";
       if (this.at === null) return "illegal";
       if (this.at.match !== null) this.tryCall(this.at, this.at.match);
-      else if (!this.takeBack()) return "illegal";
+      else if (!this.backtrack()) return "illegal";
     }
     return "more";
   }
 
   private tryCall(call: Event, end: Event): void {
     const task = this.tasks[call.id] as Task;
-    const after = carryOut(this.state, task);
+    const after = execute(this.state, task);
     if (after === null || !this.isNew(call.id, after)) {
       this.at = call.next;
       return;
@@ -75,7 +75,7 @@ export class Search {
   }
 
   /** Undoes the last choice, after reaching the return of an operation that is not linearized. */
-  private takeBack(): boolean {
+  private backtrack(): boolean {
     const last = this.placed.pop();
     if (last === undefined) return false;
     const { call, before } = last;
@@ -100,7 +100,7 @@ export class Search {
     }
     if (sets === undefined) this.seen.set(name, [this.bits.slice()]);
     else sets.push(this.bits.slice());
-    this.remembered++;
+    this.memoized++;
     return true;
   }
 

@@ -2,7 +2,7 @@
 import type { AnyOperation } from "./history.ts";
 
 /** The limit on calls of `fails`, each of which can cost a full check. */
-const QUESTIONS_MAX = 2_000;
+const CHECKS_MAX = 2_000;
 
 /**
  * Returns the operations that the failure needs, in order. Removing a write that was read causes a
@@ -13,11 +13,11 @@ export function shrink(
   fails: (operations: readonly AnyOperation[]) => boolean,
 ): readonly AnyOperation[] {
   let kept = operations;
-  let questions = 0;
+  let checks = 0;
   for (let size = Math.ceil(kept.length / 2); size >= 1; size = Math.floor(size / 2)) {
-    for (let from = 0; from < kept.length && questions < QUESTIONS_MAX; ) {
+    for (let from = 0; from < kept.length && checks < CHECKS_MAX; ) {
       const without = [...kept.slice(0, from), ...kept.slice(from + size)];
-      questions++;
+      checks++;
       if (without.length > 0 && fails(without)) kept = without;
       else from += size;
     }

@@ -3,7 +3,7 @@ import {
   ABSENT,
   afterIncrement,
   afterPut,
-  agreed,
+  reconcile,
   type Change,
   holds,
   identity,
@@ -26,17 +26,17 @@ export function emptyStore(keys: number): StoreState {
  * Returns the state after the task, or null if the task's response is impossible in this state.
  * Revisions are compared only if both are known.
  */
-export function carryOut(state: StoreState, task: Task): StoreState | null {
+export function execute(state: StoreState, task: Task): StoreState | null {
   const { revision, storeRevision } = task;
   if (revision !== null && revision <= state.revision) return null;
   if (storeRevision !== null && storeRevision < state.revision) return null;
-  const decided = judge(task.compares, state.keys);
+  const decided = evaluateCompares(task.compares, state.keys);
   const succeeded = task.succeeded ?? decided;
   // If the compares need an unknown revision, the response decides which branch ran.
   if (succeeded === null || (decided !== null && decided !== succeeded)) return null;
   const keys = [...state.keys];
   for (const step of succeeded ? task.success : task.failure) {
-    if (!carryOutStep(keys, step, revision)) return null;
+    if (!executeStep(keys, step, revision)) return null;
   }
   // A task of unknown outcome that changes nothing need not be linearized.
   const isIdle = keys.every((key, at) => key === state.keys[at]);
@@ -52,7 +52,10 @@ export function storeIdentity({ keys, revision }: StoreState): string {
 }
 
 /** Whether all compares hold. Returns null if that depends on an unknown revision. */
-function judge(compares: readonly ComparisonAt[], keys: readonly KeyState[]): boolean | null {
+function evaluateCompares(
+  compares: readonly ComparisonAt[],
+  keys: readonly KeyState[],
+): boolean | null {
   let result: boolean | null = true;
   for (const compare of compares) {
     const one = holds(keys[compare.at] ?? ABSENT, compare);
@@ -63,7 +66,7 @@ function judge(compares: readonly ComparisonAt[], keys: readonly KeyState[]): bo
 }
 
 /** Applies a step to `keys` in place. Returns false if its reported result is impossible. */
-function carryOutStep(keys: KeyState[], step: Step, revision: number | null): boolean {
+function executeStep(keys: KeyState[], step: Step, revision: number | null): boolean {
   if (step.kind === "delete") return remove(keys, step);
   if (step.kind === "range") return agreesWithRange(keys, step);
   if (step.kind === "expire") {
@@ -71,7 +74,7 @@ function carryOutStep(keys: KeyState[], step: Step, revision: number | null): bo
     return true;
   }
   const before = keys[step.at] ?? ABSENT;
-  const after = afterStep(before, step, { told: step.told, revision });
+  const after = afterStep(before, step, { reported: step.reported, revision });
   if (after === null) return false;
   keys[step.at] = after;
   return true;
@@ -85,7 +88,7 @@ export function afterStep(
 ): KeyState | null {
   switch (step.kind) {
     case "get":
-      return step.told === null ? before : agreed(before, step.told);
+      return step.reported === null ? before : reconcile(before, step.reported);
     case "put":
       return afterPut(before, step, change);
     case "increment":
@@ -99,7 +102,7 @@ function remove(keys: KeyState[], step: Extract<Step, { readonly kind: "delete" 
     if ((keys[at] ?? ABSENT).version > 0) deleted += 1;
     keys[at] = ABSENT;
   }
-  return step.told?.deleted === undefined || step.told.deleted === deleted;
+  return step.reported?.deleted === undefined || step.reported.deleted === deleted;
 }
 
 function agreesWithRange(
@@ -112,8 +115,8 @@ function agreesWithRange(
     if (state.version === 0) continue;
     count += 1;
     if (count > step.limit) continue;
-    const told = step.items.get(at);
-    const after = told === undefined ? null : agreed(state, told);
+    const reported = step.items.get(at);
+    const after = reported === undefined ? null : reconcile(state, reported);
     if (after === null) return false;
     keys[at] = after;
   }

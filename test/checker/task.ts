@@ -2,32 +2,36 @@
  * Normalizes every operation to a task: a transaction with compares and two branches, on numbered
  * keys. A get becomes a single step, and a conditional put becomes a version compare.
  */
-import type { AnyOperation, Operation, StepOut, TxnOperation, TxnStep } from "./history.ts";
+import type { AnyOperation, Operation, StepResult, TxnOperation, TxnStep } from "./history.ts";
 import { Keys } from "./keys.ts";
 import type { Comparison } from "./model.ts";
 
 /** A step with its reported result, which is null if there was none. */
 export type Step =
-  | { readonly kind: "get"; readonly at: number; readonly told: StepOut | null }
+  | { readonly kind: "get"; readonly at: number; readonly reported: StepResult | null }
   | {
       readonly kind: "put";
       readonly at: number;
       readonly value: string;
       readonly lease: string | null;
-      readonly told: StepOut | null;
+      readonly reported: StepResult | null;
     }
   | {
       readonly kind: "increment";
       readonly at: number;
       readonly by: number;
-      readonly told: StepOut | null;
+      readonly reported: StepResult | null;
     }
-  | { readonly kind: "delete"; readonly keys: readonly number[]; readonly told: StepOut | null }
+  | {
+      readonly kind: "delete";
+      readonly keys: readonly number[];
+      readonly reported: StepResult | null;
+    }
   | {
       readonly kind: "range";
       readonly keys: readonly number[];
       readonly limit: number;
-      readonly items: ReadonlyMap<number, StepOut>;
+      readonly items: ReadonlyMap<number, StepResult>;
       readonly count: number | null;
     }
   | { readonly kind: "expire"; readonly keys: readonly number[]; readonly lease: string };
@@ -83,18 +87,21 @@ function taskOf(operation: AnyOperation, keys: Keys): Task {
       return txnTask(operation, keys);
     case "expire": {
       const { lease } = operation.in;
-      return { ...untold(operation), success: [{ kind: "expire", keys: keys.of(lease), lease }] };
+      return {
+        ...withoutResponse(operation),
+        success: [{ kind: "expire", keys: keys.of(lease), lease }],
+      };
     }
     case "range": {
       const { in: input, out } = operation;
-      const items = new Map(out?.items.map((item) => [keys.numberOf(item.key), toldBy(item)]));
+      const items = new Map(out?.items.map((item) => [keys.numberOf(item.key), resultOf(item)]));
       const { prefix, limit = Number.POSITIVE_INFINITY } = input;
       const named = prefix === undefined ? keys.numbersOf(input.keys ?? []) : keys.under(prefix);
       const count = out?.count ?? null;
       const storeRevision = out?.storeRevision ?? null;
       const success: Step[] = [{ kind: "range", keys: named, limit, items, count }];
       const readAt = input.at ?? storeRevision;
-      return { ...untold(operation), success, succeeded: true, readAt, storeRevision };
+      return { ...withoutResponse(operation), success, succeeded: true, readAt, storeRevision };
     }
     case "get":
     case "put":
@@ -105,7 +112,7 @@ function taskOf(operation: AnyOperation, keys: Keys): Task {
 }
 
 /** The default fields of a task without a response. */
-function untold(operation: AnyOperation): Task {
+function withoutResponse(operation: AnyOperation): Task {
   return {
     operation,
     compares: [],
@@ -122,18 +129,18 @@ function untold(operation: AnyOperation): Task {
 function keyTask(operation: Operation, keys: Keys): Task {
   const { key, op, in: input, out, outcome } = operation;
   const at = keys.numberOf(key);
-  const told = out === undefined ? null : toldBy(out);
-  const wanted = stepOf(stepBy(operation), keys, outcome === "ok" ? told : null);
+  const reported = out === undefined ? null : resultOf(out);
+  const wanted = stepOf(stepBy(operation), keys, outcome === "ok" ? reported : null);
   const compares: ComparisonAt[] =
     input.ifVersion === undefined
       ? []
       : [{ at, target: "version", relation: "=", to: input.ifVersion }];
-  const task = { ...untold(operation), compares };
+  const task = { ...withoutResponse(operation), compares };
   if (out === undefined) return { ...task, success: [wanted] };
   const storeRevision = out.storeRevision ?? null;
   const readAt = storeRevision ?? out.revision ?? null;
   if (outcome === "refused") {
-    const failure: Step[] = [{ kind: "get", at, told }];
+    const failure: Step[] = [{ kind: "get", at, reported }];
     return { ...task, failure, succeeded: false, readAt, storeRevision };
   }
   const success = [wanted];
@@ -151,12 +158,12 @@ function stepBy({ op, key, in: { value = "", lease, by = 0 } }: Operation): TxnS
 
 function txnTask(operation: TxnOperation, keys: Keys): Task {
   const { in: input, out } = operation;
-  const list = (steps: readonly TxnStep[], results: readonly StepOut[] | null) =>
+  const list = (steps: readonly TxnStep[], results: readonly StepResult[] | null) =>
     steps.map((step, i) => stepOf(step, keys, results?.[i] ?? null));
   const compares = input.compare.map(({ key, ...compare }) => {
     return { ...compare, at: keys.numberOf(key) };
   });
-  const task = { ...untold(operation), compares };
+  const task = { ...withoutResponse(operation), compares };
   if (out === undefined) {
     return { ...task, success: list(input.success, null), failure: list(input.failure, null) };
   }
@@ -176,44 +183,48 @@ function txnTask(operation: TxnOperation, keys: Keys): Task {
 }
 
 function isChange(step: Step): boolean {
-  if (step.kind === "delete") return step.told?.deleted !== 0;
+  if (step.kind === "delete") return step.reported?.deleted !== 0;
   return step.kind === "put" || step.kind === "increment";
 }
 
-function stepOf(step: TxnStep, keys: Keys, told: StepOut | null): Step {
+function stepOf(step: TxnStep, keys: Keys, reported: StepResult | null): Step {
   switch (step.op) {
     case "get":
-      return { kind: "get", at: keys.numberOf(step.key), told: tellsOf(told) ? told : null };
+      return {
+        kind: "get",
+        at: keys.numberOf(step.key),
+        reported: hasReadResult(reported) ? reported : null,
+      };
     case "put": {
       const { value, lease = null } = step;
-      return { kind: "put", at: keys.numberOf(step.key), value, lease, told };
+      return { kind: "put", at: keys.numberOf(step.key), value, lease, reported };
     }
     case "increment":
-      return { kind: "increment", at: keys.numberOf(step.key), by: step.by, told };
+      return { kind: "increment", at: keys.numberOf(step.key), by: step.by, reported };
     case "delete":
-      return { kind: "delete", keys: [keys.numberOf(step.key)], told };
+      return { kind: "delete", keys: [keys.numberOf(step.key)], reported };
     case "deletePrefix":
-      return { kind: "delete", keys: keys.under(step.prefix), told };
+      return { kind: "delete", keys: keys.under(step.prefix), reported };
   }
 }
 
 /** A replayed idempotent response omits the results of reads. */
-function tellsOf(told: StepOut | null): boolean {
-  return told?.version !== undefined || told?.value !== undefined;
+function hasReadResult(reported: StepResult | null): boolean {
+  return reported?.version !== undefined || reported?.value !== undefined;
 }
 
-function toldBy({ version, revision, value, deleted }: StepOut): StepOut {
+function resultOf({ version, revision, value, deleted }: StepResult): StepResult {
   return { version, revision, value, deleted };
 }
 
 function withoutRevisions(task: Task): Task {
-  const hidden = (told: StepOut | null) =>
-    told === null ? null : { ...told, revision: undefined };
+  const hidden = (reported: StepResult | null) =>
+    reported === null ? null : { ...reported, revision: undefined };
   const hide = (step: Step): Step => {
     if (step.kind === "expire") return step;
-    if (step.kind !== "range") return { ...step, told: hidden(step.told) };
-    const items = [...step.items].map(([at, told]) => {
-      return [at, { ...told, revision: undefined }] as const;
+    if (step.kind !== "range") return { ...step, reported: hidden(step.reported) };
+    const items = [...step.items].map(([at, reported]) => {
+      return [at, { ...reported, revision: undefined }] as const;
     });
     return { ...step, items: new Map(items) };
   };

@@ -42,10 +42,10 @@ their places); what is red could not. Dashed: the outcome is unknown.</p>
 
 function windowOf(operations: readonly AnyOperation[], placed: readonly AnyOperation[]) {
   const explained = new Set(placed);
-  const stuck = operations.findIndex(
+  const firstUnexplained = operations.findIndex(
     (operation) => !explained.has(operation) && operation.outcome !== "unknown",
   );
-  const end = Math.min(operations.length, Math.max(stuck, 0) + OPERATIONS_MAX / 2);
+  const end = Math.min(operations.length, Math.max(firstUnexplained, 0) + OPERATIONS_MAX / 2);
   return operations.slice(Math.max(0, end - OPERATIONS_MAX), end);
 }
 
@@ -94,8 +94,8 @@ function describeKeyed({ op, in: input, outcome, out }: Operation): string {
   const what = argument === undefined ? op : `${op} ${argument}`;
   const condition = input.ifVersion === undefined ? "" : ` if ${input.ifVersion}`;
   if (out === undefined) return `${what}${condition} → ${outcome}`;
-  const isTold = op === "get" || op === "increment";
-  const value = isTold ? ` ${out.value === null ? "nothing" : out.value}` : "";
+  const hasValue = op === "get" || op === "increment";
+  const value = hasValue ? ` ${out.value === null ? "nothing" : out.value}` : "";
   const refused = outcome === "refused" ? "refused, " : "";
   return `${what}${condition} → ${refused}${out.version}${value}`;
 }

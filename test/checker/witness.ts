@@ -8,7 +8,7 @@ import type { AnyOperation } from "./history.ts";
 import { Keys } from "./keys.ts";
 import { Replay } from "./replay.ts";
 import { type Task, tasksOf } from "./task.ts";
-import { placeUnseen } from "./unseen.ts";
+import { placeUnseen } from "./unseen-writes.ts";
 
 /** Two responses that conflict, or one that is impossible. */
 export interface Contradiction {
@@ -34,15 +34,15 @@ export function checkWitness(operations: readonly AnyOperation[]): Contradiction
   );
   const placed = placeUnseen(tasks, owners, unseen);
   if ("what" in placed) return placed;
-  const told = [...tasks.filter((task) => task.succeeded !== null), ...placed.found];
+  const known = [...tasks.filter((task) => task.succeeded !== null), ...placed.found];
   const replay = new Replay({ keys, owners, unseen: placed.left });
-  for (const { task, revision } of turnsOf(told)) {
+  for (const { task, revision } of turnsOf(known)) {
     const wrong = replay.take({ task, revision });
     if (wrong === null) continue;
     const involved = wrong.by === null ? [] : [wrong.by.operation];
     return { what: wrong.what, operations: [...involved, task.operation] };
   }
-  return checkTime(told);
+  return checkRealTimeOrder(known);
 }
 
 /** Maps each revision to its write. Two writes with the same revision are a contradiction. */
@@ -76,7 +76,7 @@ function turnsOf(tasks: readonly Task[]): { readonly task: Task; readonly revisi
 }
 
 /** No operation may be ordered before one that returned before it was called. */
-function checkTime(tasks: readonly Task[]): Contradiction | null {
+function checkRealTimeOrder(tasks: readonly Task[]): Contradiction | null {
   const places: Place[] = tasks.flatMap(({ operation, revision, storeRevision }) => {
     if (revision !== null) return [{ at: revision, operation }];
     return storeRevision === null ? [] : [{ at: storeRevision + 0.5, operation }];

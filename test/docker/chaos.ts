@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { Prng } from "../support/prng.ts";
-import { quiet } from "../chaos/agreement.ts";
-import { judge } from "../chaos/judge.ts";
+import { waitForConvergence } from "../chaos/agreement.ts";
+import { runCheckers } from "../chaos/checkers.ts";
 import { Load } from "../chaos/load.ts";
-import { ProcessorShare } from "../chaos/machine.ts";
+import { CpuShare } from "../chaos/cpu-share.ts";
 import { Workloads } from "../chaos/workloads.ts";
 import { until } from "../support/until.ts";
 import type { DockerCluster, DockerNode } from "./docker-cluster.ts";
@@ -51,7 +51,7 @@ export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const urls = cluster.nodes.map(({ url }) => url);
   const load = new Load({ urls, clients: CLIENTS, rate: RATE, random });
   const workloads = new Workloads({ urls, random });
-  const share = new ProcessorShare();
+  const share = new CpuShare();
   const end = performance.now() + SECONDS * 1_000;
   for (let round = 0; performance.now() < end; round++) {
     const [, strike] = Object.entries(faults)[round % 3] ?? [];
@@ -66,12 +66,12 @@ export async function endureChaos(cluster: DockerCluster): Promise<void> {
   const serves = async () => (await load.readAll()).length === 0;
   await until("every key can be read", serves);
   await load.close();
-  const { revision } = await quiet(cluster.nodes);
+  const { revision } = await waitForConvergence(cluster.nodes);
   await workloads.finishWatches(revision);
   const { operations, tally, acknowledged } = load.recorder;
   const told = { onDisk: null, acknowledged, seconds: SECONDS, share: share.now };
   expect(workloads.problems(told)).toEqual([]);
-  const verdicts = judge(operations, operations);
+  const verdicts = runCheckers(operations, operations);
   expect(new Set(Object.values(verdicts)), JSON.stringify(verdicts)).toEqual(new Set(["ok"]));
   expect(tally.ok).toBeGreaterThan(OPERATIONS_MIN * told.share);
 }

@@ -1,5 +1,5 @@
 /** Clients that write without pause, and know every change that they made, at which revision. */
-import type { Change, Told } from "../watch/validate.ts";
+import type { Change, EventKeyValue } from "../watch/validate.ts";
 import { settled } from "../support/retry.ts";
 import { until } from "../support/until.ts";
 
@@ -53,7 +53,7 @@ export class KnownWriters {
     ];
     const at = writer % this.#nodes.length;
     const nodes = [...this.#nodes.slice(at), ...this.#nodes.slice(0, at)];
-    const known = new Map<string, Told>();
+    const known = new Map<string, EventKeyValue>();
     for (let count = 0; !this.#isStopping; count++) {
       const step = steps[count % steps.length] ?? [];
       const value = `${writer} ${count}`;
@@ -86,8 +86,8 @@ async function carryOut(
 /** What a key is after a put. */
 function next(
   { key, value, revision }: { key: string; value: string; revision: number },
-  before: Told | null,
-): Told {
+  before: EventKeyValue | null,
+): EventKeyValue {
   return {
     key,
     value,

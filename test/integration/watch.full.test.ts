@@ -1,6 +1,6 @@
 /** Watches over deaths of nodes, snapshots and compaction (http-api.md, section 5; K1 to K6). */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { problemsOf } from "../watch/validate.ts";
+import { validateStream } from "../watch/validate.ts";
 import { call, type Reply } from "../support/client.ts";
 import { Cluster, type Member } from "../support/cluster.ts";
 import { KnownWriters } from "./known-writers.ts";
@@ -36,7 +36,7 @@ async function expectTruth(
   const kinds = new Set(["put", "delete", "expire"] as const);
   const { messages } = watch;
   const about = { since, selects: () => true, kinds, withPrevious: true };
-  expect(problemsOf({ ...about, messages, completeTo }, history, compacted)).toEqual([]);
+  expect(validateStream({ ...about, messages, completeTo }, history, compacted)).toEqual([]);
   expect(watch.refusals).toEqual([]);
 }
 

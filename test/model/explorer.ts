@@ -23,7 +23,7 @@ import {
 import { Interner, StateTable } from "./state-table.ts";
 import { type Permutation, PERMUTATIONS, Symmetry } from "./symmetry.ts";
 import { describeEntry } from "./values.ts";
-import { nothingSeen, observe, type Witness } from "./witness.ts";
+import { emptyWitness, observe, type Witness } from "./witness.ts";
 
 export interface Bounds {
   /** No election starts beyond this term. */
@@ -36,12 +36,12 @@ export interface Bounds {
   readonly commandsAtOnce: number;
   readonly crashes: number;
   /** The total number of heartbeat rounds, including their retransmissions. */
-  readonly beats: number;
+  readonly heartbeats: number;
   /** How often a leader may step down because it has lost contact with a quorum. */
-  readonly silences: number;
+  readonly stepDowns: number;
 }
 
-export interface ExplorerOptions extends Omit<NodeModelOptions, "beats"> {
+export interface ExplorerOptions extends Omit<NodeModelOptions, "heartbeats"> {
   readonly bounds: Bounds;
   /** The initial contents of the disks. */
   readonly disks: readonly Disk[];
@@ -64,12 +64,12 @@ export interface Exploration {
   readonly violation: readonly string[] | null;
 }
 
-const BUDGET = ["elections", "proposals", "crashes", "beats", "silences"] as const;
+const BUDGET = ["elections", "proposals", "crashes", "heartbeats", "stepDowns"] as const;
 type Budget = Record<(typeof BUDGET)[number], number>;
 const COUNT_MAX = 16;
 const [NET, WITNESS, LEFT] = [3, 4, 5];
 /** The number of states between checks of the time limit. */
-const LOOK = 1_024;
+const TIME_CHECK_STATES = 1_024;
 
 export class Explorer {
   private readonly bounds: Bounds;
@@ -77,7 +77,7 @@ export class Explorer {
   private readonly table = new StateTable(6);
   /** How each state was reached: its parent, the transition, and the permutation of node names. */
   private readonly parents: number[] = [];
-  private readonly ways: number[] = [];
+  private readonly transitions: number[] = [];
   private readonly permutations: number[] = [];
   private readonly nets = new Interner<readonly number[]>();
   private readonly witnesses = new Interner<Witness>();
@@ -87,15 +87,15 @@ export class Explorer {
 
   constructor(options: ExplorerOptions) {
     this.bounds = options.bounds;
-    this.model = new NodeModel({ ...options, beats: options.bounds.beats > 0 });
+    this.model = new NodeModel({ ...options, heartbeats: options.bounds.heartbeats > 0 });
     const nodes = NODES.map((id, i) => this.model.start(id, options.disks[i] as Disk));
     const left = BUDGET.reduce((sum, name) => sum * COUNT_MAX + options.bounds[name], 0);
     const net = this.nets.intern("", []);
-    const witness = this.witnesses.intern(JSON.stringify(nothingSeen), nothingSeen);
+    const witness = this.witnesses.intern(JSON.stringify(emptyWitness), emptyWitness);
     this.symmetry = new Symmetry(this.model, this.nets, this.witnesses);
     this.table.add([...nodes.map(({ id }) => id), net, witness, left]);
     this.parents.push(-1);
-    this.ways.push(-1);
+    this.transitions.push(-1);
     this.permutations.push(0);
   }
 
@@ -110,7 +110,7 @@ export class Explorer {
         depth += 1;
         levelEnd = this.table.size;
       }
-      if (at % LOOK === 0 && processorMs() > endsAt) break;
+      if (at % TIME_CHECK_STATES === 0 && processorMs() > endsAt) break;
       if (this.table.size > states) break;
       this.expand(at);
     }
@@ -148,12 +148,12 @@ export class Explorer {
     const events: Event[] = [];
     const leads = node.role === "leader";
     if (node.pending > 0) events.push({ type: "persist" });
-    const mayStand = left.elections > 0 && node.term < this.bounds.terms;
-    if (!leads && mayStand) events.push({ type: "timeout" });
+    const mayCampaign = left.elections > 0 && node.term < this.bounds.terms;
+    if (!leads && mayCampaign) events.push({ type: "timeout" });
     if (leads && left.proposals > 0)
       events.push({ type: "propose", commands: this.commands(left) });
-    if (leads && left.beats > 0) events.push({ type: "beat" });
-    if (leads && left.silences > 0) events.push({ type: "silence" });
+    if (leads && left.heartbeats > 0) events.push({ type: "beat" });
+    if (leads && left.stepDowns > 0) events.push({ type: "silence" });
     if (left.crashes > 0) {
       for (let kept = 0; kept <= node.pending; kept++) events.push({ type: "crash", kept });
     }
@@ -169,7 +169,7 @@ export class Explorer {
     this.steps += 1;
     const before = from.nodes[at] as NodeState;
     const { state, sent, failure } = this.model.outcome(before, event);
-    if (failure !== null) return this.report(from.at, wayOf(at, event), failure);
+    if (failure !== null) return this.report(from.at, transitionOf(at, event), failure);
     if (event.type === "deliver" && state === before && sent.every((m) => from.net.includes(m))) {
       return;
     }
@@ -177,20 +177,20 @@ export class Explorer {
     nodes[at] = state;
     const isNew = !sent.every((m) => from.net.includes(m));
     const net =
-      isNew || changesWhatCounts(before, state)
+      isNew || affectsObsolescence(before, state)
         ? this.netAfter(from.net, sent, nodes)
         : this.table.at(from.at, NET);
     const witnessId = this.table.at(from.at, WITNESS);
     const known = this.witnesses.values[witnessId] as Witness;
     const seen = observe(known, nodes, at);
-    if (typeof seen === "string") return this.report(from.at, wayOf(at, event), seen);
+    if (typeof seen === "string") return this.report(from.at, transitionOf(at, event), seen);
     const witness = seen === known ? witnessId : this.witnesses.intern(JSON.stringify(seen), seen);
-    const left = spent(this.table.at(from.at, LEFT), event);
+    const left = spendBudget(this.table.at(from.at, LEFT), event);
     const [a, b, c] = nodes as [NodeState, NodeState, NodeState];
     const { row, permutation } = this.symmetry.canonical([a.id, b.id, c.id, net, witness]);
     if (this.table.add([...row, left]) === -1) return;
     this.parents.push(from.at);
-    this.ways.push(wayOf(at, event));
+    this.transitions.push(transitionOf(at, event));
     this.permutations.push(permutation);
   }
 
@@ -199,14 +199,14 @@ export class Explorer {
     sent: readonly number[],
     nodes: readonly NodeState[],
   ): number {
-    const all = net.filter((m) => !this.isSpentIn(m, nodes));
-    for (const m of sent) if (!all.includes(m) && !this.isSpentIn(m, nodes)) all.push(m);
+    const all = net.filter((m) => !this.isObsoleteIn(m, nodes));
+    for (const m of sent) if (!all.includes(m) && !this.isObsoleteIn(m, nodes)) all.push(m);
     all.sort((a, b) => a - b);
     return this.nets.intern(all.join(), all);
   }
 
-  private isSpentIn(message: number, nodes: readonly NodeState[]): boolean {
-    return isSpent(this.model.messages[message] as Message, nodes, this.bounds.terms);
+  private isObsoleteIn(message: number, nodes: readonly NodeState[]): boolean {
+    return isObsolete(this.model.messages[message] as Message, nodes, this.bounds.terms);
   }
 
   private nodeAt(at: number, node: number): NodeState {
@@ -216,22 +216,22 @@ export class Explorer {
   /** Records the trace to a violation, using the nodes' original names. */
   private report(from: number, last: number, what: string): void {
     if (this.violation !== null) return;
-    const way: number[] = [];
-    for (let at = from; at > 0; at = this.parents[at] as number) way.push(at);
+    const transition: number[] = [];
+    for (let at = from; at > 0; at = this.parents[at] as number) transition.push(at);
     let names: readonly NodeId[] = NODES;
     const lines: string[] = [];
-    for (const at of way.reverse()) {
-      lines.push(this.tell(this.ways[at] as number, names));
+    for (const at of transition.reverse()) {
+      lines.push(this.describeStep(this.transitions[at] as number, names));
       const permutation = PERMUTATIONS[this.permutations[at] as number] as Permutation;
       const before = names;
       names = NODES.map((_, i) => before[permutation.indexOf(i)] as NodeId);
     }
-    this.violation = [...lines, this.tell(last, names), what];
+    this.violation = [...lines, this.describeStep(last, names), what];
   }
 
-  private tell(way: number, names: readonly NodeId[]): string {
-    const name = names[way % NODES.length] as string;
-    const { type, detail } = eventOf(Math.floor(way / NODES.length));
+  private describeStep(transition: number, names: readonly NodeId[]): string {
+    const name = names[transition % NODES.length] as string;
+    const { type, detail } = eventOf(Math.floor(transition / NODES.length));
     if (type === "crash") return `${name} crashes, ${detail} of its writes on disk`;
     if (type !== "deliver") return `${name}: ${type}`;
     const { from, to: _, term, ...body } = this.model.messages[detail] as Message;
@@ -246,7 +246,7 @@ function countLeaders(leaders: readonly number[]): number {
   return leaders.filter((at) => at >= 0).length;
 }
 
-function wayOf(node: number, event: Event): number {
+function transitionOf(node: number, event: Event): number {
   return keyOf(event) * NODES.length + node;
 }
 
@@ -265,7 +265,7 @@ interface Place {
  * Whether a message can have no further effect. That is the case if its receiver is durably past
  * its term, and would either not respond or tell the sender nothing new.
  */
-function isSpent(m: Message, nodes: readonly NodeState[], terms: number): boolean {
+function isObsolete(m: Message, nodes: readonly NodeState[], terms: number): boolean {
   const to = nodes[NODES.indexOf(m.to)] as NodeState;
   const from = nodes[NODES.indexOf(m.from)] as NodeState;
   if (to.diskTerm < m.term) return false;
@@ -299,7 +299,7 @@ function isSpent(m: Message, nodes: readonly NodeState[], terms: number): boolea
 }
 
 /** Whether the change can affect the result of `isObsolete`. */
-function changesWhatCounts(before: NodeState, after: NodeState): boolean {
+function affectsObsolescence(before: NodeState, after: NodeState): boolean {
   return (
     before.term !== after.term ||
     before.role !== after.role ||
@@ -313,7 +313,7 @@ function isCandidate({ role, term }: NodeState, inTerm: number): boolean {
 }
 
 function budgetOf(left: number): Budget {
-  const budget: Budget = { elections: 0, proposals: 0, crashes: 0, beats: 0, silences: 0 };
+  const budget: Budget = { elections: 0, proposals: 0, crashes: 0, heartbeats: 0, stepDowns: 0 };
   let rest = left;
   for (const name of [...BUDGET].reverse()) {
     budget[name] = rest % COUNT_MAX;
@@ -326,11 +326,11 @@ const COSTS: Partial<Record<Event["type"], (typeof BUDGET)[number]>> = {
   timeout: "elections",
   propose: "proposals",
   crash: "crashes",
-  beat: "beats",
-  silence: "silences",
+  beat: "heartbeats",
+  silence: "stepDowns",
 };
 
-function spent(left: number, { type }: Event): number {
+function spendBudget(left: number, { type }: Event): number {
   const name = COSTS[type];
   if (name === undefined) return left;
   const budget = budgetOf(left);

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { type Exploration, Explorer } from "./explorer.ts";
-import type { Plant } from "./node-model.ts";
+import type { PlantedBug } from "./node-model.ts";
 import { type Scenario, scenarios } from "./scenarios.ts";
 
 /** About twice the size of the largest scenario. */
@@ -42,7 +42,7 @@ describe("the safety invariants hold in every reachable state", () => {
 });
 
 describe("the checker finds messages sent before their state is durable", () => {
-  const plant = (planted: Plant, promises: boolean): Exploration => {
+  const plant = (planted: PlantedBug, promises: boolean): Exploration => {
     const { options } = scenario("two elections, a crash");
     return new Explorer({ ...options, promises, plant: planted }).run({ states: STATES_MAX });
   };
@@ -86,8 +86,8 @@ describe("the checker finds a bug planted in the Raft core", () => {
     "committing an older term's entry by counting replicas (§5.4.2)",
     () => {
       const change = [" && log.termAt(index) === core.term", ""] as const;
-      const told = explore("figure 8", "src/raft/leader.ts", change);
-      expect(told).toContain("I4: the leader of term 4 lacks committed entry 1");
+      const output = explore("figure 8", "src/raft/leader.ts", change);
+      expect(output).toContain("I4: the leader of term 4 lacks committed entry 1");
     },
     TIMEOUT_MS,
   );
@@ -99,8 +99,8 @@ describe("the checker finds a bug planted in the Raft core", () => {
         "if (candidate.lastTerm !== lastTerm) return candidate.lastTerm > lastTerm;",
         "if (lastTerm < 0) return false;",
       ] as const;
-      const told = explore("an older log that is longer", "src/raft/follower.ts", change);
-      expect(told).toContain("I4: the leader of term 4 lacks committed entry 1");
+      const output = explore("an older log that is longer", "src/raft/follower.ts", change);
+      expect(output).toContain("I4: the leader of term 4 lacks committed entry 1");
     },
     TIMEOUT_MS,
   );

@@ -83,20 +83,20 @@ interface PendingWrite extends Omit<Write, "reset"> {
 }
 
 /** A bug planted in the driver, to test that the checker finds it. */
-export type Plant = "votes at once" | "acknowledges at once" | null;
+export type PlantedBug = "votes at once" | "acknowledges at once" | null;
 
 export interface NodeModelOptions {
   readonly appendEntriesMax: number;
   /** The maximum number of append messages in flight to one follower. */
   readonly windowMessages: number;
   /** Whether heartbeats occur. Without them, followers learn of commits only from appends. */
-  readonly beats: boolean;
+  readonly heartbeats: boolean;
   /**
    * Whether to check that no message promises state that is not yet durable. Otherwise only the
    * consequences are found, such as two leaders or lost entries.
    */
   readonly promises: boolean;
-  readonly plant: Plant;
+  readonly plant: PlantedBug;
 }
 
 /** Interns all node states and messages. */
@@ -121,7 +121,7 @@ export class NodeModel {
     const key = keyOf(event);
     let outcome = state.outcomes.get(key);
     if (outcome === undefined) {
-      outcome = this.work(state, event);
+      outcome = this.compute(state, event);
       state.outcomes.set(key, outcome);
     }
     return outcome;
@@ -139,20 +139,20 @@ export class NodeModel {
     return this.internAll([renamed(this.messages[message] as Message, names)])[0] as number;
   }
 
-  private work(before: NodeState, event: Event): Outcome {
-    const life = new Life(this.options, before);
+  private compute(before: NodeState, event: Event): Outcome {
+    const running = new RunningNode(this.options, before);
     try {
       if (event.type === "crash") {
-        const disk = before.writes.slice(0, event.kept).reduce(written, before.disk);
+        const disk = before.writes.slice(0, event.kept).reduce(afterWrite, before.disk);
         const raft = this.boot(before.raft.core.id, disk);
         return { state: this.intern(raft, disk, []), sent: [], failure: null };
       }
-      const known = captureState(life.raft);
-      life.take(event, this.messages);
-      checkBasic(life.raft);
-      checkDelta(known, life.raft);
-      const state = this.intern(life.raft, life.disk, life.writes);
-      return { state, sent: this.internAll(life.sent), failure: null };
+      const known = captureState(running.raft);
+      running.take(event, this.messages);
+      checkBasic(running.raft);
+      checkDelta(known, running.raft);
+      const state = this.intern(running.raft, running.disk, running.writes);
+      return { state, sent: this.internAll(running.sent), failure: null };
     } catch (error) {
       if (!(error instanceof Error)) throw error;
       return { state: before, sent: [], failure: error.message };
@@ -180,8 +180,8 @@ export class NodeModel {
   }
 
   private intern(raft: Raft, disk: Disk, writes: readonly PendingWrite[]): NodeState {
-    const renumbered = stopClock(raft.core, writes);
-    if (!this.options.beats) forgetTold(raft.core);
+    const renumbered = normalizeTime(raft.core, writes);
+    if (!this.options.heartbeats) clearCommitTracking(raft.core);
     const key = describe([raft.core, disk, renumbered]);
     const known = this.stateIds.get(key);
     if (known !== undefined) return known;
@@ -222,7 +222,7 @@ export class NodeModel {
 }
 
 /** A mutable copy of a node, on which one event runs. */
-class Life {
+class RunningNode {
   readonly raft: Raft;
   readonly sent: Message[] = [];
   disk: Disk;
@@ -260,13 +260,13 @@ class Life {
         makeDue(raft.core, event.type);
         raft.step({ type: "tick" }, NOW);
     }
-    this.carryOut(raft.drain());
+    this.processReady(raft.drain());
   }
 
   private persist(): void {
     const [write, ...rest] = this.writes;
     assert(write !== undefined, "nothing is being written");
-    this.disk = written(this.disk, write);
+    this.disk = afterWrite(this.disk, write);
     this.writes = rest;
     for (const message of write.after) this.send(message);
     this.raft.step({ type: "persisted", write: write.number }, NOW);
@@ -282,10 +282,10 @@ class Life {
     }
   }
 
-  private carryOut({ messages, write, messagesAfterPersist }: Ready): void {
+  private processReady({ messages, write, messagesAfterPersist }: Ready): void {
     for (const message of messages) this.send(message);
     const after = messagesAfterPersist.filter((message) => {
-      if (!this.isHasty(message)) return true;
+      if (!this.isSentEarly(message)) return true;
       this.send(message);
       return false;
     });
@@ -301,7 +301,7 @@ class Life {
   }
 
   /** Whether the planted bug sends this message before its write is durable. */
-  private isHasty({ type }: Message): boolean {
+  private isSentEarly({ type }: Message): boolean {
     if (this.options.plant === "votes at once") return type === "voteResponse" || type === "vote";
     return this.options.plant === "acknowledges at once" && type === "appended";
   }
@@ -324,7 +324,10 @@ function checkPromise(m: Message, { hardState, entries }: Disk): void {
     assert(entries.length >= m.matchIndex, "may forget what it acknowledges");
 }
 
-function written(disk: Disk, { hardState, entries }: Pick<Write, "hardState" | "entries">): Disk {
+function afterWrite(
+  disk: Disk,
+  { hardState, entries }: Pick<Write, "hardState" | "entries">,
+): Disk {
   const first = entries[0]?.index ?? disk.entries.length + 1;
   return {
     hardState: hardState ?? disk.hardState,
@@ -339,12 +342,12 @@ interface Clock {
   lastTickAt: Millis;
 }
 
-interface Keeping {
+interface CatchUpRound {
   round: { target: Index; startedAt: Millis };
 }
 
 /** Resets all timestamps and write numbers, so that they do not distinguish states. */
-function stopClock(core: Core, writes: readonly PendingWrite[]): readonly PendingWrite[] {
+function normalizeTime(core: Core, writes: readonly PendingWrite[]): readonly PendingWrite[] {
   const clock = core as unknown as Clock;
   core.now = NOW;
   core.electionAt = NOW;
@@ -366,7 +369,7 @@ function stopClock(core: Core, writes: readonly PendingWrite[]): readonly Pendin
       if (progress.commitDueAt !== null) progress.commitDueAt = NEVER;
       // Replication lag matters only for membership changes, which the model omits.
       progress.keepsUp = false;
-      (progress as unknown as Keeping).round = { target: asIndex(0), startedAt: NOW };
+      (progress as unknown as CatchUpRound).round = { target: asIndex(0), startedAt: NOW };
     }
   }
   return writes.map((write) => {
@@ -381,7 +384,7 @@ function distinct(messages: readonly Message[]): readonly Message[] {
 }
 
 /** Clears the tracking of commit notifications, which matters only if there are heartbeats. */
-function forgetTold(core: Core): void {
+function clearCommitTracking(core: Core): void {
   const { role } = core;
   core.verified = asIndex(0);
   if (role.kind !== "leader") return;

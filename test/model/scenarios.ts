@@ -15,8 +15,8 @@ const bounds: Bounds = {
   proposals: 0,
   commandsAtOnce: 2,
   crashes: 0,
-  beats: 0,
-  silences: 0,
+  heartbeats: 0,
+  stepDowns: 0,
 };
 const later: Bounds = { ...bounds, terms: 4 };
 const empty = diskOf(0, null, []);
@@ -42,7 +42,7 @@ function diskOf(term: number, vote: string | null, terms: readonly number[]): Di
  * Two earlier leaders left conflicting uncommitted entries (§5.4.2, figure 8). `older` is the
  * number of entries from the first leader.
  */
-function leftOvers(older: number): readonly Disk[] {
+function conflictingLogs(older: number): readonly Disk[] {
   const terms = Array.from({ length: older }, () => 1);
   return [diskOf(2, null, terms), diskOf(2, "n2", [2]), diskOf(2, "n2", [])];
 }
@@ -59,7 +59,7 @@ export const scenarios: readonly Scenario[] = [
   },
   {
     name: "an older log that is longer",
-    options: { ...options, bounds: later, disks: leftOvers(3) },
+    options: { ...options, bounds: later, disks: conflictingLogs(3) },
   },
 ];
 
@@ -69,7 +69,7 @@ export const largeScenarios: readonly Scenario[] = [
     name: "a leader's beats and silence",
     options: {
       ...options,
-      bounds: { ...bounds, proposals: 1, beats: 1, silences: 1, elections: 1 },
+      bounds: { ...bounds, proposals: 1, heartbeats: 1, stepDowns: 1, elections: 1 },
     },
   },
   {
@@ -78,7 +78,7 @@ export const largeScenarios: readonly Scenario[] = [
   },
   {
     name: "figure 8",
-    options: { ...options, bounds: later, disks: leftOvers(1), appendEntriesMax: 1 },
+    options: { ...options, bounds: later, disks: conflictingLogs(1), appendEntriesMax: 1 },
   },
   {
     name: "three elections",

@@ -12,7 +12,7 @@ export interface Witness {
   readonly seenIn: readonly number[];
 }
 
-export const nothingSeen: Witness = { leaders: [], committed: [], seenIn: [] };
+export const emptyWitness: Witness = { leaders: [], committed: [], seenIn: [] };
 
 /** Returns the updated witness after an event at node `at`, or a violation message. */
 export function observe(witness: Witness, nodes: readonly View[], at: number): Witness | string {
@@ -52,8 +52,8 @@ function observeCommits(witness: Witness, nodes: readonly View[], node: View): W
     if (node.log[i] !== committed[i]) return `I5: two entries are committed at ${i + 1}`;
   }
   if (node.committed <= committed.length) return witness;
-  const news = node.log.slice(committed.length, node.committed);
-  for (const [i, entry] of news.entries()) {
+  const newlyCommitted = node.log.slice(committed.length, node.committed);
+  for (const [i, entry] of newlyCommitted.entries()) {
     const holders = nodes.filter(({ diskLog }) => diskLog[committed.length + i] === entry).length;
     if (holders < majority(nodes.length)) {
       return `I6: entry ${committed.length + i + 1} is committed, and on ${holders} disks`;
@@ -61,8 +61,8 @@ function observeCommits(witness: Witness, nodes: readonly View[], node: View): W
   }
   return {
     ...witness,
-    committed: [...committed, ...news],
-    seenIn: [...witness.seenIn, ...news.map(() => node.term)],
+    committed: [...committed, ...newlyCommitted],
+    seenIn: [...witness.seenIn, ...newlyCommitted.map(() => node.term)],
   };
 }
 

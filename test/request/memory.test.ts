@@ -4,7 +4,7 @@ import { expect, test, vi } from "vitest";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { runRequest } from "../../src/request/scope.ts";
-import { ManualClock } from "../watch/world.ts";
+import { ManualClock } from "../watch/fixtures.ts";
 import { openRequest, testLayer } from "./layer.ts";
 
 const KB = 1_000;

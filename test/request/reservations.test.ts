@@ -11,7 +11,7 @@ import { Scheduler } from "../../src/lib/scheduler.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { eventually } from "../support/eventually.ts";
 import { keyFor, Lab, linearizable, putOf } from "../service/lab.ts";
-import { ManualClock } from "../watch/world.ts";
+import { ManualClock } from "../watch/fixtures.ts";
 import { openRequest, testLayer } from "./layer.ts";
 
 const MB = 1_000_000;

@@ -103,14 +103,14 @@ test("FailNoAgree", () => {
 test("ConcurrentStarts", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
   const leader = cluster.checkOneLeader();
-  const told: string[] = [];
+  const outcomes: string[] = [];
   const texts = Array.from({ length: 5 }, () => cluster.text());
   // All commands are submitted in one turn, so the term cannot change between them.
   for (const text of texts) {
-    cluster.submitAndWait(leader, text, ({ kind }) => told.push(kind));
+    cluster.submitAndWait(leader, text, ({ kind }) => outcomes.push(kind));
   }
   cluster.until(() => cluster.nCommitted(5) === 3, HALF_ELECTION_MS);
-  expect(told).toEqual(texts.map(() => "applied"));
+  expect(outcomes).toEqual(texts.map(() => "applied"));
   expect(cluster.applied).toEqual(texts);
 });
 

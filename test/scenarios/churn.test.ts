@@ -5,32 +5,32 @@ import { Cluster, ELECTION_TIMEOUT_MS } from "./harness.ts";
 const CLIENTS = 3;
 const ROUNDS = 20;
 const ROUND_MS = ELECTION_TIMEOUT_MS * 0.7;
-const PATIENCE_MS = 400;
+const PAUSE_MAX_MS = 400;
 
 /** Submits commands in a loop. Returns the acknowledged values, and a function that stops it. */
 function startClient(cluster: Cluster, pauseMs: number) {
   const values: string[] = [];
-  let isOver = false;
+  let isStopped = false;
   const act = (): void => {
-    if (isOver) return;
+    if (isStopped) return;
     const text = cluster.text();
     for (const node of cluster.nodes) {
       cluster.submitAndWait(node, text, ({ kind }) => {
         if (kind === "applied") values.push(text);
       });
     }
-    cluster.events.after(cluster.random.between(pauseMs, PATIENCE_MS), act);
+    cluster.events.after(cluster.random.between(pauseMs, PAUSE_MAX_MS), act);
   };
   act();
   return {
     values,
     end: () => {
-      isOver = true;
+      isStopped = true;
     },
   };
 }
 
-function disturb(cluster: Cluster): void {
+function injectFault(cluster: Cluster): void {
   const { random, nodes } = cluster;
   if (random.chance(20)) cluster.disconnect(random.pick(nodes));
   if (random.chance(50)) {
@@ -51,7 +51,7 @@ test.each([
   cluster.checkOneLeader();
   const clients = Array.from({ length: CLIENTS }, (_, i) => startClient(cluster, 79 + i * 17));
   for (let round = 0; round < ROUNDS; round++) {
-    disturb(cluster);
+    injectFault(cluster);
     cluster.run(ROUND_MS);
   }
   cluster.run(ELECTION_TIMEOUT_MS);
@@ -64,8 +64,8 @@ test.each([
   cluster.run(ELECTION_TIMEOUT_MS);
   cluster.one(5);
 
-  const there = new Set(cluster.applied);
-  const told = clients.flatMap(({ values }) => values);
-  expect(told.length).toBeGreaterThan(20);
-  expect(told.filter((text) => !there.has(text))).toEqual([]);
+  const appliedTexts = new Set(cluster.applied);
+  const acknowledged = clients.flatMap(({ values }) => values);
+  expect(acknowledged.length).toBeGreaterThan(20);
+  expect(acknowledged.filter((text) => !appliedTexts.has(text))).toEqual([]);
 });

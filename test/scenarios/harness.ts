@@ -188,12 +188,12 @@ export class Cluster {
   }
 
   /** Submits the command to this node, and calls `done` if its outcome becomes known. */
-  submitAndWait(node: SimNode, text: string, done: (outcome: Told) => void): void {
+  submitAndWait(node: SimNode, text: string, done: (outcome: SubmitOutcome) => void): void {
     this.propose(node, put(text), done);
   }
 
   /** Like `submitAndWait`, but for any encoded command. */
-  propose(node: SimNode, data: Uint8Array, done: (outcome: Told) => void): void {
+  propose(node: SimNode, data: Uint8Array, done: (outcome: SubmitOutcome) => void): void {
     node.run(node.generation, () => {
       const { life } = node;
       if (life === null) return done({ kind: "refused" });
@@ -344,7 +344,7 @@ export class Cluster {
 }
 
 /** The outcome of a submitted command. */
-export type Told = Outcome<KvResult> | { readonly kind: "refused" };
+export type SubmitOutcome = Outcome<KvResult> | { readonly kind: "refused" };
 
 const KEY = keyOf(bytesOf("k"));
 

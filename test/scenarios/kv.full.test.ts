@@ -73,9 +73,9 @@ const VARIANTS: readonly Variant[] = [
 /** Splits the nodes at random every 1 to 1.2 s. Returns a function that stops and heals. */
 function startPartitions(cluster: Cluster): () => void {
   const { random, events, nodes } = cluster;
-  let isOver = false;
+  let isStopped = false;
   const draw = (): void => {
-    if (isOver) return;
+    if (isStopped) return;
     const [a, b]: [SimNode[], SimNode[]] = [[], []];
     for (const node of nodes) (random.chance(50) ? a : b).push(node);
     cluster.partition(a, b);
@@ -83,7 +83,7 @@ function startPartitions(cluster: Cluster): () => void {
   };
   draw();
   return () => {
-    isOver = true;
+    isStopped = true;
     cluster.partition(nodes);
   };
 }
@@ -170,21 +170,23 @@ test("KV OnePartition", () => {
 
   const clients = new Clients(cluster, { clients: 0, keys: 1 });
   const client = { name: "c", node: cluster.nodes.indexOf(old), version: 0 };
-  const told: string[] = [];
-  clients.put(client, "p", null, ({ outcome }) => told.push(`put ${outcome}`));
-  clients.get(client, "p", ({ outcome }) => told.push(`get ${outcome}`));
+  const outcomes: string[] = [];
+  clients.put(client, "p", null, ({ outcome }) => outcomes.push(`put ${outcome}`));
+  clients.get(client, "p", ({ outcome }) => outcomes.push(`get ${outcome}`));
   cluster.run(ELECTION_TIMEOUT_MS);
-  expect(told.filter((text) => text.endsWith("ok"))).toEqual([]);
+  expect(outcomes.filter((text) => text.endsWith("ok"))).toEqual([]);
   cluster.one(3);
 
   cluster.partition(cluster.nodes);
   const healedAt = cluster.events.now;
   cluster.one(5);
   const leader = cluster.nodes.indexOf(cluster.checkOneLeader());
-  clients.put({ ...client, node: leader }, "p", null, ({ outcome }) => told.push(`put ${outcome}`));
-  clients.get({ ...client, node: leader }, "p", ({ outcome }) => told.push(`get ${outcome}`));
-  cluster.until(() => told.length === 4, ROUND_MS);
-  expect(told.slice(2).sort()).toEqual(["get ok", "put ok"]);
+  clients.put({ ...client, node: leader }, "p", null, ({ outcome }) =>
+    outcomes.push(`put ${outcome}`),
+  );
+  clients.get({ ...client, node: leader }, "p", ({ outcome }) => outcomes.push(`get ${outcome}`));
+  cluster.until(() => outcomes.length === 4, ROUND_MS);
+  expect(outcomes.slice(2).sort()).toEqual(["get ok", "put ok"]);
   expect(cluster.events.now - healedAt).toBeLessThanOrEqual(3_000);
   expectLinearizable(clients.operations);
 });

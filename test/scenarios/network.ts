@@ -28,17 +28,17 @@ export class ScenarioNetwork extends SimNetwork {
   /** Whether two thirds of the responses are delayed by 200 to 2,200 ms. */
   longReordering = false;
   private readonly queue: EventQueue;
-  private readonly chances: Prng;
+  private readonly prng: Prng;
   private readonly faults: Mutable<SimOptions>;
   private requests = 0;
   private bytes = 0;
   private snapshots = 0;
 
-  constructor(queue: EventQueue, chances: Prng, options: SimOptions) {
+  constructor(queue: EventQueue, prng: Prng, options: SimOptions) {
     const faults = { ...options };
-    super(queue, chances, { options: faults });
+    super(queue, prng, { options: faults });
     this.queue = queue;
-    this.chances = chances;
+    this.prng = prng;
     this.faults = faults;
     this.setReliable(true);
   }
@@ -63,7 +63,7 @@ export class ScenarioNetwork extends SimNetwork {
           if (isRequest(message)) this.requests += 1;
           const late = this.longReordering && !isRequest(message) && this.isReordered();
           const send = () => transport.send(to, [message]);
-          if (late) this.queue.after(this.lateness(), send);
+          if (late) this.queue.after(this.reorderDelayMs(), send);
           else send();
         }
       },
@@ -75,11 +75,11 @@ export class ScenarioNetwork extends SimNetwork {
   }
 
   private isReordered(): boolean {
-    return this.chances.below(3) < REORDERED_OF_THREE;
+    return this.prng.below(3) < REORDERED_OF_THREE;
   }
 
-  private lateness(): number {
-    return this.chances.between(REORDERED_MS.least, REORDERED_MS.most);
+  private reorderDelayMs(): number {
+    return this.prng.between(REORDERED_MS.least, REORDERED_MS.most);
   }
 }
 

@@ -9,7 +9,7 @@ const SEEDS = sized(["a"], ["a", "b", "c"]);
 const ROUNDS = 1_000;
 /** The test is meaningful only if a leader was disconnected at least this often. */
 const CUTS_MIN = 4;
-const KEPT_ALIVE = 3;
+const QUORUM = 3;
 
 function restartAll(cluster: Cluster, nodes: readonly SimNode[]): void {
   for (const node of nodes) cluster.crash(node);
@@ -111,7 +111,7 @@ test.each(SEEDS)("Figure8 (%s)", (seed) => {
     }
     const alive = cluster.nodes.filter((node) => cluster.isRunning(node));
     const node = cluster.random.pick(cluster.nodes);
-    if (alive.length < KEPT_ALIVE && !cluster.isRunning(node)) cluster.restart(node);
+    if (alive.length < QUORUM && !cluster.isRunning(node)) cluster.restart(node);
   }
   expect(crashes).toBeGreaterThan(10);
   for (const node of cluster.nodes) if (!cluster.isRunning(node)) cluster.restart(node);
@@ -159,7 +159,7 @@ test.each(SEEDS)("Figure8Unreliable (%s)", (seed) => {
       cuts += 1;
     }
     const connected = cluster.nodes.filter((node) => cluster.isConnected(node));
-    if (connected.length < KEPT_ALIVE) cluster.connect(cluster.random.pick(cluster.nodes));
+    if (connected.length < QUORUM) cluster.connect(cluster.random.pick(cluster.nodes));
   }
   expect(cuts).toBeGreaterThanOrEqual(CUTS_MIN);
   cluster.connect(...cluster.nodes);

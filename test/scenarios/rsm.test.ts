@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 import { keyFor } from "./clients.ts";
-import { Cluster, ELECTION_TIMEOUT_MS, type Told } from "./harness.ts";
+import { Cluster, ELECTION_TIMEOUT_MS, type SubmitOutcome } from "./harness.ts";
 
 const COUNTER = keyFor("k");
 const RETURN_MS = 1_000;
@@ -17,17 +17,17 @@ function counts(cluster: Cluster): number[] {
   return cluster.nodes.map((node) => (node.isUp ? countAt(node) : 0));
 }
 
-function submitMany(cluster: Cluster, node: SimNode, count: number): Told[] {
-  const told: Told[] = [];
+function submitMany(cluster: Cluster, node: SimNode, count: number): SubmitOutcome[] {
+  const outcomes: SubmitOutcome[] = [];
   for (let i = 0; i < count; i++) {
-    cluster.submitAndWait(node, cluster.text(), (outcome) => told.push(outcome));
+    cluster.submitAndWait(node, cluster.text(), (outcome) => outcomes.push(outcome));
   }
-  return told;
+  return outcomes;
 }
 
 /** The counter values that the applied commands returned. */
-function counted(told: readonly Told[]): number[] {
-  return told.flatMap((each) =>
+function counted(outcomes: readonly SubmitOutcome[]): number[] {
+  return outcomes.flatMap((each) =>
     each.kind === "applied" ? [each.result.current?.version ?? 0] : [],
   );
 }
@@ -46,10 +46,10 @@ test("RSM Basic", () => {
 
 test("RSM Concurrent", () => {
   const cluster = new Cluster({ seed: "a", nodes: 3 });
-  const told = submitMany(cluster, cluster.checkOneLeader(), 50);
+  const outcomes = submitMany(cluster, cluster.checkOneLeader(), 50);
   cluster.until(() => counts(cluster).every((count) => count === 50), RETURN_MS);
   expect(counts(cluster)).toEqual([50, 50, 50]);
-  expect(counted(told)).toEqual(upTo(50));
+  expect(counted(outcomes)).toEqual(upTo(50));
 });
 
 test("RSM LeaderFailure", () => {
@@ -68,15 +68,15 @@ test("RSM Partition", () => {
   cluster.one(3);
   const leader = cluster.checkOneLeader();
   cluster.disconnect(leader);
-  const told = submitMany(cluster, leader, 100);
+  const outcomes = submitMany(cluster, leader, 100);
   cluster.run(ELECTION_TIMEOUT_MS);
   cluster.one(2);
   cluster.connect(leader);
   cluster.one(3);
   // A command is reported lost only once another entry has taken its index.
   for (let i = 0; i < 100; i++) cluster.one(3);
-  expect(cluster.until(() => told.length === 100, RETURN_MS)).toBe(true);
-  expect(told.filter(({ kind }) => kind !== "lost" && kind !== "refused")).toEqual([]);
+  expect(cluster.until(() => outcomes.length === 100, RETURN_MS)).toBe(true);
+  expect(outcomes.filter(({ kind }) => kind !== "lost" && kind !== "refused")).toEqual([]);
   expect(counts(cluster)).toEqual([103, 103, 103]);
 });
 

@@ -12,18 +12,18 @@ const ROUNDS = 30;
 const LOG_BYTES_MAX = 2_000;
 
 /** A scenario, with the fault that one node suffers in each round. */
-interface Kind {
+interface Scenario {
   readonly name: string;
   readonly unreliable: boolean;
-  readonly trouble: "none" | "cut" | "crash";
+  readonly fault: "none" | "cut" | "crash";
 }
 
-const KINDS: readonly Kind[] = [
-  { name: "SnapshotBasic", unreliable: false, trouble: "none" },
-  { name: "SnapshotInstall", unreliable: false, trouble: "cut" },
-  { name: "SnapshotInstallUnreliable", unreliable: true, trouble: "cut" },
-  { name: "SnapshotInstallCrash", unreliable: false, trouble: "crash" },
-  { name: "SnapshotInstallUnCrash", unreliable: true, trouble: "crash" },
+const SCENARIOS: readonly Scenario[] = [
+  { name: "SnapshotBasic", unreliable: false, fault: "none" },
+  { name: "SnapshotInstall", unreliable: false, fault: "cut" },
+  { name: "SnapshotInstallUnreliable", unreliable: true, fault: "cut" },
+  { name: "SnapshotInstallCrash", unreliable: false, fault: "crash" },
+  { name: "SnapshotInstallUnCrash", unreliable: true, fault: "crash" },
 ];
 
 function newCluster(seed: string, unreliable = false): Cluster {
@@ -41,33 +41,33 @@ function restartAll(cluster: Cluster): void {
 }
 
 const SEEDS = sized(["a"], ["a", "b", "c", "d"]);
-const RUNS = KINDS.flatMap((kind) => SEEDS.map((seed) => ({ ...kind, seed })));
+const RUNS = SCENARIOS.flatMap((kind) => SEEDS.map((seed) => ({ ...kind, seed })));
 
-test.each(RUNS)("$name ($seed)", ({ name, unreliable, trouble, seed }) => {
+test.each(RUNS)("$name ($seed)", ({ name, unreliable, fault, seed }) => {
   const cluster = newCluster(`${name} ${seed}`, unreliable);
   cluster.one(3);
   let leader = cluster.nodes.indexOf(cluster.checkOneLeader());
-  const expected = trouble === "none" ? 3 : 2;
+  const expected = fault === "none" ? 3 : 2;
   for (let round = 0; round < ROUNDS; round++) {
-    const isFollowers = round % 3 === 1;
-    const victim = cluster.node(isFollowers ? leader : leader + 1);
-    const sender = cluster.node(isFollowers ? leader + 1 : leader);
-    if (trouble === "cut") cluster.disconnect(victim);
-    if (trouble === "crash") cluster.crash(victim);
-    if (trouble !== "none") cluster.one(2);
+    const isLeaderVictim = round % 3 === 1;
+    const victim = cluster.node(isLeaderVictim ? leader : leader + 1);
+    const sender = cluster.node(isLeaderVictim ? leader + 1 : leader);
+    if (fault === "cut") cluster.disconnect(victim);
+    if (fault === "crash") cluster.crash(victim);
+    if (fault !== "none") cluster.one(2);
     submitSome(cluster, sender);
     cluster.one(expected);
     cluster.compact();
     cluster.one(expected);
     expect(cluster.logBytes()).toBeLessThan(LOG_BYTES_MAX);
 
-    if (trouble === "cut") cluster.connect(victim);
-    if (trouble === "crash") cluster.restart(victim);
+    if (fault === "cut") cluster.connect(victim);
+    if (fault === "crash") cluster.restart(victim);
     cluster.one(3);
-    if (trouble !== "none") leader = cluster.nodes.indexOf(cluster.checkOneLeader());
+    if (fault !== "none") leader = cluster.nodes.indexOf(cluster.checkOneLeader());
   }
   const { snapshots } = cluster.network.traffic;
-  if (trouble === "none") expect(snapshots).toBe(0);
+  if (fault === "none") expect(snapshots).toBe(0);
   else expect(snapshots).toBeGreaterThan(0);
 });
 
@@ -108,8 +108,10 @@ test("a follower that already has a snapshot acknowledges all of it when it is s
   const data = leader.disk.read(name);
   const { term } = coreOf(leader);
   const chunk = { from: leader.id, term, name, bytes: data.length, offset: 0, data };
-  const answers: ChunkAnswer[] = [];
-  must(follower.life, "it runs").node.receiveSnapshot(chunk, (answer) => answers.push(answer));
+  const responses: ChunkAnswer[] = [];
+  must(follower.life, "it runs").node.receiveSnapshot(chunk, (response) =>
+    responses.push(response),
+  );
   cluster.run(100);
-  expect(answers).toEqual([{ type: "want", offset: data.length }]);
+  expect(responses).toEqual([{ type: "want", offset: data.length }]);
 });

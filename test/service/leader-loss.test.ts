@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { LeaderLoss } from "../../src/cluster/leader-loss.ts";
 import { Guard } from "../../src/lib/guard.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
-import { ManualClock } from "../watch/world.ts";
+import { ManualClock } from "../watch/fixtures.ts";
 
 test("an exception in one check for a silent leader does not end the checks", () => {
   const clock = new ManualClock();

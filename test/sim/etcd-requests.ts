@@ -40,7 +40,7 @@ import type {
   Item,
   Operation as KeyOperation,
   RangeOperation,
-  StepOut,
+  StepResult,
   TxnOperation,
   TxnStep,
 } from "../checker/history.ts";
@@ -243,7 +243,7 @@ function operationOf(step: TxnStep): MessageInitShape<typeof RequestOpSchema> {
   }
 }
 
-function stepOut({ response }: ResponseOp): StepOut {
+function stepOut({ response }: ResponseOp): StepResult {
   if (response.case === "responseRange") return toldOf(response.value.kvs[0]);
   if (response.case !== "responseDeleteRange") return {};
   return { deleted: Number(response.value.deleted) };

@@ -18,7 +18,7 @@ import type {
   Item,
   Operation as KeyOperation,
   RangeOperation,
-  StepOut,
+  StepResult,
   TxnOperation,
   TxnStep,
 } from "../checker/history.ts";
@@ -180,7 +180,7 @@ function operationOf(step: TxnStep): Operation {
   }
 }
 
-function stepOut(result: OperationResult): StepOut {
+function stepOut(result: OperationResult): StepResult {
   switch (result.type) {
     case "put":
       return { version: result.current.version, revision: result.current.modRevision };

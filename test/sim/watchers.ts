@@ -9,8 +9,8 @@ import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
 import { isIn, prefixRange } from "../../src/kv/mvcc/query.ts";
 import { EVENT_KINDS, type Selection } from "../../src/watch/selection.ts";
 import { changeOf } from "../watch/change-of.ts";
-import { type Change, problemsOf, resumeAt } from "../watch/validate.ts";
-import { Client } from "../watch/world.ts";
+import { type Change, validateStream, lastEventId } from "../watch/validate.ts";
+import { FakeWatchClient } from "../watch/fixtures.ts";
 import type { EventQueue } from "./events.ts";
 import type { Life, SimNode } from "./sim-node.ts";
 import type { SimServices } from "./sim-service.ts";
@@ -30,7 +30,7 @@ interface Stream {
   readonly life: Life;
   readonly selection: Selection;
   readonly since: number;
-  readonly client: Client;
+  readonly client: FakeWatchClient;
   /** The client has left. */
   isClosed: boolean;
 }
@@ -75,7 +75,7 @@ export class Watchers {
       const told = { since, selects, kinds, withPrevious, messages };
       const completeTo = must(known.get(node), "every node knows something");
       const whole = isOpen && client.failure === null ? { ...told, completeTo } : told;
-      const [problem] = problemsOf(whole, this.history, this.compacted);
+      const [problem] = validateStream(whole, this.history, this.compacted);
       assert(problem === undefined, () => `a watch at ${node.id} from ${since} on: ${problem}`);
     }
   }
@@ -114,8 +114,8 @@ export class Watchers {
     const { life } = node;
     if (service === null || life === null) return;
     const known =
-      before === undefined ? null : (resumeAt(before.client.reader.messages) ?? before.since);
-    const client = new Client();
+      before === undefined ? null : (lastEventId(before.client.reader.messages) ?? before.since);
+    const client = new FakeWatchClient();
     const open = (since: number) => service.watches.open({ selection, since, sink: client });
     let since = known ?? life.store.revision;
     let watch = open(since);

@@ -4,7 +4,7 @@ import type {
   Compare,
   Operation,
   RangeOperation,
-  StepOut,
+  StepResult,
   TxnOperation,
   TxnStep,
 } from "../checker/history.ts";
@@ -23,7 +23,7 @@ export interface UsedKeys {
   /** What all of them begin with. */
   readonly prefix: string;
   /** What was last told of each. */
-  readonly told: Map<string, StepOut>;
+  readonly told: Map<string, StepResult>;
   operations: number;
   unknown: number;
 }

@@ -1,7 +1,7 @@
 /** A client of a watch that goes on at another node when it is cut off. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { request } from "undici";
-import { type Message, resumeAt, SseReader } from "../watch/validate.ts";
+import { type Message, lastEventId, SseReader } from "../watch/validate.ts";
 
 interface Node {
   readonly url: string;
@@ -37,7 +37,7 @@ export class WatchClient {
 
   /** Up to where everything was told. */
   get revision(): number {
-    return resumeAt(this.messages) ?? 0;
+    return lastEventId(this.messages) ?? 0;
   }
 
   async close(): Promise<void> {
@@ -56,7 +56,7 @@ export class WatchClient {
   }
 
   async #stream(node: Node): Promise<void> {
-    const last = resumeAt(this.#before);
+    const last = lastEventId(this.#before);
     const { statusCode, body } = await request(`${node.url}${this.#path}`, {
       headers: last === null ? {} : { "last-event-id": String(last) },
       signal: this.#abort.signal,

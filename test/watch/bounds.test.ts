@@ -6,15 +6,15 @@ import type { Fragment } from "../../src/watch/batch.ts";
 import { watchLimits } from "../../src/watch/limits.ts";
 import { apply, key } from "../kv/fixtures.ts";
 import { memoryInUse } from "../support/memory-in-use.ts";
-import { type Asked, Client, World } from "./world.ts";
+import { type OpenedWatch, FakeWatchClient, WatchFixture } from "./fixtures.ts";
 
-const SOME_MS = 1_000;
+const SETTLE_MS = 1_000;
 const VALUE_BYTES = 1024 * 1024;
 /** The worst case for JSON, which escapes each of these bytes as six. */
 const CONTROL = "\u0001".repeat(VALUE_BYTES);
 
 /** A client that records fragment sizes, and keeps only the start of the last fragment. */
-class Scale extends Client {
+class SizeRecorder extends FakeWatchClient {
   readonly sizes: number[] = [];
   count = 0;
   last = Buffer.alloc(0);
@@ -30,16 +30,16 @@ class Scale extends Client {
 
 describe("event delivery", () => {
   test("a revision larger than the maximum string length is sent one event at a time", () => {
-    const world = new World();
+    const fixture = new WatchFixture();
     const names = Array.from({ length: 90 }, (_, at) => `key-${at}`);
-    for (const name of names) world.put(name, CONTROL);
-    const { revision } = world.store;
-    world.transact(names.map((name) => ({ name, value: null })));
-    const client = new Scale();
-    world.openFor(client, { since: revision });
+    for (const name of names) fixture.put(name, CONTROL);
+    const { revision } = fixture.store;
+    fixture.transact(names.map((name) => ({ name, value: null })));
+    const client = new SizeRecorder();
+    fixture.openFor(client, { since: revision });
     for (let turns = 0; turns < 300 && client.count < 90; turns++) {
       const before = client.sizes.length;
-      world.clock.turn();
+      fixture.clock.turn();
       expect(client.sizes.length - before).toBeLessThanOrEqual(1);
     }
     expect(client.sizes).toHaveLength(90);
@@ -48,39 +48,39 @@ describe("event delivery", () => {
   });
 
   test("sent fragments are freed while other watchers are still waiting", () => {
-    const world = new World();
+    const fixture = new WatchFixture();
     const name = "w".repeat(12);
-    const watchers = Array.from(name, () => new Scale());
+    const watchers = Array.from(name, () => new SizeRecorder());
     // Each watcher has its own selection, so none shares encoded events with another.
     for (const [at, client] of watchers.entries()) {
-      world.openFor(client, { selection: prefixRange(key(name.slice(0, at + 1))) });
+      fixture.openFor(client, { selection: prefixRange(key(name.slice(0, at + 1))) });
     }
-    world.clock.pass(SOME_MS);
-    world.put(name, CONTROL);
+    fixture.clock.pass(SETTLE_MS);
+    fixture.put(name, CONTROL);
     const before = memoryInUse();
-    const told = () => watchers.filter(({ count }) => count > 0).length;
-    for (let turns = 0; turns < 100 && told() < name.length - 1; turns++) world.clock.turn();
-    expect(told()).toBe(name.length - 1);
+    const received = () => watchers.filter(({ count }) => count > 0).length;
+    for (let turns = 0; turns < 100 && received() < name.length - 1; turns++) fixture.clock.turn();
+    expect(received()).toBe(name.length - 1);
     expect(memoryInUse() - before).toBeLessThan(3 * 6 * VALUE_BYTES);
   });
 
   test("a large range delete is sent in bounded fragments", () => {
-    const world = new World();
+    const fixture = new WatchFixture();
     const total = 20_000;
-    for (let at = 0; at < total; at++) world.put(`m/${at}`, "v");
-    const watchers = [new Scale(), new Scale()];
+    for (let at = 0; at < total; at++) fixture.put(`m/${at}`, "v");
+    const watchers = [new SizeRecorder(), new SizeRecorder()];
     const [live, late] = watchers;
     if (live === undefined || late === undefined) return;
-    world.openFor(live, { since: world.store.revision });
-    world.clock.pass(SOME_MS);
-    const { revision } = world.store;
+    fixture.openFor(live, { since: fixture.store.revision });
+    fixture.clock.pass(SETTLE_MS);
+    const { revision } = fixture.store;
     const range = { key: key("m/"), end: key("m0"), returnPrevious: false };
     const success = [{ type: "delete" as const, ...range }];
-    apply(world.store, { type: "txn", compares: [], success, failure: [] });
+    apply(fixture.store, { type: "txn", compares: [], success, failure: [] });
     // The number of events in a fragment is limited even if the message size allows more.
-    world.openFor(late, { since: revision, messageBytes: 3 * VALUE_BYTES });
+    fixture.openFor(late, { since: revision, messageBytes: 3 * VALUE_BYTES });
     for (let turns = 0; turns < 1_000 && late.count + live.count < 2 * total; turns++) {
-      world.clock.pass(watchLimits.roundMs);
+      fixture.clock.pass(watchLimits.roundMs);
     }
     for (const { count, sizes, last } of watchers) {
       expect(count).toBe(total);
@@ -92,11 +92,11 @@ describe("event delivery", () => {
 
   test("the fragment size limit counts the overhead of each event", () => {
     const sliceBytes = 8 * 1024;
-    const world = new World({ sliceBytes });
-    for (let at = 0; at < 1_000; at++) world.put(`${at}`, "v");
-    const client = new Scale();
-    world.openFor(client, { since: 1 });
-    for (let turns = 0; turns < 1_000; turns++) world.clock.pass(watchLimits.roundMs);
+    const fixture = new WatchFixture({ sliceBytes });
+    for (let at = 0; at < 1_000; at++) fixture.put(`${at}`, "v");
+    const client = new SizeRecorder();
+    fixture.openFor(client, { since: 1 });
+    for (let turns = 0; turns < 1_000; turns++) fixture.clock.pass(watchLimits.roundMs);
     expect(client.count).toBe(1_000);
     expect(Math.max(...client.sizes)).toBeLessThan(2 * sliceBytes);
   });
@@ -108,17 +108,17 @@ describe("event delivery", () => {
   ])(
     "$watchers watchers of a busy key get a message every $pauseMs ms",
     ({ watchers, pauseMs }) => {
-      const world = new World();
-      const clients = Array.from({ length: watchers }, () => new Scale());
-      for (const client of clients) world.openFor(client, { since: world.store.revision });
-      world.clock.pass(SOME_MS);
+      const fixture = new WatchFixture();
+      const clients = Array.from({ length: watchers }, () => new SizeRecorder());
+      for (const client of clients) fixture.openFor(client, { since: fixture.store.revision });
+      fixture.clock.pass(SETTLE_MS);
       const all = (count: number) => clients.every((client) => client.count === count);
-      world.put("busy", "first");
-      world.clock.pass(1);
+      fixture.put("busy", "first");
+      fixture.clock.pass(1);
       expect(all(1)).toBe(true);
       for (let ms = 0; ms < 60; ms++) {
-        world.put("busy", "v");
-        world.clock.pass(1);
+        fixture.put("busy", "v");
+        fixture.clock.pass(1);
       }
       expect(all(61)).toBe(true);
       expect(new Set(clients.map(({ sizes }) => sizes.length))).toEqual(
@@ -128,13 +128,13 @@ describe("event delivery", () => {
   );
 
   test("a larger message size batches more events into each write", () => {
-    const world = new World();
-    for (let at = 0; at < 8; at++) world.put("large", "v".repeat(VALUE_BYTES / 5));
+    const fixture = new WatchFixture();
+    for (let at = 0; at < 8; at++) fixture.put("large", "v".repeat(VALUE_BYTES / 5));
     const selection = { withPrevious: false };
     const counts = [{}, { messageBytes: VALUE_BYTES }].map((more) => {
-      const client = new Scale();
-      world.openFor(client, { selection, since: 1, ...more });
-      world.clock.pass(SOME_MS);
+      const client = new SizeRecorder();
+      fixture.openFor(client, { selection, since: 1, ...more });
+      fixture.clock.pass(SETTLE_MS);
       expect(client.count).toBe(8);
       return client.sizes.length;
     });
@@ -142,32 +142,32 @@ describe("event delivery", () => {
   });
 
   test("a slow watcher continues mid-revision, and only a revision's last event has an id", () => {
-    const world = new World({ sliceBytes: 20 });
-    const asked = world.open();
-    const late = world.open({}, 1);
-    world.clock.pass(SOME_MS);
-    for (const { client } of [asked, late]) client.room = 1;
+    const fixture = new WatchFixture({ sliceBytes: 20 });
+    const opened = fixture.open();
+    const late = fixture.open({}, 1);
+    fixture.clock.pass(SETTLE_MS);
+    for (const { client } of [opened, late]) client.room = 1;
     const changes = Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" }));
-    world.transact(changes);
-    world.put("after", "v");
-    world.clock.pass(SOME_MS);
-    const puts = ({ client }: Asked) =>
+    fixture.transact(changes);
+    fixture.put("after", "v");
+    fixture.clock.pass(SETTLE_MS);
+    const puts = ({ client }: OpenedWatch) =>
       client.reader.messages.filter(({ event }) => event === "put");
-    expect(puts(asked).length).toBeLessThan(30);
-    expect(puts(asked).at(-1)?.id).toBeNull();
+    expect(puts(opened).length).toBeLessThan(30);
+    expect(puts(opened).at(-1)?.id).toBeNull();
     for (let drains = 0; drains < 40; drains++) {
-      for (const { client } of [asked, late]) client.drain(1);
-      world.clock.pass(10);
+      for (const { client } of [opened, late]) client.drain(1);
+      fixture.clock.pass(10);
     }
-    for (const each of [asked, late]) expect(world.problems(each, 3)).toEqual([]);
-    expect(puts(asked).map(({ id }) => id)).toEqual([...Array(29).fill(null), 2, 3]);
+    for (const each of [opened, late]) expect(fixture.problems(each, 3)).toEqual([]);
+    expect(puts(opened).map(({ id }) => id)).toEqual([...Array(29).fill(null), 2, 3]);
   });
 
   test("watchers that catch up from the history share encoded fragments", () => {
-    const world = new World({ sliceBytes: 20 });
-    world.transact(Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" })));
-    const [one, other] = [world.open({}, 1), world.open({}, 1)];
-    world.clock.pass(SOME_MS);
+    const fixture = new WatchFixture({ sliceBytes: 20 });
+    fixture.transact(Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" })));
+    const [one, other] = [fixture.open({}, 1), fixture.open({}, 1)];
+    fixture.clock.pass(SETTLE_MS);
     expect(one.client.chunks.length).toBeGreaterThan(2);
     for (const [at, chunk] of one.client.chunks.entries()) {
       expect(other.client.chunks[at]).toBe(chunk);
@@ -175,52 +175,52 @@ describe("event delivery", () => {
   });
 
   test("one turn encodes a bounded number of bytes for many selections", () => {
-    const world = new World();
+    const fixture = new WatchFixture();
     const clients = Array.from({ length: 20 }, (_, at) => {
-      const client = new Scale();
-      world.openFor(client, { selection: prefixRange(key("k".repeat(at))) });
+      const client = new SizeRecorder();
+      fixture.openFor(client, { selection: prefixRange(key("k".repeat(at))) });
       return client;
     });
-    world.clock.pass(SOME_MS);
-    world.put("k".repeat(20), "v".repeat(watchLimits.sliceBytes));
-    const told = () => clients.filter(({ count }) => count > 0).length;
+    fixture.clock.pass(SETTLE_MS);
+    fixture.put("k".repeat(20), "v".repeat(watchLimits.sliceBytes));
+    const received = () => clients.filter(({ count }) => count > 0).length;
     const counts = [1, 2, 3].map(() => {
-      world.clock.turn();
-      return told();
+      fixture.clock.turn();
+      return received();
     });
     expect(counts).toEqual([1, 2, 3]);
-    world.clock.pass(SOME_MS);
-    expect(told()).toBe(20);
+    fixture.clock.pass(SETTLE_MS);
+    expect(received()).toBe(20);
   });
 
   test("NO_LEADER is sent at an event boundary, even in the middle of a revision", () => {
-    const world = new World({ sliceBytes: 20 });
-    const asked = world.open();
-    world.clock.pass(SOME_MS);
-    asked.client.room = 2;
-    world.transact(Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" })));
-    world.clock.pass(SOME_MS);
-    world.isLed = false;
-    world.clock.pass(12_000);
-    const { messages } = asked.client.reader;
+    const fixture = new WatchFixture({ sliceBytes: 20 });
+    const opened = fixture.open();
+    fixture.clock.pass(SETTLE_MS);
+    opened.client.room = 2;
+    fixture.transact(Array.from({ length: 30 }, (_, at) => ({ name: `k${at}`, value: "v" })));
+    fixture.clock.pass(SETTLE_MS);
+    fixture.hasLeader = false;
+    fixture.clock.pass(12_000);
+    const { messages } = opened.client.reader;
     expect(messages.at(-1)?.data).toMatchObject({ code: "NO_LEADER" });
     // The last event has no id, so the client resumes from the previous revision.
     expect(messages.at(-2)).toMatchObject({ id: null, event: "put" });
-    expect(world.problems(asked)).toEqual([]);
-    asked.client.drain(5);
-    world.clock.pass(SOME_MS);
-    expect(asked.client.reader.messages).toBe(messages);
+    expect(fixture.problems(opened)).toEqual([]);
+    opened.client.drain(5);
+    fixture.clock.pass(SETTLE_MS);
+    expect(opened.client.reader.messages).toBe(messages);
     expect(messages.at(-1)?.event).toBe("error");
   });
 });
 
 test("a large revision under many overlapping ranges is read a few groups at a time", () => {
-  const world = new World({ eventsMax: 500 });
+  const fixture = new WatchFixture({ eventsMax: 500 });
   const ranges = Array.from({ length: 100 }, (_, at) => ({ key: key("a"), end: key(`z${at}`) }));
   // `kinds.has` is called once for each event that is created.
   const kinds = new Set(["put"]);
-  const watches = ranges.map((range) => world.open({ ...range, kinds }));
-  world.clock.pass(SOME_MS);
+  const watches = ranges.map((range) => fixture.open({ ...range, kinds }));
+  fixture.clock.pass(SETTLE_MS);
   const added = vi.spyOn(kinds, "has");
   const perStep = (step: () => unknown) => {
     added.mockClear();
@@ -228,43 +228,44 @@ test("a large revision under many overlapping ranges is read a few groups at a t
     return added.mock.calls.length;
   };
   const puts = Array.from({ length: 100 }, (_, at) => ({ name: `k${at}`, value: "v" }));
-  const counts = [perStep(() => world.transact(puts))];
-  while (counts.length < 100) counts.push(perStep(() => world.clock.turn()));
+  const counts = [perStep(() => fixture.transact(puts))];
+  while (counts.length < 100) counts.push(perStep(() => fixture.clock.turn()));
   added.mockRestore();
   expect(Math.max(...counts)).toBeLessThanOrEqual(600);
   expect(Math.max(...counts)).toBeGreaterThan(0);
-  world.put("later", "v");
-  world.clock.pass(SOME_MS);
-  expect(watches.flatMap((each) => world.problems(each, world.store.revision))).toEqual([]);
+  fixture.put("later", "v");
+  fixture.clock.pass(SETTLE_MS);
+  expect(watches.flatMap((each) => fixture.problems(each, fixture.store.revision))).toEqual([]);
 });
 
 test("only a few overlapping ranges hold a partly sent revision at any time", () => {
-  const world = new World({ eventsMax: 500 });
-  const clients = Array.from({ length: 100 }, () => new Scale());
+  const fixture = new WatchFixture({ eventsMax: 500 });
+  const clients = Array.from({ length: 100 }, () => new SizeRecorder());
   for (const [at, client] of clients.entries()) {
-    world.openFor(client, {
+    fixture.openFor(client, {
       selection: { key: key("a"), end: key(`z${at}`) },
       messageBytes: 5_000,
     });
   }
-  world.transact(Array.from({ length: 100 }, (_, at) => ({ name: `k${at}`, value: "v" })));
-  while (world.clock.turn()) {
+  fixture.transact(Array.from({ length: 100 }, (_, at) => ({ name: `k${at}`, value: "v" })));
+  while (fixture.clock.turn()) {
     expect(clients.filter(({ count }) => count % 100 > 0).length).toBeLessThanOrEqual(5);
   }
   expect(clients.filter(({ count }) => count === 100)).toHaveLength(100);
 });
 
 test("several auth changes cause one permission check, before the next event", () => {
-  const world = new World();
-  apply(world.store, { type: "format", format: 2 });
+  const fixture = new WatchFixture();
+  apply(fixture.store, { type: "format", format: 2 });
   const isPermitted = vi.fn(() => false);
-  const client = new Client();
-  world.openFor(client, { isPermitted });
-  world.clock.pass(SOME_MS);
-  world.put("a", "v");
-  for (const role of "abc") apply(world.store, { type: "auth", change: { type: "addRole", role } });
-  world.put("a", "secret");
-  world.clock.pass(SOME_MS);
+  const client = new FakeWatchClient();
+  fixture.openFor(client, { isPermitted });
+  fixture.clock.pass(SETTLE_MS);
+  fixture.put("a", "v");
+  for (const role of "abc")
+    apply(fixture.store, { type: "auth", change: { type: "addRole", role } });
+  fixture.put("a", "secret");
+  fixture.clock.pass(SETTLE_MS);
   expect(isPermitted).toHaveBeenCalledTimes(1);
   expect([client.failure?.code, client.chunks]).toEqual(["PERMISSION_DENIED", []]);
 });

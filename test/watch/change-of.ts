@@ -1,16 +1,16 @@
 /** Converts a stored version to the change that a watch should report. ASCII data only. */
 import { byteString } from "../../src/lib/bytes.ts";
 import { isLive, keyValueOf, type Version } from "../../src/kv/mvcc/version.ts";
-import type { Change, Told } from "./validate.ts";
+import type { Change, EventKeyValue } from "./validate.ts";
 
 export function changeOf(version: Version): Change {
   const { key, modRevision: revision, prev } = version;
-  const now = toldOf(version);
+  const now = eventKeyValueOf(version);
   const kind = now !== null ? "put" : version.expired === true ? "expire" : "delete";
-  return { kind, revision, key, now, before: prev === null ? null : toldOf(prev) };
+  return { kind, revision, key, now, before: prev === null ? null : eventKeyValueOf(prev) };
 }
 
-function toldOf(version: Version): Told | null {
+function eventKeyValueOf(version: Version): EventKeyValue | null {
   if (!isLive(version)) return null;
   const { key, value, version: number, modRevision, createRevision } = keyValueOf(version);
   const revisions = { mod_revision: modRevision, create_revision: createRevision };

@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { Guard } from "../../src/lib/guard.ts";
 import { key } from "../kv/fixtures.ts";
-import { Client, World } from "./world.ts";
+import { FakeWatchClient, WatchFixture } from "./fixtures.ts";
 
 function fail(): never {
   throw new Error("planted");
@@ -10,7 +10,7 @@ function fail(): never {
 
 function guarded() {
   const report = vi.fn();
-  return { world: new World({}, new Guard({ failStop: fail, report })), report };
+  return { fixture: new WatchFixture({}, new Guard({ failStop: fail, report })), report };
 }
 
 test.each([
@@ -19,38 +19,38 @@ test.each([
   "progress",
   "keepAlive",
 ])("a sink whose %s throws", (method) => {
-  const { world, report } = guarded();
-  const [broken, sound] = [world.open(), world.open()];
+  const { fixture, report } = guarded();
+  const [broken, healthy] = [fixture.open(), fixture.open()];
   broken.client[method] = fail;
   for (const value of ["1", "2"]) {
-    world.clock.pass(20_000);
-    world.put("a", value);
+    fixture.clock.pass(20_000);
+    fixture.put("a", value);
   }
-  world.clock.pass(1_000);
+  fixture.clock.pass(1_000);
   expect(report).toHaveBeenCalledTimes(1);
-  expect([broken.client.isAborted, world.hub.count]).toEqual([true, 1]);
-  expect(world.problems(sound, 3)).toEqual([]);
+  expect([broken.client.isAborted, fixture.hub.count]).toEqual([true, 1]);
+  expect(fixture.problems(healthy, 3)).toEqual([]);
 });
 
 test("an exception while changes are collected aborts all watches, and the write succeeds", () => {
-  const { world, report } = guarded();
-  const first = world.open();
-  world.clock.pass(1_000);
-  vi.spyOn(world.store, "changesFrom").mockImplementationOnce(fail);
-  world.put("a", "1");
+  const { fixture, report } = guarded();
+  const first = fixture.open();
+  fixture.clock.pass(1_000);
+  vi.spyOn(fixture.store, "changesFrom").mockImplementationOnce(fail);
+  fixture.put("a", "1");
   expect(report).toHaveBeenCalledTimes(1);
-  expect([first.client.isAborted, world.hub.count]).toEqual([true, 0]);
-  const again = world.open({}, first.since);
-  world.clock.pass(1_000);
-  expect(world.problems(again, 2)).toEqual([]);
+  expect([first.client.isAborted, fixture.hub.count]).toEqual([true, 0]);
+  const again = fixture.open({}, first.since);
+  fixture.clock.pass(1_000);
+  expect(fixture.problems(again, 2)).toEqual([]);
 });
 
 test("a watch of one key catches up without reading the changes of all others", () => {
-  const world = new World({ sliceChanges: 10 });
-  for (let at = 0; at < 1_000; at++) world.put(at % 400 === 399 ? "a" : `other/${at}`, "v");
-  const slices = vi.spyOn(world.store, "changesFrom");
-  const asked = world.openFor(new Client(), { selection: { key: key("a") }, since: 1 });
-  world.clock.pass(1_000);
-  expect(world.problems(asked, world.store.revision)).toEqual([]);
+  const fixture = new WatchFixture({ sliceChanges: 10 });
+  for (let at = 0; at < 1_000; at++) fixture.put(at % 400 === 399 ? "a" : `other/${at}`, "v");
+  const slices = vi.spyOn(fixture.store, "changesFrom");
+  const opened = fixture.openFor(new FakeWatchClient(), { selection: { key: key("a") }, since: 1 });
+  fixture.clock.pass(1_000);
+  expect(fixture.problems(opened, fixture.store.revision)).toEqual([]);
   expect(slices).toHaveBeenCalledTimes(3);
 });

@@ -2,7 +2,7 @@
 import type { EventKind } from "../../src/watch/selection.ts";
 
 /** A key and its value, as they appear in an event. */
-export interface Told {
+export interface EventKeyValue {
   readonly key: string;
   readonly value: string;
   readonly encoding: "utf8";
@@ -17,8 +17,8 @@ export interface Change {
   readonly revision: number;
   readonly key: string;
   /** The new state; null if the key was deleted. */
-  readonly now: Told | null;
-  readonly before: Told | null;
+  readonly now: EventKeyValue | null;
+  readonly before: EventKeyValue | null;
 }
 
 /** One Server-Sent Event. */
@@ -44,7 +44,7 @@ export interface Stream {
  * Returns one message for each violation in the stream. `prev` may be missing only at or below
  * `compacted`, the highest compaction revision.
  */
-export function problemsOf(
+export function validateStream(
   stream: Stream,
   history: readonly Change[],
   compacted = 0,
@@ -86,7 +86,7 @@ export function problemsOf(
 }
 
 /** Returns the last event id, from which a client resumes, or null if there is none. */
-export function resumeAt(messages: readonly Message[]): number | null {
+export function lastEventId(messages: readonly Message[]): number | null {
   return messages.findLast(({ id }) => id !== null)?.id ?? null;
 }
 

@@ -9,7 +9,7 @@ import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import { accessRefused, conditionFailed } from "../../service/refusals.ts";
 import { EVENT_KINDS } from "../../watch/selection.ts";
-import type { Sink, WatchFailure } from "../../watch/watcher.ts";
+import type { WatchSink, WatchFailure } from "../../watch/watcher.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
 import { invalid, preferredWaitMs, type Tag, tagsOf } from "../request.ts";
@@ -149,7 +149,7 @@ export function changeOrQuiet(
 }
 
 /** Waits for one change, or for the end of the time. */
-class OneChange implements Sink {
+class OneChange implements WatchSink {
   readonly #finish: (found: number | null | ServiceError) => void;
   /** Nothing has changed up to here. */
   #quietTo: number;

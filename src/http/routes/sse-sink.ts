@@ -3,7 +3,7 @@ import type { ServerResponse } from "node:http";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import type { Fragment } from "../../watch/batch.ts";
 import type { Watch } from "../../watch/hub.ts";
-import type { Sink, WatchFailure } from "../../watch/watcher.ts";
+import type { WatchSink, WatchFailure } from "../../watch/watcher.ts";
 import { abortResponse } from "../../net/client.ts";
 import type { RequestScope } from "../../request/scope.ts";
 import {
@@ -19,7 +19,7 @@ import {
 const LINGER_MS = 5_000;
 
 /** The head of the response must be sent before `begin`, and nothing else may write to it. */
-export class SseSink implements Sink {
+export class SseSink implements WatchSink {
   readonly #response: ServerResponse;
   readonly #scope: RequestScope;
   #watch: Watch | null = null;

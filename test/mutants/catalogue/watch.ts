@@ -60,7 +60,7 @@ export const watch: readonly Mutation[] = [
     edits: [
       {
         file: "src/watch/watcher.ts",
-        from: "if (!this.isFull) this.isHeldBack = !this.sink.hasRoom();",
+        from: "if (!this.isFull) this.isPausedForMemory = !this.sink.hasRoom();",
         to: "",
       },
     ],
@@ -72,7 +72,7 @@ export const watch: readonly Mutation[] = [
     edits: [
       {
         file: "src/watch/watcher.ts",
-        from: "this.isHeldBack = !this.sink.hasRoom();",
+        from: "this.isPausedForMemory = !this.sink.hasRoom();",
         to: "this.fullSince = this.sink.hasRoom() ? null : 0;",
       },
     ],
@@ -108,7 +108,7 @@ export const watch: readonly Mutation[] = [
     edits: [
       {
         file: "src/watch/hub.ts",
-        from: "const isCutOff = now - this.#ledAt >= this.#limits.leaderlessMs;",
+        from: "const isCutOff = now - this.#leaderSeenAt >= this.#limits.leaderlessMs;",
         to: "const isCutOff = false;",
       },
     ],

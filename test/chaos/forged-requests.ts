@@ -6,26 +6,26 @@ import { identityHeaders } from "../../src/transport/identity.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 import { MEDIA_TYPE } from "../../src/transport/protocol.ts";
 import { forgedMessage, forgedNumber } from "../raft/forged.ts";
-import type { Field } from "./field.ts";
+import type { FaultContext } from "./fault-context.ts";
 import type { Nemesis } from "./nemesis.ts";
 
 const REQUESTS = 100;
 const TIMEOUT_MS = 2_000;
 
 /** Nodes must not accept any of these requests. The history checks would detect their effects. */
-export const stranger: Nemesis = {
+export const forgedRequests: Nemesis = {
   name: "a stranger forges",
   track: "replay",
   missing: null,
-  strike: async (field) => {
-    for (let i = 0; i < REQUESTS && !field.isOver; i++) {
-      await speak(field);
-      await field.hold(1, 30);
+  inject: async (context) => {
+    for (let i = 0; i < REQUESTS && !context.isOver; i++) {
+      await sendForgedRequest(context);
+      await context.hold(1, 30);
     }
   },
 };
 
-async function speak({ random, nodes }: Field): Promise<void> {
+async function sendForgedRequest({ random, nodes }: FaultContext): Promise<void> {
   const [from, to] = [random.pick(nodes), random.pick(nodes)];
   if (from === to) return;
   const id = from.name as NodeId;
@@ -50,14 +50,14 @@ async function speak({ random, nodes }: Field): Promise<void> {
   const headers = { "content-type": MEDIA_TYPE, ...identityHeaders(self, toId, null) };
   const signal = AbortSignal.timeout(TIMEOUT_MS);
   const post = { method: "POST", headers, body: Buffer.from(body), signal };
-  const answer = await fetch(to.member.peerUrl + path, post).catch(() => null);
-  const reply = await answer?.arrayBuffer().catch(() => null);
-  if (answer?.ok !== true || !reply) return;
+  const response = await fetch(to.member.peerUrl + path, post).catch(() => null);
+  const reply = await response?.arrayBuffer().catch(() => null);
+  if (response?.ok !== true || !reply) return;
   // A reply that only says that the name is in use grants no access.
-  const isTold =
+  const isNameInUse =
     path === PEER_CALLS.hello.path &&
     PEER_CALLS.hello.reply.decode(new Uint8Array(reply)).knowsAnother;
-  if (!isTold) to.problems.push(`${to.name} has taken ${path} from a stranger`);
+  if (!isNameInUse) to.problems.push(`${to.name} has taken ${path} from a stranger`);
 }
 
 /** Returns the cluster's id, or null if the node does not respond. */

@@ -2,8 +2,8 @@
  * Tracks the states that a key can be in, given the responses so far. Usually there is only one. A
  * gap in the revisions adds more, because each write of unknown outcome may have been applied once.
  */
-import type { StepOut } from "./history.ts";
-import { ABSENT, agreed, holds, identity, type KeyState } from "./model.ts";
+import type { StepResult } from "./history.ts";
+import { ABSENT, reconcile, holds, identity, type KeyState } from "./model.ts";
 import { afterStep } from "./store.ts";
 import type { ComparisonAt, Step, Task } from "./task.ts";
 
@@ -15,7 +15,7 @@ interface Possibility {
 
 /** Beyond this many states, tracking stops and any state is accepted. */
 const POSSIBILITIES_MAX = 32;
-const UNTOLD = { told: null, revision: null };
+const NO_RESULT = { reported: null, revision: null };
 
 /** The possible states of one key. */
 export class PossibleKey {
@@ -40,7 +40,7 @@ export class PossibleKey {
   }
 
   /** Adds the states that result from applying up to `count` of these writes. */
-  let(writes: readonly UnseenWrite[], count: number): void {
+  allowWrites(writes: readonly UnseenWrite[], count: number): void {
     let newest = this.all ?? [];
     for (let n = 0; n < count && newest.length > 0; n++) {
       const before = this.all ?? [];
@@ -74,12 +74,12 @@ export class PossibleKey {
   }
 
   /** Whether every possible state matches the result, including its revision. */
-  isSurely(told: StepOut): boolean {
+  isCertainly(reported: StepResult): boolean {
     if (this.all === null) return false;
     return this.all.every(({ state }) => {
       const { version, revision } = state;
-      const isKnown = version === 0 || (revision !== null && revision === told.revision);
-      return isKnown && agreed(state, told) === state;
+      const isKnown = version === 0 || (revision !== null && revision === reported.revision);
+      return isKnown && reconcile(state, reported) === state;
     });
   }
 
@@ -103,14 +103,14 @@ export class PossibleKey {
   }
 
   /** If any state is possible, adopts the reported result as the only state. */
-  believe({ value, version, revision }: StepOut, lease: string | null): void {
+  adopt({ value, version, revision }: StepResult, lease: string | null): void {
     if (this.all !== null || version === undefined || value === undefined) return;
     const state = { value, version, revision: revision ?? null, created: null, lease };
-    this.become(version === 0 ? ABSENT : state);
+    this.setState(version === 0 ? ABSENT : state);
   }
 
   /** Replaces all possible states with this one. */
-  become(state: KeyState): void {
+  setState(state: KeyState): void {
     this.all = [{ state, used: [] }];
   }
 }
@@ -177,7 +177,7 @@ function afterUnseen(state: KeyState | null, step: Step): KeyState | null {
       return state.lease === step.lease ? ABSENT : state;
     case "put":
     case "increment":
-      return afterStep(state, step, UNTOLD);
+      return afterStep(state, step, NO_RESULT);
     case "get":
     case "range":
       return state;

@@ -1,12 +1,12 @@
 /** An SSE watch client that resumes on another node whenever its connection breaks. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { request } from "undici";
-import { type Message, SseReader, type Told } from "../watch/validate.ts";
-import type { Ground } from "./ask.ts";
+import { type Message, SseReader, type EventKeyValue } from "../watch/validate.ts";
+import type { ClientContext } from "./http-client.ts";
 import { type Connection, positionAfter } from "./watch-checks.ts";
 
 /** The prefix to watch, and whether events include previous values. */
-export interface Interest {
+export interface WatchSpec {
   readonly prefix: string;
   readonly withPrevious: boolean;
   /**
@@ -19,11 +19,11 @@ export interface Interest {
 /** All keys of a prefix at one revision. */
 interface Listing {
   readonly revision: number;
-  readonly items: readonly Told[];
+  readonly items: readonly EventKeyValue[];
 }
 
 /** A connection that is still open. */
-interface Open extends Connection {
+interface OpenConnection extends Connection {
   completeTo: number | null;
 }
 
@@ -47,8 +47,8 @@ export class WatchClient {
   listings = 0;
   tooLate = 0;
   readonly problems: string[] = [];
-  readonly #ground: Ground;
-  readonly #interest: Interest;
+  readonly #context: ClientContext;
+  readonly #spec: WatchSpec;
   readonly #running: Promise<void>;
   /** The final revision to reach; null until `finish` is called. */
   #target: number | null = null;
@@ -56,11 +56,11 @@ export class WatchClient {
   #isOver = false;
 
   /** Watches from the revision `since` on. */
-  constructor(ground: Ground, interest: Interest, since: number) {
-    this.#ground = ground;
-    this.#interest = interest;
+  constructor(context: ClientContext, spec: WatchSpec, since: number) {
+    this.#context = context;
+    this.#spec = spec;
     this.#running = this.#run(since).catch((error: unknown) => {
-      this.problems.push(`a watcher of "${interest.prefix}" ended with ${String(error)}`);
+      this.problems.push(`a watcher of "${spec.prefix}" ended with ${String(error)}`);
     });
   }
 
@@ -74,7 +74,7 @@ export class WatchClient {
     this.#target = revision;
     this.#leave.abort();
     const timer = setTimeout(() => {
-      this.problems.push(`a watcher of "${this.#interest.prefix}" did not catch up`);
+      this.problems.push(`a watcher of "${this.#spec.prefix}" did not catch up`);
       this.#isOver = true;
       this.#leave.abort();
     }, CATCH_UP_MS);
@@ -83,12 +83,12 @@ export class WatchClient {
   }
 
   async #run(begin: number): Promise<void> {
-    const { random, urls } = this.#ground;
+    const { random, urls } = this.#context;
     let since: number | null = begin;
     let isFirst = true;
     let url = random.pick(urls);
     for (let turn = 0; !this.#isOver; turn++) {
-      const forgets = this.#interest.isForgetful && turn % FORGETS_EVERY === 1;
+      const forgets = this.#spec.isForgetful && turn % FORGETS_EVERY === 1;
       // Alternate instead of choosing at random, so that a short run covers both restarts. In a
       // long run, the start of the history is compacted, which covers that case too.
       const listsNext = turn % (2 * FORGETS_EVERY) === 1;
@@ -117,7 +117,7 @@ export class WatchClient {
     const listing = known === null ? await this.#list(url) : null;
     const since = known ?? listing?.revision;
     if (since === undefined) return null;
-    const { prefix, withPrevious } = this.#interest;
+    const { prefix, withPrevious } = this.#spec;
     const query = new URLSearchParams({ prefix });
     if (withPrevious) query.set("prev", "true");
     // The `since` parameter and the Last-Event-ID header are equivalent, so both are tested.
@@ -127,7 +127,7 @@ export class WatchClient {
     const leave = this.#leave;
     const timers = new Timers(leave);
     const reader = new SseReader();
-    const connection: Open = {
+    const connection: OpenConnection = {
       prefix,
       since,
       listed: listing?.items ?? null,
@@ -138,7 +138,7 @@ export class WatchClient {
     try {
       timers.expect(HEADERS_MS);
       const response = await request(`${url}/v1/watch?${query.toString()}`, {
-        dispatcher: this.#ground.agent,
+        dispatcher: this.#context.agent,
         headers,
         signal: leave.signal,
       });
@@ -151,10 +151,10 @@ export class WatchClient {
       if (listing !== null) this.listings += 1;
       else if (isResumed) this.resumes += 1;
       this.connections.push(connection);
-      timers.stayFor(this.#ground.random.between(...STAY_MS));
+      timers.stayFor(this.#context.random.between(...STAY_MS));
       await this.#read(response.body, { connection, reader, timers });
     } catch (error) {
-      if (!isBroken(error)) throw error;
+      if (!isConnectionError(error)) throw error;
     } finally {
       timers.clear();
     }
@@ -163,12 +163,12 @@ export class WatchClient {
 
   /** Returns null if the node is unavailable, or the revision was compacted between pages. */
   async #list(url: string): Promise<Listing | null> {
-    const query = new URLSearchParams({ prefix: this.#interest.prefix, limit: String(PAGE_KEYS) });
-    const items: Told[] = [];
+    const query = new URLSearchParams({ prefix: this.#spec.prefix, limit: String(PAGE_KEYS) });
+    const items: EventKeyValue[] = [];
     try {
       for (;;) {
         const response = await request(`${url}/v1/kv?${query.toString()}`, {
-          dispatcher: this.#ground.agent,
+          dispatcher: this.#context.agent,
           signal: AbortSignal.timeout(HEADERS_MS),
         });
         const { statusCode, body } = response;
@@ -182,14 +182,18 @@ export class WatchClient {
         query.set("cursor", page.cursor);
       }
     } catch (error) {
-      if (!isBroken(error)) throw error;
+      if (!isConnectionError(error)) throw error;
       return null;
     }
   }
 
   async #read(
     body: AsyncIterable<Uint8Array>,
-    { connection, reader, timers }: { connection: Open; reader: SseReader; timers: Timers },
+    {
+      connection,
+      reader,
+      timers,
+    }: { connection: OpenConnection; reader: SseReader; timers: Timers },
   ): Promise<void> {
     const decoder = new TextDecoder();
     for await (const chunk of body) {
@@ -240,7 +244,7 @@ function refused(status: number, text: string): null {
 }
 
 /** Whether the error is a refused, broken or aborted connection. Any other error is a bug. */
-function isBroken(error: unknown): boolean {
+function isConnectionError(error: unknown): boolean {
   const { code, name } = error as { code?: unknown; name?: string };
   if (name === "AbortError" || name === "TimeoutError" || name === "HTTPParserError") return true;
   return typeof code === "string" && /^(UND_ERR|ECONN|EPIPE)/.test(code);

@@ -1,15 +1,20 @@
 /** The bank workload: transactional transfers, and reads of all accounts by list, page or batch. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Change } from "../watch/validate.ts";
-import { type Answer, type Caller, type Fields, type Ground } from "./ask.ts";
+import {
+  type ApiResponse,
+  type HttpClient,
+  type JsonBody,
+  type ClientContext,
+} from "./http-client.ts";
 import {
   type Account,
   type Bank,
   bankProblems,
-  type Reading,
+  type BankRead,
   type Transfer,
 } from "./bank-checks.ts";
-import { callers, Crew, type Feat, type Workload } from "./workload.ts";
+import { createClients, ClientPool, type OperationCount, type Workload } from "./workload.ts";
 
 const ACCOUNTS = 8;
 const OPENING = 100;
@@ -36,28 +41,28 @@ interface Page {
   readonly cursor: string | null;
 }
 
-export class BankWork implements Workload {
+export class BankWorkload implements Workload {
   readonly name = "bank";
-  readonly #random: Ground["random"];
-  readonly #crew: Crew;
-  readonly #readings: Reading[] = [];
+  readonly #random: ClientContext["random"];
+  readonly #pool: ClientPool;
+  readonly #readings: BankRead[] = [];
   readonly #transfers: Transfer[] = [];
   #names = 0;
   #isOpen = false;
 
-  constructor(ground: Ground) {
-    this.#random = ground.random;
-    this.#crew = new Crew(callers(ground, TELLERS + READERS), async (caller, at) => {
-      if (!this.#isOpen) await this.#open(caller);
-      else if (at < TELLERS) await this.#transfer(caller);
-      else await this.#read(caller);
+  constructor(context: ClientContext) {
+    this.#random = context.random;
+    this.#pool = new ClientPool(createClients(context, TELLERS + READERS), async (client, at) => {
+      if (!this.#isOpen) await this.#open(client);
+      else if (at < TELLERS) await this.#transfer(client);
+      else await this.#read(client);
       await sleep(this.#random.between(1, 2 * PAUSE_MS));
     });
   }
 
-  get feats(): readonly Feat[] {
+  get operationCounts(): readonly OperationCount[] {
     const done = this.#transfers.filter(({ outcome }) => outcome === "ok").length;
-    const past = this.#readings.filter(({ isOfThePast }) => isOfThePast).length;
+    const past = this.#readings.filter(({ isHistorical }) => isHistorical).length;
     return [
       { name: "transfers", count: done, isRequired: true },
       { name: "sums checked", count: this.#readings.length, isRequired: true },
@@ -66,29 +71,29 @@ export class BankWork implements Workload {
   }
 
   finish(): Promise<void> {
-    return this.#crew.stop();
+    return this.#pool.stop();
   }
 
   problems(history: readonly Change[]): readonly string[] {
-    const told = { readings: this.#readings, transfers: this.#transfers };
-    return [...this.#crew.problems, ...bankProblems(BANK, told, history)];
+    const observed = { readings: this.#readings, transfers: this.#transfers };
+    return [...this.#pool.problems, ...bankProblems(BANK, observed, history)];
   }
 
   /** Creates all accounts with the same balance, unless another client already has. */
-  async #open(caller: Caller): Promise<void> {
+  async #open(client: HttpClient): Promise<void> {
     const value = JSON.stringify({ balance: OPENING, by: "the opening" } satisfies Account);
     const compare = [{ key: KEYS[0], exists: false }];
     const body = { compare, success: KEYS.map((key) => ({ put: { key, value } })) };
-    const answer = await caller.ask({ method: "POST", path: "/v1/txn", body });
-    if (answer.outcome === "ok") this.#isOpen = true;
+    const result = await client.send({ method: "POST", path: "/v1/txn", body });
+    if (result.outcome === "ok") this.#isOpen = true;
   }
 
   /** Transfers between two random accounts, on condition that neither has changed. */
-  async #transfer(caller: Caller): Promise<void> {
+  async #transfer(client: HttpClient): Promise<void> {
     const from = this.#random.below(ACCOUNTS);
     const to = (from + this.#random.between(1, ACCOUNTS - 1)) % ACCOUNTS;
     const keys = [KEYS[from], KEYS[to]];
-    const found = await caller.ask({ method: "POST", path: "/v1/batch/get", body: { keys } });
+    const found = await client.send({ method: "POST", path: "/v1/batch/get", body: { keys } });
     if (found.outcome !== "ok") return;
     const [payer, payee] = pageIn(found.body).items;
     if (payer === undefined || payee === undefined) throw new Error("an account is gone");
@@ -102,22 +107,22 @@ export class BankWork implements Workload {
       compare: [payer, payee].map(({ key, mod_revision }) => ({ key, mod_revision })),
       success: [put(payer, -amount), put(payee, amount)],
     };
-    const answer = await caller.ask({ method: "POST", path: "/v1/txn", body });
-    this.#transfers.push(transferOf(name, answer));
+    const result = await client.send({ method: "POST", path: "/v1/txn", body });
+    this.#transfers.push(transferOf(name, result));
   }
 
-  async #read(caller: Caller): Promise<void> {
+  async #read(client: HttpClient): Promise<void> {
     const past = this.#random.chance(30) ? this.#readings.at(-this.#random.between(1, 100)) : null;
     const revision = past?.revision ?? null;
     const how = this.#random.pick(["list", "pages", "batch"]);
     const call = performance.now();
-    const page = await this.#pages(caller, { how, revision });
+    const page = await this.#pages(client, { how, revision });
     if (page === null) return;
     const values = new Map(page.items.map(({ key, value }) => [key, value]));
     this.#readings.push({
       how: revision === null ? how : `${how} of the past`,
       revision: page.revision,
-      isOfThePast: revision !== null,
+      isHistorical: revision !== null,
       values,
       call,
       end: performance.now(),
@@ -126,43 +131,43 @@ export class BankWork implements Workload {
 
   /** Reads all accounts at `revision`, or at the latest if it is null. Returns null on failure. */
   async #pages(
-    caller: Caller,
+    client: HttpClient,
     { how, revision }: { readonly how: string; readonly revision: number | null },
   ): Promise<Omit<Page, "cursor"> | null> {
     const at = revision === null ? "" : `revision=${revision}`;
     if (how === "batch") {
       const path = `/v1/batch/get?${at}`;
-      const answer = await caller.ask({ method: "POST", path, body: { keys: KEYS } });
-      return answer.outcome === "ok" ? pageIn(answer.body) : null;
+      const result = await client.send({ method: "POST", path, body: { keys: KEYS } });
+      return result.outcome === "ok" ? pageIn(result.body) : null;
     }
     const list = `/v1/kv?prefix=${BANK.prefix}&limit=${how === "list" ? ACCOUNTS : PAGE}&${at}`;
     const items: Item[] = [];
     let cursor: string | null = null;
-    let told = 0;
+    let observed = 0;
     do {
       const more: string = cursor === null ? "" : `&cursor=${encodeURIComponent(cursor)}`;
-      const answer: Answer = await caller.ask({ method: "GET", path: `${list}${more}` });
-      if (answer.outcome !== "ok") return null;
-      const page = pageIn(answer.body);
-      if (cursor !== null && page.revision !== told) {
-        throw new Error(`a cursor went from revision ${told} to ${page.revision}`);
+      const result: ApiResponse = await client.send({ method: "GET", path: `${list}${more}` });
+      if (result.outcome !== "ok") return null;
+      const page = pageIn(result.body);
+      if (cursor !== null && page.revision !== observed) {
+        throw new Error(`a cursor went from revision ${observed} to ${page.revision}`);
       }
       items.push(...page.items);
-      told = page.revision;
+      observed = page.revision;
       cursor = page.cursor;
     } while (cursor !== null && items.length <= ACCOUNTS);
-    return { items, revision: told };
+    return { items, revision: observed };
   }
 }
 
-function pageIn(body: Fields): Page {
+function pageIn(body: JsonBody): Page {
   return { cursor: null, ...(body as object) } as Page;
 }
 
-function transferOf(name: string, answer: Answer): Transfer {
-  const { call, end } = answer;
-  if (answer.outcome !== "ok") return { name, outcome: answer.outcome, revision: null, call, end };
-  const { succeeded, revision } = answer.body;
+function transferOf(name: string, result: ApiResponse): Transfer {
+  const { call, end } = result;
+  if (result.outcome !== "ok") return { name, outcome: result.outcome, revision: null, call, end };
+  const { succeeded, revision } = result.body;
   if (succeeded !== true) return { name, outcome: "refused", revision: null, call, end };
   return { name, outcome: "ok", revision: Number(revision), call, end };
 }

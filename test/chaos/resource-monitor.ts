@@ -29,7 +29,7 @@ export interface Peaks {
 }
 
 /** Takes samples from construction until `stop`. */
-export class Vitals {
+export class ResourceMonitor {
   rssMb = 0;
   files = 0;
   readonly #startedAt = performance.now();
@@ -52,9 +52,7 @@ export class Vitals {
 
   /** Describes each node's memory growth, by node name. */
   get memory(): Record<string, string> {
-    return Object.fromEntries(
-      [...this.#samples].map(([name, all]) => [name, inWords(growth(all))]),
-    );
+    return Object.fromEntries([...this.#samples].map(([name, all]) => [name, format(growth(all))]));
   }
 
   /** Describes every limit that was exceeded. */
@@ -64,8 +62,8 @@ export class Vitals {
     if (this.files > FILES_MAX) problems.push(`a node had ${this.files} files open`);
     for (const [name, all] of this.#samples) {
       const found = growth(all);
-      const isGrown = found.isJudged && found.toMb - found.fromMb > GROWTH_MAX_MB;
-      if (isGrown) problems.push(`the memory of ${name} grows: ${inWords(found)}`);
+      const isGrown = found.isConclusive && found.toMb - found.fromMb > GROWTH_MAX_MB;
+      if (isGrown) problems.push(`the memory of ${name} grows: ${format(found)}`);
     }
     return problems;
   }
@@ -74,12 +72,12 @@ export class Vitals {
     const { signal } = this.#end;
     while (!signal.aborted) {
       for (const node of this.#nodes) {
-        const vitals = node.vitals();
-        if (vitals === null) continue;
+        const resourceUsage = node.resourceUsage();
+        if (resourceUsage === null) continue;
         const atMs = performance.now() - this.#startedAt;
-        this.#samples.get(node.name)?.push({ atMs, rssMb: vitals.rssMb });
-        this.rssMb = Math.max(this.rssMb, vitals.rssMb);
-        this.files = Math.max(this.files, vitals.files);
+        this.#samples.get(node.name)?.push({ atMs, rssMb: resourceUsage.rssMb });
+        this.rssMb = Math.max(this.rssMb, resourceUsage.rssMb);
+        this.files = Math.max(this.files, resourceUsage.files);
       }
       await sleep(INTERVAL_MS, undefined, { signal }).catch((error: Error) => {
         if (error.name !== "AbortError") throw error;
@@ -93,23 +91,23 @@ export interface Growth {
   readonly fromMb: number;
   readonly toMb: number;
   /** Whether the run was long enough to expect no growth. */
-  readonly isJudged: boolean;
+  readonly isConclusive: boolean;
 }
 
 export function growth(samples: readonly Sample[]): Growth {
   const endMs = samples.at(-1)?.atMs ?? 0;
-  const isJudged = endMs >= FULL_MS + 2 * WINDOW_MS;
-  const fromMs = isJudged ? FULL_MS : 0;
-  const forMs = isJudged ? WINDOW_MS : endMs / 2;
+  const isConclusive = endMs >= FULL_MS + 2 * WINDOW_MS;
+  const fromMs = isConclusive ? FULL_MS : 0;
+  const forMs = isConclusive ? WINDOW_MS : endMs / 2;
   return {
     fromMb: median(samples, fromMs, fromMs + forMs),
     toMb: median(samples, endMs - forMs, endMs),
-    isJudged,
+    isConclusive,
   };
 }
 
-function inWords({ fromMb, toMb, isJudged }: Growth): string {
-  return `${fromMb} → ${toMb} MiB${isJudged ? "" : ", in too short a time to judge"}`;
+function format({ fromMb, toMb, isConclusive }: Growth): string {
+  return `${fromMb} → ${toMb} MiB${isConclusive ? "" : ", in too short a time to judge"}`;
 }
 
 function median(samples: readonly Sample[], fromMs: number, toMs: number): number {

@@ -1,8 +1,8 @@
 /** Builds synthetic changes for the tests of the checks. */
-import type { Change, Told } from "../watch/validate.ts";
+import type { Change, EventKeyValue } from "../watch/validate.ts";
 
 /** A key that was created at `revision`. */
-function told(key: string, value: string, revision: number): Told {
+function newKey(key: string, value: string, revision: number): EventKeyValue {
   return {
     key,
     value,
@@ -15,7 +15,7 @@ function told(key: string, value: string, revision: number): Told {
 
 /** A put that creates the key. */
 export function put(key: string, value: string, revision: number): Change {
-  return { kind: "put", key, revision, now: told(key, value, revision), before: null };
+  return { kind: "put", key, revision, now: newKey(key, value, revision), before: null };
 }
 
 /** A delete or expiry without a previous value. */

@@ -8,28 +8,28 @@ import type {
   TxnOperation,
 } from "./history.ts";
 
-export type Wish =
+export type OperationRequest =
   | Pick<Operation, "key" | "op" | "in">
   | Pick<TxnOperation, "op" | "in">
   | Pick<RangeOperation, "op" | "in">
   | Pick<ExpireOperation, "op" | "in">;
 
-interface WishShape {
+interface RequestShape {
   readonly groups: number;
   readonly keys: number;
-  readonly joinedPercent: number;
+  readonly multiKeyPercent: number;
 }
 
 /** The name of each group's counter key, which is incremented but never put. */
 const COUNTER = "n";
 
 /** `at` must differ for each request, so that values are unique. */
-export function drawWish(random: Prng, shape: WishShape, at: number): Wish {
+export function randomRequest(random: Prng, shape: RequestShape, at: number): OperationRequest {
   const group = `g${random.below(shape.groups)}/`;
   const key = () => `${group}k${random.below(shape.keys)}`;
-  return random.chance(shape.joinedPercent)
-    ? joined(random, { group, key, at })
-    : single(random, { group, key, at });
+  return random.chance(shape.multiKeyPercent)
+    ? multiKeyRequest(random, { group, key, at })
+    : singleKeyRequest(random, { group, key, at });
 }
 
 interface Names {
@@ -38,7 +38,7 @@ interface Names {
   readonly at: number;
 }
 
-function single(random: Prng, { group, key, at }: Names): Wish {
+function singleKeyRequest(random: Prng, { group, key, at }: Names): OperationRequest {
   const op = random.pick(["get", "get", "put", "put", "put", "delete", "increment"] as const);
   const isCounter = op !== "put" && random.chance(20);
   const name = isCounter || op === "increment" ? `${group}${COUNTER}` : key();
@@ -56,7 +56,7 @@ function single(random: Prng, { group, key, at }: Names): Wish {
   }
 }
 
-function joined(random: Prng, names: Names): Wish {
+function multiKeyRequest(random: Prng, names: Names): OperationRequest {
   const { group, key } = names;
   const dice = random.below(10);
   if (dice < 2) return { op: "range", in: { prefix: group } };
@@ -70,7 +70,7 @@ function joined(random: Prng, names: Names): Wish {
 }
 
 /** On success, puts up to two keys, may increment, and reads. On failure, reads and deletes. */
-function txn(random: Prng, { group, key, at }: Names): Wish {
+function txn(random: Prng, { group, key, at }: Names): OperationRequest {
   const lease = random.chance(20) ? { lease: `l${at}` } : {};
   const [first, second] = [key(), key()];
   const put = (name: string, mark: string) =>
@@ -81,12 +81,12 @@ function txn(random: Prng, { group, key, at }: Names): Wish {
     ? [{ op: "increment", key: counter, by: random.between(1, 3) } as const]
     : [];
   const get = { op: "get", key: random.pick([first, counter]) } as const;
-  const compare = Array.from({ length: random.below(3) }, () => drawCompare(random, key(), at));
+  const compare = Array.from({ length: random.below(3) }, () => randomCompare(random, key(), at));
   const failure = [get, { op: "delete", key: second } as const];
   return { op: "txn", in: { compare, success: [...puts, ...counted, get], failure } };
 }
 
-function drawCompare(random: Prng, key: string, at: number): Compare {
+function randomCompare(random: Prng, key: string, at: number): Compare {
   const relation = random.pick(["=", "!=", "<", ">"] as const);
   const target = random.pick(["version", "version", "value", "modRevision"] as const);
   const to = target === "value" ? `v${random.below(at + 1)}` : random.below(4);

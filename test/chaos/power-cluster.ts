@@ -11,16 +11,16 @@ const SETTINGS = { "snapshot-entries": 40, "snapshot-bytes": 1024 * 1024 };
 /**
  * A single node waits for an election at every start, so its elections are as short as possible.
  */
-const ALONE = { ...SETTINGS, "heartbeat-ms": 10, "election-ms": 50 };
+const SINGLE_NODE = { ...SETTINGS, "heartbeat-ms": 10, "election-ms": 50 };
 /** Several nodes need longer timeouts, or a busy machine would cause constant elections. */
-const TOGETHER = { ...SETTINGS, "heartbeat-ms": 25, "election-ms": 200 };
+const MULTI_NODE = { ...SETTINGS, "heartbeat-ms": 25, "election-ms": 200 };
 const READY_MS = 60_000;
 /** Matches errors and signs of damage or data loss, none of which a power cut may cause. */
-const BAD = /^error|damage|set aside|this node is recovering/;
+const DAMAGE_OR_ERROR = /^error|damage|set aside|this node is recovering/;
 const TORN = /incomplete append, which was never acknowledged/g;
 const SNAPSHOT = /"snapshot \d+ saved/g;
 
-export class PowerArena {
+export class PowerCluster {
   readonly nodes: ChaosNode[] = [];
   readonly #cluster: Cluster;
 
@@ -29,22 +29,22 @@ export class PowerArena {
   }
 
   /** Starts `size` nodes on new volumes, and waits until they are ready. */
-  static async open(size: number): Promise<PowerArena> {
+  static async open(size: number): Promise<PowerCluster> {
     const cluster = await Cluster.start({ size, stopped: true });
-    const arena = new PowerArena(cluster);
-    const settings = size === 1 ? ALONE : TOGETHER;
+    const chaosCluster = new PowerCluster(cluster);
+    const settings = size === 1 ? SINGLE_NODE : MULTI_NODE;
     try {
       for (const member of cluster.members) {
         const volume = await Volume.make(join(cluster.folder, "volumes", member.name));
-        arena.nodes.push(new ChaosNode(member, volume, settings));
+        chaosCluster.nodes.push(new ChaosNode(member, volume, settings));
       }
-      for (const node of arena.nodes) node.start();
-      await arena.ready();
+      for (const node of chaosCluster.nodes) node.start();
+      await chaosCluster.ready();
     } catch (error) {
-      await arena.close();
+      await chaosCluster.close();
       throw error;
     }
-    return arena;
+    return chaosCluster;
   }
 
   get urls(): readonly string[] {
@@ -54,7 +54,7 @@ export class PowerArena {
   /** Cuts the power to these nodes simultaneously, and kills their processes. */
   async cutPower(nodes: readonly ChaosNode[]): Promise<void> {
     const pids = nodes.flatMap((node) => (node.isRunning ? [node.pid] : []));
-    for (const node of nodes) node.hurtDisk();
+    for (const node of nodes) node.expectDiskFailure();
     await Volume.cutPowerOf(volumesOf(nodes), pids);
     await Promise.all(nodes.map((node) => node.kill()));
   }
@@ -73,15 +73,17 @@ export class PowerArena {
       if (node.isRunning) continue;
       const { exit } = node.member.process;
       throw new Error(
-        `${node.name} did not start: ${JSON.stringify(exit)} ${said(node).join("; ")}`,
+        `${node.name} did not start: ${JSON.stringify(exit)} ${loggedProblems(node).join("; ")}`,
       );
     }
   }
 
   /** The errors and warnings that a power cut does not explain. */
-  complaints(): readonly string[] {
+  unexpectedMessages(): readonly string[] {
     return this.nodes.flatMap((node) => {
-      const bad = [...said(node), ...node.warnings].filter((what) => BAD.test(what));
+      const bad = [...loggedProblems(node), ...node.warnings].filter((what) =>
+        DAMAGE_OR_ERROR.test(what),
+      );
       return [...node.problems, ...bad.map((what) => `${node.name}: ${what}`)];
     });
   }
@@ -89,7 +91,9 @@ export class PowerArena {
   /** Lists the files that were set aside as damaged. The volumes must be mounted. */
   damaged(): readonly string[] {
     return this.nodes.flatMap(({ name, dataDir }) =>
-      readdirSync(dataDir).flatMap((file) => (BAD.test(file) ? [`${name} has ${file}`] : [])),
+      readdirSync(dataDir).flatMap((file) =>
+        DAMAGE_OR_ERROR.test(file) ? [`${name} has ${file}`] : [],
+      ),
     );
   }
 
@@ -113,7 +117,7 @@ export class PowerArena {
 }
 
 /** The errors and warnings of the node's latest process. */
-function said({ member: { process } }: ChaosNode): readonly string[] {
+function loggedProblems({ member: { process } }: ChaosNode): readonly string[] {
   const errors = ["fatal", "error"].flatMap((level) => process.messages(level));
   return [...errors.map((line) => `error: ${line}`), ...process.messages("warn")];
 }

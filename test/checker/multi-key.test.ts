@@ -5,15 +5,15 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { generate } from "./generate.ts";
-import { type AnyOperation, type Item, lineOf, type TxnOperation } from "./history.ts";
+import { type AnyOperation, type Item, toJsonLine, type TxnOperation } from "./history.ts";
 import { checkHistory } from "./linearizable.ts";
 import { HistoryError, parseLine, readHistory } from "./read-history.ts";
-import { describe as inWords } from "./timeline.ts";
+import { describe as labelOf } from "./timeline.ts";
 import { checkWitness } from "./witness.ts";
 
 type Time = readonly [number, number | null];
 
-function asked([call, end]: Time) {
+function base([call, end]: Time) {
   const outcome = end === null ? ("unknown" as const) : ("ok" as const);
   return { client: `c${call}`, call, return: end, outcome };
 }
@@ -25,7 +25,7 @@ function item(key: string, version: number, revision: number): Item {
 /** A range over all keys; a historical one if `at` is given. */
 function list(time: Time, storeRevision: number, items: readonly Item[], at?: number) {
   const input = { prefix: "k", at };
-  return { ...asked(time), op: "range", in: input, out: { items, storeRevision } } as const;
+  return { ...base(time), op: "range", in: input, out: { items, storeRevision } } as const;
 }
 
 /** A transaction that puts the given version of each key. */
@@ -36,13 +36,13 @@ function puts(time: Time, revision: number, versions: Readonly<Record<string, nu
   const results = Object.values(versions).map((version) => ({ version, revision }));
   const out = time[1] === null ? {} : { out: { succeeded: true, revision, results } };
   const input = { compare: [], success, failure: [] };
-  return { ...asked(time), op: "txn", in: input, ...out } as const satisfies TxnOperation;
+  return { ...base(time), op: "txn", in: input, ...out } as const satisfies TxnOperation;
 }
 
 function put(time: Time, revision: number, lease?: string) {
   const input = { value: "ka1", lease };
   return {
-    ...asked(time),
+    ...base(time),
     key: "ka",
     op: "put",
     in: input,
@@ -52,7 +52,7 @@ function put(time: Time, revision: number, lease?: string) {
 
 const both = puts([0, 1], 2, { ka: 1, kb: 1 });
 const expire = {
-  ...asked([100, null]),
+  ...base([100, null]),
   client: "lease",
   op: "expire",
   in: { lease: "l" },
@@ -60,7 +60,7 @@ const expire = {
 
 describe("multi-key histories", () => {
   const compared = (to: number, succeeded: boolean): AnyOperation => ({
-    ...asked([2, 3]),
+    ...base([2, 3]),
     op: "txn",
     in: {
       compare: [{ key: "ka", target: "modRevision", relation: "=", to }],
@@ -71,8 +71,8 @@ describe("multi-key histories", () => {
   });
 
   /** A replayed idempotent response, which omits the results of reads. */
-  const again = (version: number): AnyOperation => ({
-    ...asked([2, 3]),
+  const replayed = (version: number): AnyOperation => ({
+    ...base([2, 3]),
     op: "txn",
     in: {
       compare: [],
@@ -88,12 +88,12 @@ describe("multi-key histories", () => {
   test.each<[string, AnyOperation[], "ok" | "illegal"]>([
     [
       "a replayed response whose version an unknown write explains",
-      [puts([0, null], 2, { ka: 1 }), again(2)],
+      [puts([0, null], 2, { ka: 1 }), replayed(2)],
       "ok",
     ],
     [
       "a replayed response with too high a version",
-      [puts([0, null], 2, { ka: 1 }), again(3)],
+      [puts([0, null], 2, { ka: 1 }), replayed(3)],
       "illegal",
     ],
     [
@@ -178,7 +178,7 @@ test("keys linked by a transaction are searched together, even without revisions
 
 test("an oversized group is left to the witness only if revisions are available", () => {
   const shape = { operations: 6_000, clients: 4, groups: 1, keys: 2 };
-  const history = generate(new Prng("wide"), { ...shape, joinedPercent: 30, unknownPercent: 0 });
+  const history = generate(new Prng("wide"), { ...shape, multiKeyPercent: 30, unknownPercent: 0 });
   expect(checkHistory(history)).toEqual({ verdict: "ok", leftToWitness: ["g0/k0, g0/k1, g0/n"] });
   expect(checkWitness(history)).toBeNull();
   expect(checkHistory(history, { ignoreRevisions: true, stepsMax: 1_000 }).verdict).toBe("unknown");
@@ -187,11 +187,15 @@ test("an oversized group is left to the witness only if revisions are available"
 describe("a history file", () => {
   test("round-trips", () => {
     const shape = { operations: 300, clients: 4, groups: 2, keys: 2 };
-    const history = generate(new Prng("file"), { ...shape, joinedPercent: 50, unknownPercent: 10 });
+    const history = generate(new Prng("file"), {
+      ...shape,
+      multiKeyPercent: 50,
+      unknownPercent: 10,
+    });
     const folder = mkdtempSync(join(tmpdir(), "quorate-history-"));
     try {
       const path = join(folder, "history.jsonl");
-      writeFileSync(path, history.map(lineOf).join(""));
+      writeFileSync(path, history.map(toJsonLine).join(""));
       const plain: unknown = JSON.parse(JSON.stringify(history));
       expect(readHistory(path)).toEqual(plain);
     } finally {
@@ -218,9 +222,9 @@ describe("a history file", () => {
 });
 
 test("multi-key operations get short timeline labels", () => {
-  expect(inWords(both)).toBe(
+  expect(labelOf(both)).toBe(
     'put ka ka1, put kb kb1 → [{"version":1,"revision":2},{"version":1,"revision":2}]',
   );
-  expect(inWords(list([0, 1], 2, [item("ka", 1, 2)], 7))).toBe("range k at 7 → ka:1 ka1");
-  expect(inWords(expire)).toBe("expire l");
+  expect(labelOf(list([0, 1], 2, [item("ka", 1, 2)], 7))).toBe("range k at 7 → ka:1 ka1");
+  expect(labelOf(expire)).toBe("expire l");
 });

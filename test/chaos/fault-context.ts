@@ -6,20 +6,20 @@ import type { ChaosNode } from "./chaos-node.ts";
 import { Claims } from "./claims.ts";
 import type { Replayer } from "./replayer.ts";
 
-export interface FieldParts {
+export interface FaultContextOptions {
   readonly nodes: readonly ChaosNode[];
   readonly replayers: readonly Replayer[];
   readonly random: Prng;
 }
 
-export class Field {
+export class FaultContext {
   readonly nodes: readonly ChaosNode[];
   readonly replayers: readonly Replayer[];
   readonly random: Prng;
   readonly #end = new AbortController();
   readonly #claims: Claims;
 
-  constructor({ nodes, replayers, random }: FieldParts) {
+  constructor({ nodes, replayers, random }: FaultContextOptions) {
     this.nodes = nodes;
     this.replayers = replayers;
     this.random = random;
@@ -44,7 +44,7 @@ export class Field {
   }
 
   /** Claims `count` nodes, at random or preferring the leader, and runs `act` on them. */
-  async strike(
+  async withNodes(
     count: number,
     which: "any" | "leader",
     act: (nodes: readonly ChaosNode[]) => Promise<void>,
@@ -59,7 +59,7 @@ export class Field {
       if (this.isOver) return;
       await act(names.map((name) => this.node(name)));
     } finally {
-      this.#claims.giveBack(names);
+      this.#claims.release(names);
     }
   }
 

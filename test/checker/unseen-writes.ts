@@ -1,12 +1,12 @@
 /** Attributes values that were read to the writes of unknown outcome that produced them. */
-import type { AnyOperation, StepOut } from "./history.ts";
+import type { AnyOperation, StepResult } from "./history.ts";
 import type { Step, Task } from "./task.ts";
 
 /** A version of a key that a read observed. */
 interface Seen {
   readonly at: number;
   readonly revision: number;
-  readonly told: StepOut;
+  readonly reported: StepResult;
   readonly reader: Task;
 }
 
@@ -38,22 +38,26 @@ export function placeUnseen(
   const found: Task[] = [];
   const writers = writersOf(unseen);
   const seen = tasks.flatMap(changesSeenBy).filter(({ revision }) => !owners.has(revision));
-  for (const { at, revision, told, reader } of seen) {
-    if (owners.has(revision) || told.value === undefined) continue;
-    const writer = writers.get(`${at} ${told.value}`)?.find(({ task }) => {
+  for (const { at, revision, reported, reader } of seen) {
+    if (owners.has(revision) || reported.value === undefined) continue;
+    const writer = writers.get(`${at} ${reported.value}`)?.find(({ task }) => {
       return left.has(task) && isInTime(task, reader);
     });
     if (writer === undefined) continue;
     left.delete(writer.task);
-    const either = writers.get(`${at} ${told.value}`)?.filter(({ task }) => task === writer.task);
+    const either = writers
+      .get(`${at} ${reported.value}`)
+      ?.filter(({ task }) => task === writer.task);
     const succeeded = either?.length === 1 ? writer.succeeded : null;
     const task = { ...writer.task, succeeded, writes: true, revision };
     owners.set(revision, task);
     found.push(task);
   }
   const open = seen.filter(({ revision }) => !owners.has(revision));
-  for (const { at, revision, reader, told } of open) {
-    const mayBe = [...left].some((task) => isInTime(task, reader) && mayHaveMade(task, at, told));
+  for (const { at, revision, reader, reported } of open) {
+    const mayBe = [...left].some(
+      (task) => isInTime(task, reader) && mayHaveWritten(task, at, reported),
+    );
     if (mayBe) continue;
     const what = `revision ${revision} of the key was read, but nobody can have written it`;
     return { what, operations: [reader.operation] };
@@ -83,7 +87,7 @@ function writersOf(unseen: readonly Task[]) {
 }
 
 /** Whether the task has an increment of the key, or a put when the read reported no value. */
-function mayHaveMade({ success, failure }: Task, at: number, { value }: StepOut): boolean {
+function mayHaveWritten({ success, failure }: Task, at: number, { value }: StepResult): boolean {
   return [...success, ...failure].some((step) => {
     if (step.kind === "increment") return step.at === at;
     return step.kind === "put" && step.at === at && value === undefined;
@@ -94,15 +98,15 @@ function mayHaveMade({ success, failure }: Task, at: number, { value }: StepOut)
 function changesSeenBy(reader: Task): Seen[] {
   const steps = [...reader.success, ...reader.failure];
   return steps
-    .flatMap((step) => toldIn(step))
-    .flatMap(([at, told]) => {
-      const { version = 0, revision } = told;
+    .flatMap((step) => readResultsIn(step))
+    .flatMap(([at, reported]) => {
+      const { version = 0, revision } = reported;
       if (version === 0 || revision === undefined) return [];
-      return [{ at, revision, told, reader }];
+      return [{ at, revision, reported, reader }];
     });
 }
 
-function toldIn(step: Step): (readonly [number, StepOut])[] {
+function readResultsIn(step: Step): (readonly [number, StepResult])[] {
   if (step.kind === "range") return [...step.items];
-  return step.kind === "get" && step.told !== null ? [[step.at, step.told]] : [];
+  return step.kind === "get" && step.reported !== null ? [[step.at, step.reported]] : [];
 }

@@ -13,9 +13,9 @@ import type { Fragment } from "../../src/watch/batch.ts";
 import { type Watch, WatchHub, type WatchOptions, type WatchRefusal } from "../../src/watch/hub.ts";
 import type { WatchLimits } from "../../src/watch/limits.ts";
 import { EVENT_KINDS, type EventKind, type Selection } from "../../src/watch/selection.ts";
-import type { Sink, WatchFailure } from "../../src/watch/watcher.ts";
+import type { WatchSink, WatchFailure } from "../../src/watch/watcher.ts";
 import { apply, chunksOf, compact, del, key, put, restore } from "../kv/fixtures.ts";
-import { type Change, problemsOf, SseReader, type Told } from "./validate.ts";
+import { type Change, validateStream, SseReader, type EventKeyValue } from "./validate.ts";
 
 /** A clock that advances only when the test calls `pass`. */
 export class ManualClock {
@@ -59,7 +59,7 @@ export class ManualClock {
 }
 
 /** A fake watch client that can simulate back pressure. */
-export class Client implements Sink {
+export class FakeWatchClient implements WatchSink {
   readonly reader = new SseReader();
   /** The number of writes that the client accepts before it is full. */
   room = Number.POSITIVE_INFINITY;
@@ -124,14 +124,14 @@ export class Client implements Sink {
 }
 
 /** An opened watch: its client and its parameters. */
-export interface Asked {
-  readonly client: Client;
+export interface OpenedWatch {
+  readonly client: FakeWatchClient;
   readonly selection: Selection;
   readonly since: number;
 }
 
 /** The options for opening a watch. */
-interface Opening
+interface OpenOptions
   extends Pick<
     WatchOptions,
     "messageBytes" | "progressMs" | "needsLeader" | "isPermitted" | "endsAt"
@@ -140,22 +140,22 @@ interface Opening
   readonly since: number;
 }
 
-export class World {
+export class WatchFixture {
   readonly clock = new ManualClock();
   readonly history: Change[] = [];
   readonly store: KvStore;
   readonly hub: WatchHub;
   /** Whether the node knows a leader. */
-  isLed = true;
+  hasLeader = true;
   /** The highest compaction revision. */
   compacted = 0;
-  readonly #keys = new Map<string, Told>();
+  readonly #keys = new Map<string, EventKeyValue>();
 
   constructor(limits: Partial<WatchLimits> = {}, guard = UNGUARDED) {
     // The threshold of 0 stores every range delete as one change, however few keys it has.
     this.store = new KvStore(0, guard);
     const { store, clock } = this;
-    this.hub = new WatchHub({ store, clock, hasLeader: () => this.isLed, limits });
+    this.hub = new WatchHub({ store, clock, hasLeader: () => this.hasLeader, limits });
   }
 
   put(name: string, value: string): void {
@@ -199,41 +199,41 @@ export class World {
   }
 
   /** Simulates installing a leader's snapshot: restores a copy of the store that `run` modified. */
-  restoreAfter(run: (other: World) => void): void {
-    const other = new World();
+  restoreAfter(run: (other: WatchFixture) => void): void {
+    const other = new WatchFixture();
     restore(other.store, chunksOf(this.store));
-    for (const [name, told] of this.#keys) other.#keys.set(name, told);
+    for (const [name, keyValue] of this.#keys) other.#keys.set(name, keyValue);
     other.compacted = this.compacted;
     run(other);
     for (const [name] of this.#keys) if (!other.#keys.has(name)) this.#keys.delete(name);
-    for (const [name, told] of other.#keys) this.#keys.set(name, told);
+    for (const [name, keyValue] of other.#keys) this.#keys.set(name, keyValue);
     this.history.push(...other.history);
     this.compacted = other.compacted;
     restore(this.store, chunksOf(other.store));
   }
 
-  open(selection: Partial<Selection> = {}, since = this.store.revision): Asked {
-    const asked = this.tryOpen(selection, since);
-    if (typeof asked === "string") throw new Error(`refused: ${asked}`);
-    return asked;
+  open(selection: Partial<Selection> = {}, since = this.store.revision): OpenedWatch {
+    const opened = this.tryOpen(selection, since);
+    if (typeof opened === "string") throw new Error(`refused: ${opened}`);
+    return opened;
   }
 
   tryOpen(
     selection: Partial<Selection>,
     since: number,
     { room = Number.POSITIVE_INFINITY } = {},
-  ): Asked | WatchRefusal {
-    const client = new Client();
+  ): OpenedWatch | WatchRefusal {
+    const client = new FakeWatchClient();
     client.room = room;
     return this.openFor(client, { selection, since });
   }
 
   /** Like `tryOpen`, but with a given client. */
   openFor(
-    client: Client,
-    { selection = {}, since = this.store.revision, ...more }: Partial<Opening>,
-  ): Asked | WatchRefusal {
-    const { kinds, withPrevious, ...all } = everything();
+    client: FakeWatchClient,
+    { selection = {}, since = this.store.revision, ...more }: Partial<OpenOptions>,
+  ): OpenedWatch | WatchRefusal {
+    const { kinds, withPrevious, ...all } = selectAll();
     const range = selection.key === undefined ? all : { key: selection.key };
     const full = { ...range, kinds, withPrevious, ...selection };
     const watch = this.hub.open({ selection: full, since, sink: client, ...more });
@@ -243,14 +243,14 @@ export class World {
   }
 
   /** Validates a client's stream, which must be complete up to `completeTo` if that is given. */
-  problems({ client, selection, since }: Asked, completeTo?: number): readonly string[] {
+  problems({ client, selection, since }: OpenedWatch, completeTo?: number): readonly string[] {
     const { kinds, withPrevious } = selection;
     const selects = (name: string) => isIn(key(name), selection);
     const { messages } = client.reader;
     const stream = { since, selects, kinds, withPrevious, messages };
     const about = completeTo === undefined ? stream : { ...stream, completeTo };
     const overruns = client.overruns > 0 ? ["it was written to although it was full"] : [];
-    return [...problemsOf(about, this.history, this.compacted), ...overruns];
+    return [...validateStream(about, this.history, this.compacted), ...overruns];
   }
 
   #run(
@@ -286,7 +286,7 @@ export class World {
 const CLOCK = encodeCommand({ type: "clock" });
 
 /** Selects all keys and event kinds, with previous values. */
-export function everything(): Selection {
+export function selectAll(): Selection {
   return { ...prefixRange(key("")), kinds: new Set(EVENT_KINDS), withPrevious: true };
 }
 

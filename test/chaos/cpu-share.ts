@@ -7,7 +7,7 @@ interface Used {
 }
 
 /** The CPU share of this process, which stands in for that of the nodes. */
-export class ProcessorShare {
+export class CpuShare {
   readonly #before = read();
 
   /**

@@ -7,7 +7,7 @@ import { Volume, volumesMissing } from "./volume.ts";
 /** Low thresholds make snapshots, new segments and snapshot transfers frequent. */
 const SETTINGS = { "snapshot-entries": 50, "snapshot-bytes": 1024 * 1024 };
 
-export class Arena {
+export class ChaosCluster {
   readonly cluster: Cluster;
   readonly nodes: readonly ChaosNode[];
   /** Why the nodes have no volumes of their own, or null if they do. */
@@ -20,12 +20,12 @@ export class Arena {
   }
 
   /** Starts `size` nodes, and waits until they are ready. */
-  static async open(size: number): Promise<Arena> {
+  static async open(size: number): Promise<ChaosCluster> {
     const cluster = await Cluster.start({ size, partitionable: true, stopped: true });
     const scratch = join(cluster.folder, "volumes");
     const missing = await volumesMissing(scratch);
     const nodes: ChaosNode[] = [];
-    const arena = new Arena(cluster, nodes, missing);
+    const chaosCluster = new ChaosCluster(cluster, nodes, missing);
     try {
       for (const member of cluster.members) {
         const volume = missing === null ? await Volume.make(join(scratch, member.name)) : null;
@@ -34,10 +34,10 @@ export class Arena {
       for (const node of nodes) node.start();
       await cluster.ready();
     } catch (error) {
-      await arena.close();
+      await chaosCluster.close();
       throw error;
     }
-    return arena;
+    return chaosCluster;
   }
 
   get urls(): readonly string[] {

@@ -1,10 +1,10 @@
 /**
  * A sequential store that generates valid responses. It shares no code with the checker's model.
  */
-import type { Compare, Item, Operation, Out, StepOut, TxnStep } from "./history.ts";
-import type { Wish } from "./wishes.ts";
+import type { Compare, Item, Operation, KeyResult, StepResult, TxnStep } from "./history.ts";
+import type { OperationRequest } from "./random-requests.ts";
 
-interface Kept {
+interface StoredKey {
   readonly value: string;
   readonly version: number;
   readonly created: number;
@@ -12,26 +12,26 @@ interface Kept {
   readonly lease: string | undefined;
 }
 
-export type Answer =
+export type StoreResponse =
   | { readonly outcome: "ok"; readonly out: unknown }
-  | { readonly outcome: "refused"; readonly out: Out };
+  | { readonly outcome: "refused"; readonly out: KeyResult };
 
-export class TrueStore {
+export class ReferenceStore {
   private revision = 1;
-  private readonly keys = new Map<string, Kept>();
+  private readonly keys = new Map<string, StoredKey>();
 
-  carryOut(wish: Wish): Answer {
-    switch (wish.op) {
+  execute(request: OperationRequest): StoreResponse {
+    switch (request.op) {
       case "txn": {
-        const { compare, success, failure } = wish.in;
+        const { compare, success, failure } = request.in;
         const succeeded = compare.every((each) => this.holds(each));
         const results = this.change(succeeded ? success : failure);
         return { outcome: "ok", out: { succeeded, revision: this.revision, results } };
       }
       case "range":
-        return { outcome: "ok", out: this.list(wish.in) };
+        return { outcome: "ok", out: this.list(request.in) };
       case "expire": {
-        const mine = [...this.keys].filter(([, { lease }]) => lease === wish.in.lease);
+        const mine = [...this.keys].filter(([, { lease }]) => lease === request.in.lease);
         this.change(mine.map(([key]) => ({ op: "delete", key })));
         return { outcome: "ok", out: {} };
       }
@@ -39,11 +39,11 @@ export class TrueStore {
       case "put":
       case "delete":
       case "increment":
-        return this.changeKey(wish);
+        return this.changeKey(request);
     }
   }
 
-  private changeKey({ key, op, in: input }: Pick<Operation, "key" | "op" | "in">): Answer {
+  private changeKey({ key, op, in: input }: Pick<Operation, "key" | "op" | "in">): StoreResponse {
     const kept = this.keys.get(key);
     if (input.ifVersion !== undefined && input.ifVersion !== (kept?.version ?? 0)) {
       const { version = 0, revision } = kept ?? {};
@@ -53,23 +53,26 @@ export class TrueStore {
     const step: TxnStep =
       op === "put" ? { op, key, value, lease } : op === "increment" ? { op, key, by } : { op, key };
     const before = this.revision;
-    const [told = {}] = this.change([step]);
-    const { version = 0 } = told;
+    const [reported = {}] = this.change([step]);
+    const { version = 0 } = reported;
     const changed = this.revision > before ? { revision: this.revision } : {};
-    return { outcome: "ok", out: { ...told, version, ...changed, storeRevision: this.revision } };
+    return {
+      outcome: "ok",
+      out: { ...reported, version, ...changed, storeRevision: this.revision },
+    };
   }
 
   /** Applies the steps at a single revision, which advances only if they change something. */
-  private change(steps: readonly TxnStep[]): StepOut[] {
+  private change(steps: readonly TxnStep[]): StepResult[] {
     const revision = this.revision + 1;
-    const results = steps.map((step) => this.carryOutStep(step, revision));
+    const results = steps.map((step) => this.executeStep(step, revision));
     const isChange = ({ op }: TxnStep, i: number) =>
       op === "put" || op === "increment" || (results[i]?.deleted ?? 0) > 0;
     if (steps.some(isChange)) this.revision = revision;
     return results;
   }
 
-  private carryOutStep(step: TxnStep, revision: number): StepOut {
+  private executeStep(step: TxnStep, revision: number): StepResult {
     switch (step.op) {
       case "get":
         return this.read(step.key);
@@ -90,13 +93,13 @@ export class TrueStore {
     }
   }
 
-  private read(key: string): StepOut {
+  private read(key: string): StepResult {
     const kept = this.keys.get(key);
     if (kept === undefined) return { version: 0, value: null };
     return { version: kept.version, revision: kept.revision, value: kept.value };
   }
 
-  private put(key: string, value: string, more: Pick<Kept, "lease" | "revision">): StepOut {
+  private put(key: string, value: string, more: Pick<StoredKey, "lease" | "revision">): StepResult {
     const { revision } = more;
     const { version = 0, created = revision } = this.keys.get(key) ?? {};
     this.keys.set(key, { value, version: version + 1, created, ...more });
@@ -107,7 +110,7 @@ export class TrueStore {
     prefix,
     keys,
     limit = Number.POSITIVE_INFINITY,
-  }: Extract<Wish, { readonly op: "range" }>["in"]) {
+  }: Extract<OperationRequest, { readonly op: "range" }>["in"]) {
     const isWanted = (key: string) =>
       prefix === undefined ? (keys ?? []).includes(key) : key.startsWith(prefix);
     const found = [...this.keys].filter(([key]) => isWanted(key));

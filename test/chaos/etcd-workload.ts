@@ -12,20 +12,20 @@ import {
 } from "../../src/etcd/proto/etcd_pb.ts";
 import { RpcClient } from "../etcd/rpc-client.ts";
 import { until } from "../support/until.ts";
-import type { Change, Message, Told } from "../watch/validate.ts";
-import type { Ground } from "./ask.ts";
+import type { Change, Message, EventKeyValue } from "../watch/validate.ts";
+import type { ClientContext } from "./http-client.ts";
 import {
   type Compare,
   etcdProblems,
   type EtcdTxn,
   messagesOf,
   type Range,
-  toldOf,
+  eventKeyValueOf,
 } from "./etcd-checks.ts";
 import { EtcdClient } from "./etcd-client.ts";
-import { type LeaseLife, leaseProblems } from "./lease-checks.ts";
+import { type LeaseRecord, leaseProblems } from "./lease-checks.ts";
 import { type Connection, positionAfter } from "./watch-checks.ts";
-import { Crew, type Feat, type Interval, type Workload } from "./workload.ts";
+import { ClientPool, type OperationCount, type Interval, type Workload } from "./workload.ts";
 
 const TXNS = "work/etcd/txn/";
 const LEASED = "work/etcd/lease/";
@@ -47,60 +47,62 @@ const END_MS = 30_000;
 const PROGRESS_MS = 200;
 const STAY_MS = [2_000, 8_000] as const;
 /** The revision of an empty store. */
-const BEGINNING = 1;
+const INITIAL_REVISION = 1;
 /** A watcher that switches nodes rewinds by up to this many revisions. */
-const REPEATED = 2_000;
+const REWIND_MAX = 2_000;
 /** The watch id of a progress response that applies to all watches of a stream. */
-const OF_ALL = -1n;
+const ALL_WATCHES = -1n;
 const REQUEST_PROGRESS = { requestUnion: { case: "progressRequest", value: {} } } as const;
 
 /** A lease record that is still being written. */
-interface Life extends LeaseLife {
+interface LiveLease extends LeaseRecord {
   readonly renewals: Interval[];
-  readonly sightings: (Interval & { readonly isThere: boolean })[];
+  readonly observations: (Interval & { readonly exists: boolean })[];
 }
 
 /** One watch of a stream, and the messages that it received. */
-interface Open extends Connection {
+interface OpenConnection extends Connection {
   readonly messages: Message[];
   isCreated: boolean;
   completeTo: number | null;
 }
 
-export class EtcdWork implements Workload {
+export class EtcdWorkload implements Workload {
   readonly name = "etcd";
-  readonly #ground: Ground;
+  readonly #context: ClientContext;
   readonly #clients: readonly EtcdClient[];
-  readonly #crew: Crew<EtcdClient>;
+  readonly #pool: ClientPool<EtcdClient>;
   /** Each watcher's resume revision for each prefix. */
-  readonly #positions = Array.from({ length: WATCHERS }, () => PREFIXES.map(() => BEGINNING));
-  readonly #watchers: Crew<number[]>;
+  readonly #positions = Array.from({ length: WATCHERS }, () =>
+    PREFIXES.map(() => INITIAL_REVISION),
+  );
+  readonly #watchers: ClientPool<number[]>;
   readonly #txns: EtcdTxn[] = [];
   readonly #ranges: Range[] = [];
-  readonly #lives: Life[] = [];
-  readonly #watches: Open[] = [];
+  readonly #records: LiveLease[] = [];
+  readonly #watches: OpenConnection[] = [];
   readonly #late: string[] = [];
   #names = 0;
   #leases = 0;
   /** The final revision that watches must reach, once it is known. */
   #last = Infinity;
 
-  constructor(ground: Ground) {
-    this.#ground = ground;
-    this.#clients = Array.from({ length: WRITERS + HOLDERS }, () => new EtcdClient(ground));
-    this.#crew = new Crew(this.#clients, async (client, at) => {
+  constructor(context: ClientContext) {
+    this.#context = context;
+    this.#clients = Array.from({ length: WRITERS + HOLDERS }, () => new EtcdClient(context));
+    this.#pool = new ClientPool(this.#clients, async (client, at) => {
       if (at < WRITERS) await this.#transact(client);
       else await this.#hold(client);
-      await sleep(ground.random.between(1, 2 * PAUSE_MS));
+      await sleep(context.random.between(1, 2 * PAUSE_MS));
     });
-    this.#watchers = new Crew(this.#positions, (positions) => this.#watch(positions));
+    this.#watchers = new ClientPool(this.#positions, (positions) => this.#watch(positions));
   }
 
-  get feats(): readonly Feat[] {
+  get operationCounts(): readonly OperationCount[] {
     const count = (wanted: string) => this.#txns.filter(({ outcome }) => outcome === wanted).length;
     const messages = this.#watches.flatMap((watch) => watch.messages);
     const progress = messages.filter(({ event }) => event === "progress").length;
-    const renewals = this.#lives.reduce((sum, life) => sum + life.renewals.length - 1, 0);
+    const renewals = this.#records.reduce((sum, record) => sum + record.renewals.length - 1, 0);
     return [
       { name: "etcd transactions", count: count("ok"), isRequired: true },
       { name: "etcd transactions refused", count: count("refused"), isRequired: true },
@@ -112,26 +114,26 @@ export class EtcdWork implements Workload {
   }
 
   async finish(): Promise<void> {
-    await this.#crew.stop();
+    await this.#pool.stop();
     await this.#end().catch((error: unknown) => this.#late.push(String(error)));
     await this.#watchers.stop();
     for (const client of this.#clients) client.close();
   }
 
   problems(history: readonly Change[]): readonly string[] {
-    const told = { ranges: this.#ranges, txns: this.#txns, watches: this.#watches };
+    const observed = { ranges: this.#ranges, txns: this.#txns, watches: this.#watches };
     return [
-      ...this.#crew.problems,
+      ...this.#pool.problems,
       ...this.#watchers.problems,
       ...this.#late,
-      ...etcdProblems(TXNS, told, history),
-      ...leaseProblems(this.#lives, history),
+      ...etcdProblems(TXNS, observed, history),
+      ...leaseProblems(this.#records, history),
     ];
   }
 
   /** Reads all keys, then changes two of them on condition that they are unchanged. */
   async #transact(client: EtcdClient): Promise<void> {
-    const { random } = this.#ground;
+    const { random } = this.#context;
     const known = await this.#read(client, random.chance(50));
     if (known === null) return;
     const at = random.below(KEYS.length);
@@ -149,65 +151,69 @@ export class EtcdWork implements Workload {
     const put = (key: string) =>
       ({ request: { case: "requestPut", value: { key: Buffer.from(key), value } } }) as const;
     const remove = { case: "requestDeleteRange", value: { key: Buffer.from(second) } } as const;
-    const answer = await client.ask(KV.method.txn, {
+    const result = await client.send(KV.method.txn, {
       compare: compares.map(messageOf),
       success: [put(first), random.chance(30) ? { request: remove } : put(second)],
       failure: [{ request: { case: "requestRange", value: keysOf(TXNS) } }],
     });
-    const { call, end } = answer;
-    if (answer.outcome !== "ok") {
-      this.#txns.push({ name, outcome: answer.outcome, revision: null, compares, call, end });
+    const { call, end } = result;
+    if (result.outcome !== "ok") {
+      this.#txns.push({ name, outcome: result.outcome, revision: null, compares, call, end });
       return;
     }
-    const { succeeded, header, responses } = answer.response;
+    const { succeeded, header, responses } = result.response;
     const outcome = succeeded ? "ok" : "refused";
     this.#txns.push({ name, outcome, revision: Number(header?.revision), compares, call, end });
     const found = responses[0]?.response;
-    if (found?.case === "responseRange") this.#note("a refused transaction", found.value, answer);
+    if (found?.case === "responseRange") this.#record("a refused transaction", found.value, result);
   }
 
   /** Reads all transaction keys. Returns null on failure. */
-  async #read(client: EtcdClient, serializable: boolean): Promise<readonly Told[] | null> {
-    const answer = await client.ask(KV.method.range, { ...keysOf(TXNS), serializable });
-    if (answer.outcome !== "ok") return null;
-    return this.#note(serializable ? "a serializable range" : "a range", answer.response, answer);
+  async #read(client: EtcdClient, serializable: boolean): Promise<readonly EventKeyValue[] | null> {
+    const result = await client.send(KV.method.range, { ...keysOf(TXNS), serializable });
+    if (result.outcome !== "ok") return null;
+    return this.#record(serializable ? "a serializable range" : "a range", result.response, result);
   }
 
-  #note(how: string, { header, kvs }: RangeResponse, { call, end }: Interval): readonly Told[] {
-    const items = kvs.map(toldOf);
-    const isOfThePast = how === "a serializable range";
-    this.#ranges.push({ how, revision: Number(header?.revision), isOfThePast, items, call, end });
+  #record(
+    how: string,
+    { header, kvs }: RangeResponse,
+    { call, end }: Interval,
+  ): readonly EventKeyValue[] {
+    const items = kvs.map(eventKeyValueOf);
+    const isHistorical = how === "a serializable range";
+    this.#ranges.push({ how, revision: Number(header?.revision), isHistorical, items, call, end });
     return items;
   }
 
   /** Puts a key with a lease, renews the lease for a while, and polls until the key is gone. */
   async #hold(client: EtcdClient): Promise<void> {
-    const { random } = this.#ground;
+    const { random } = this.#context;
     const id = FIRST_LEASE + this.#leases++;
     const lease = BigInt(id);
-    const granted = await client.ask(Lease.method.leaseGrant, { ID: lease, TTL: TTL_S });
+    const granted = await client.send(Lease.method.leaseGrant, { ID: lease, TTL: TTL_S });
     const key = `${LEASED}${id}`;
     const request = { key: Buffer.from(key), value: Buffer.from("held"), lease };
     if (granted.outcome !== "ok") return;
-    if ((await client.ask(KV.method.put, request)).outcome !== "ok") return;
+    if ((await client.send(KV.method.put, request)).outcome !== "ok") return;
     const { call, end } = granted;
     const ttlMs = 1_000 * Number(TTL_S);
-    const life: Life = {
+    const record: LiveLease = {
       id,
       ttlMs,
       keys: [key],
       renewals: [{ call, end }],
-      sightings: [],
+      observations: [],
       left: [],
     };
-    this.#lives.push(life);
+    this.#records.push(record);
     const renewUntil = performance.now() + random.between(...RENEWED_FOR_MS);
-    while (life.sightings.at(-1)?.isThere !== false && !this.#crew.isStopping) {
-      if (performance.now() < renewUntil) await renew(client, life);
-      const found = await client.ask(KV.method.range, { key: request.key });
+    while (record.observations.at(-1)?.exists !== false && !this.#pool.isStopping) {
+      if (performance.now() < renewUntil) await renew(client, record);
+      const found = await client.send(KV.method.range, { key: request.key });
       if (found.outcome === "ok") {
-        const isThere = found.response.kvs.length > 0;
-        life.sightings.push({ call: found.call, end: found.end, isThere });
+        const exists = found.response.kvs.length > 0;
+        record.observations.push({ call: found.call, end: found.end, exists });
       }
       await sleep(random.between(...RENEW_MS));
     }
@@ -219,25 +225,28 @@ export class EtcdWork implements Workload {
     const isOwn = ({ ID }: { readonly ID: bigint }) =>
       ID >= FIRST_LEASE && ID < FIRST_LEASE + this.#leases;
     const haveEnded = async () => {
-      const answer = await client.ask(Lease.method.leaseLeases, {});
-      return answer.outcome === "ok" && !answer.response.leases.some(isOwn);
+      const result = await client.send(Lease.method.leaseLeases, {});
+      return result.outcome === "ok" && !result.response.leases.some(isOwn);
     };
     await until("all leases of etcd's clients have ended", haveEnded, END_MS);
     const read = async () => (await this.#read(client, false)) !== null;
     await until("etcd's clients can read", read, END_MS);
     const last = this.#ranges.at(-1)?.revision ?? 0;
     this.#last = last;
-    const areTold = () => this.#positions.flat().every((position) => position >= last);
-    await until("etcd's watches are told of everything", areTold, END_MS);
+    const haveCaughtUp = () => this.#positions.flat().every((position) => position >= last);
+    await until("etcd's watches are told of everything", haveCaughtUp, END_MS);
   }
 
   /**
    * Runs one stream with a watch for each prefix, until it breaks or the watcher switches nodes.
    */
   async #watch(positions: number[]): Promise<void> {
-    const { random, urls } = this.#ground;
-    const watches = PREFIXES.map((prefix, at): Open => {
-      const since = Math.max(BEGINNING, (positions[at] ?? 0) - random.between(0, REPEATED));
+    const { random, urls } = this.#context;
+    const watches = PREFIXES.map((prefix, at): OpenConnection => {
+      const since = Math.max(
+        INITIAL_REVISION,
+        (positions[at] ?? 0) - random.between(0, REWIND_MAX),
+      );
       const about = { prefix, since, listed: null, withPrevious: true };
       return { ...about, messages: [], isCreated: false, completeTo: null };
     });
@@ -249,14 +258,14 @@ export class EtcdWork implements Workload {
       let isOpen: boolean;
       do {
         await sleep(PROGRESS_MS);
-        const isOfUse = stream.received.splice(0).every((response) => take(response, watches));
+        const isUsable = stream.received.splice(0).every((response) => take(response, watches));
         for (const [at, watch] of watches.entries()) {
           const position = positionAfter(watch);
           if (position >= this.#last) watch.completeTo = this.#last;
           positions[at] = Math.max(positions[at] ?? 0, position);
         }
         stream.send(REQUEST_PROGRESS);
-        isOpen = isOfUse && !stream.stream.closed && performance.now() < leaveAt;
+        isOpen = isUsable && !stream.stream.closed && performance.now() < leaveAt;
       } while (isOpen && !this.#watchers.isStopping);
     } finally {
       rpc.close();
@@ -265,7 +274,7 @@ export class EtcdWork implements Workload {
 }
 
 /** Creates all watches on one stream. */
-function openWatches(rpc: RpcClient, watches: readonly Open[]) {
+function openWatches(rpc: RpcClient, watches: readonly OpenConnection[]) {
   const stream = rpc.open(Watch.method.watch, { hasleader: "true" });
   for (const [at, { prefix, since }] of watches.entries()) {
     // Progress that is reported while this watch is being created must be valid for it too.
@@ -278,25 +287,25 @@ function openWatches(rpc: RpcClient, watches: readonly Open[]) {
 }
 
 /** Dispatches a response to its watches. Returns whether the stream is still usable. */
-function take(response: WatchResponse, watches: readonly Open[]): boolean {
+function take(response: WatchResponse, watches: readonly OpenConnection[]): boolean {
   const { watchId, created, canceled, cancelReason, compactRevision } = response;
   if (compactRevision > 0n) throw new Error(`a watch was too late: ${compactRevision}`);
   if (canceled) return cancelReason === "";
   for (const [at, watch] of watches.entries()) {
     if (watchId === BigInt(at) && created) watch.isCreated = true;
-    else if (watch.isCreated && (watchId === BigInt(at) || watchId === OF_ALL)) {
+    else if (watch.isCreated && (watchId === BigInt(at) || watchId === ALL_WATCHES)) {
       watch.messages.push(...messagesOf(response, positionAfter(watch)));
     }
   }
   return true;
 }
 
-async function renew(client: EtcdClient, { id, renewals, sightings }: Life): Promise<void> {
-  const answer = await client.ask(Lease.method.leaseKeepAlive, { ID: BigInt(id) });
-  const { call, end } = answer;
-  if (answer.outcome !== "ok") return;
-  if (answer.response.TTL > 0n) renewals.push({ call, end });
-  else sightings.push({ call, end, isThere: false });
+async function renew(client: EtcdClient, { id, renewals, observations }: LiveLease): Promise<void> {
+  const result = await client.send(Lease.method.leaseKeepAlive, { ID: BigInt(id) });
+  const { call, end } = result;
+  if (result.outcome !== "ok") return;
+  if (result.response.TTL > 0n) renewals.push({ call, end });
+  else observations.push({ call, end, exists: false });
 }
 
 /** Converts a prefix to a range. Prefixes end with `/`, and `0` is the next byte. */

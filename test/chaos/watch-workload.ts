@@ -1,38 +1,38 @@
 /** The watch workload: watchers of the whole key space and of the other workloads' prefixes. */
 import type { Change } from "../watch/validate.ts";
-import type { Ground } from "./ask.ts";
+import type { ClientContext } from "./http-client.ts";
 import { connectionProblems, historyOf } from "./watch-checks.ts";
-import { type Interest, WatchClient } from "./watching.ts";
-import type { Feat } from "./workload.ts";
+import { type WatchSpec, WatchClient } from "./watch-client.ts";
+import type { OperationCount } from "./workload.ts";
 
 /** Watches of all keys. The first provides the reference history for all other watchers. */
-const EVERYTHING: readonly Interest[] = [
+const EVERYTHING: readonly WatchSpec[] = [
   { prefix: "", withPrevious: false, isForgetful: false },
   { prefix: "", withPrevious: true, isForgetful: false },
 ];
 /** Prefix watches, each run by as many watchers as there are nodes. */
-const PARTS: readonly Interest[] = [
+const PARTS: readonly WatchSpec[] = [
   { prefix: "work/", withPrevious: true, isForgetful: false },
   { prefix: "locks/", withPrevious: false, isForgetful: true },
 ];
-const SINGLE: readonly Interest[] = [
+const SINGLE: readonly WatchSpec[] = [
   { prefix: "chaos/", withPrevious: false, isForgetful: false },
   { prefix: "work/bank/", withPrevious: false, isForgetful: true },
 ];
 /** The revision of an empty store. */
-const BEGINNING = 1;
+const INITIAL_REVISION = 1;
 
-export class WatchWork {
+export class WatchWorkload {
   readonly #clients: readonly WatchClient[];
   #history: readonly Change[] = [];
 
-  constructor(ground: Ground) {
-    const parts = ground.urls.flatMap(() => PARTS);
-    const interests = [...EVERYTHING, ...SINGLE, ...parts];
-    this.#clients = interests.map((interest) => new WatchClient(ground, interest, BEGINNING));
+  constructor(context: ClientContext) {
+    const parts = context.urls.flatMap(() => PARTS);
+    const specs = [...EVERYTHING, ...SINGLE, ...parts];
+    this.#clients = specs.map((spec) => new WatchClient(context, spec, INITIAL_REVISION));
   }
 
-  get feats(): readonly Feat[] {
+  get operationCounts(): readonly OperationCount[] {
     const sum = (count: (client: WatchClient) => number) =>
       this.#clients.reduce((all, client) => all + count(client), 0);
     return [

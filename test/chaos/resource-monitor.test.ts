@@ -1,6 +1,6 @@
 /** The memory check distinguishes a leak from a filling history and from process restarts. */
 import { expect, test } from "vitest";
-import { growth, type Sample } from "./vitals.ts";
+import { growth, type Sample } from "./resource-monitor.ts";
 
 const SECONDS = 3_600;
 
@@ -13,7 +13,7 @@ function samples(count: number, more: (second: number) => number): readonly Samp
 
 test("a history that fills for five minutes does not count as growth", () => {
   const full = samples(SECONDS, (second) => Math.min(second, 300) / 3);
-  expect(growth(full)).toEqual({ fromMb: 300, toMb: 300, isJudged: true });
+  expect(growth(full)).toEqual({ fromMb: 300, toMb: 300, isConclusive: true });
 });
 
 test("a steady leak counts as growth", () => {
@@ -23,6 +23,6 @@ test("a steady leak counts as growth", () => {
 });
 
 test("a short run is inconclusive", () => {
-  expect(growth(samples(300, (second) => second))).toMatchObject({ isJudged: false });
-  expect(growth([])).toEqual({ fromMb: 0, toMb: 0, isJudged: false });
+  expect(growth(samples(300, (second) => second))).toMatchObject({ isConclusive: false });
+  expect(growth([])).toEqual({ fromMb: 0, toMb: 0, isConclusive: false });
 });

@@ -1,7 +1,7 @@
 /** Sends one single-key request, and derives its outcome from the response. */
 import { type Agent, request } from "undici";
 
-export interface Wish {
+export interface KeyRequest {
   readonly op: "get" | "put" | "delete";
   readonly key: string;
   /** The value of a put. */
@@ -14,7 +14,7 @@ export interface Wish {
  * The result of a request. `ok`: applied. `refused`: the condition failed, and the result has the
  * key's actual state. `failed`: never applied. `unknown`: possibly applied, now or later.
  */
-export type Ending =
+export type KeyOutcome =
   | {
       readonly outcome: "ok";
       readonly version: number;
@@ -30,15 +30,19 @@ export type Ending =
       readonly revision: number | null;
       readonly storeRevision: number;
     }
-  | { readonly outcome: "failed" | "unknown"; readonly why: string };
+  | { readonly outcome: "failed" | "unknown"; readonly reason: string };
 
 /** The server-side timeout. The client waits slightly longer. */
 const TIMEOUT_MS = 1_000;
-const PATIENCE_MS = 1_300;
+const CLIENT_TIMEOUT_MS = 1_300;
 
 /** Sends the request to a node. Rejects only if the response violates the API. */
-export async function exchange(agent: Agent, url: string, wish: Wish): Promise<Ending> {
-  const { op, key, value, ifVersion } = wish;
+export async function sendKeyRequest(
+  agent: Agent,
+  url: string,
+  keyRequest: KeyRequest,
+): Promise<KeyOutcome> {
+  const { op, key, value, ifVersion } = keyRequest;
   const query = new URLSearchParams({ timeout: `${TIMEOUT_MS}ms` });
   if (ifVersion !== undefined) query.set("version", String(ifVersion));
   try {
@@ -47,51 +51,55 @@ export async function exchange(agent: Agent, url: string, wish: Wish): Promise<E
       body: value === undefined ? null : JSON.stringify({ value }),
       headers: value === undefined ? {} : { "content-type": "application/json" },
       dispatcher: agent,
-      signal: AbortSignal.timeout(PATIENCE_MS),
+      signal: AbortSignal.timeout(CLIENT_TIMEOUT_MS),
     });
     const text = await response.body.text();
     const headers = response.headers as Record<string, string | undefined>;
     if (response.statusCode === 200) return done(op, headers, text);
     return failure(response.statusCode, text);
   } catch (error) {
-    if (error instanceof UnexpectedAnswer) throw error;
-    return withoutAnswer(error);
+    if (error instanceof UnexpectedResponse) throw error;
+    return outcomeOfError(error);
   }
 }
 
 /** A response that violates the API's contract. */
-export class UnexpectedAnswer extends Error {
+export class UnexpectedResponse extends Error {
   override readonly name = "UnexpectedAnswer";
 }
 
-function done(op: Wish["op"], headers: Record<string, string | undefined>, text: string): Ending {
+function done(
+  op: KeyRequest["op"],
+  headers: Record<string, string | undefined>,
+  text: string,
+): KeyOutcome {
   const version = number(headers, "quorate-version");
-  const isThere = version > 0;
+  const exists = version > 0;
   const body = parse(text);
-  if (typeof body["value"] !== "string") throw new UnexpectedAnswer(`200 with ${text}`);
+  if (typeof body["value"] !== "string") throw new UnexpectedResponse(`200 with ${text}`);
   return {
     outcome: "ok",
     version,
-    revision: isThere || op !== "get" ? number(headers, "quorate-revision") : null,
+    revision: exists || op !== "get" ? number(headers, "quorate-revision") : null,
     storeRevision: number(headers, "quorate-store-revision"),
-    value: isThere ? body["value"] : null,
+    value: exists ? body["value"] : null,
     deleted: op === "delete" ? number(headers, "quorate-deleted") : 0,
   };
 }
 
-function failure(status: number, text: string): Ending {
+function failure(status: number, text: string): KeyOutcome {
   const { code, outcome, details } = parse(text);
-  const why = `${status} ${String(code)}`;
-  if (outcome === "unknown") return { outcome, why };
-  if (outcome !== "not_applied") throw new UnexpectedAnswer(`${status} with ${text}`);
-  if (code !== "VERSION_MISMATCH" && code !== "KEY_NOT_FOUND") return { outcome: "failed", why };
+  const reason = `${status} ${String(code)}`;
+  if (outcome === "unknown") return { outcome, reason };
+  if (outcome !== "not_applied") throw new UnexpectedResponse(`${status} with ${text}`);
+  if (code !== "VERSION_MISMATCH" && code !== "KEY_NOT_FOUND") return { outcome: "failed", reason };
   const { version, mod_revision, revision } = details as Record<string, unknown>;
   if (
     typeof version !== "number" ||
     typeof mod_revision !== "number" ||
     typeof revision !== "number"
   ) {
-    throw new UnexpectedAnswer(`${status} with ${text}`);
+    throw new UnexpectedResponse(`${status} with ${text}`);
   }
   return {
     outcome: "refused",
@@ -102,22 +110,22 @@ function failure(status: number, text: string): Ending {
 }
 
 /** Without a response, only a refused connection proves that the request was not applied. */
-function withoutAnswer(error: unknown): Ending {
+function outcomeOfError(error: unknown): KeyOutcome {
   const { code, name } = error as { code?: string | number; name?: string };
-  const why = typeof code === "string" ? code : (name ?? String(error));
-  return { outcome: code === "ECONNREFUSED" ? "failed" : "unknown", why };
+  const reason = typeof code === "string" ? code : (name ?? String(error));
+  return { outcome: code === "ECONNREFUSED" ? "failed" : "unknown", reason };
 }
 
 function number(headers: Record<string, string | undefined>, name: string): number {
   const value = Number(headers[name]);
   if (Number.isSafeInteger(value)) return value;
-  throw new UnexpectedAnswer(`${name} is ${headers[name]}`);
+  throw new UnexpectedResponse(`${name} is ${headers[name]}`);
 }
 
 function parse(text: string): Record<string, unknown> {
   try {
     return JSON.parse(text) as Record<string, unknown>;
   } catch (cause) {
-    throw new UnexpectedAnswer(`not JSON: ${text}`, { cause });
+    throw new UnexpectedResponse(`not JSON: ${text}`, { cause });
   }
 }

@@ -1,9 +1,9 @@
 /** An HTTP client for the workloads, which derives each request's outcome from its response. */
 import { type Agent, request } from "undici";
 import type { Prng } from "../support/prng.ts";
-import { UnexpectedAnswer } from "./exchange.ts";
+import { UnexpectedResponse } from "./key-request.ts";
 
-export interface Question {
+export interface ApiRequest {
   readonly method: "GET" | "POST" | "PUT" | "DELETE";
   /** May include a query string. */
   readonly path: string;
@@ -11,25 +11,25 @@ export interface Question {
   readonly body?: unknown;
   readonly idempotencyKey?: string;
   /** The client-side timeout, for requests that block on the server. */
-  readonly patienceMs?: number;
+  readonly clientTimeoutMs?: number;
 }
 
-export type Fields = Readonly<Record<string, unknown>>;
+export type JsonBody = Readonly<Record<string, unknown>>;
 
 /**
  * The outcome of a request. `ok`: applied. `refused`: not applied, because of the store's state.
  * `failed`: never applied. `unknown`: possibly applied, now or later.
  */
 export type Outcome =
-  | { readonly outcome: "ok"; readonly body: Fields; readonly isReplayed: boolean }
+  | { readonly outcome: "ok"; readonly body: JsonBody; readonly isReplayed: boolean }
   | { readonly outcome: "refused"; readonly code: string }
-  | { readonly outcome: "failed" | "unknown"; readonly why: string };
+  | { readonly outcome: "failed" | "unknown"; readonly reason: string };
 
 /** An outcome with the monotonic times just before the request and just after the response. */
-export type Answer = Outcome & { readonly call: number; readonly end: number };
+export type ApiResponse = Outcome & { readonly call: number; readonly end: number };
 
 /** What every client needs: the nodes' addresses, a connection pool and a random source. */
-export interface Ground {
+export interface ClientContext {
   /** The nodes' client URLs. */
   readonly urls: readonly string[];
   readonly agent: Agent;
@@ -38,40 +38,40 @@ export interface Ground {
 
 /** The server-side timeout. The client waits slightly longer. */
 const TIMEOUT = "1000ms";
-const PATIENCE_MS = 1_300;
+const CLIENT_TIMEOUT_MS = 1_300;
 /** Temporary failures. The response's `outcome` says whether the request may have been applied. */
-const CANNOT_NOW: ReadonlySet<number> = new Set([408, 429, 503, 504, 507]);
+const UNAVAILABLE: ReadonlySet<number> = new Set([408, 429, 503, 504, 507]);
 const REFUSED: ReadonlySet<number> = new Set([404, 409, 410, 412]);
 /** The chance of switching nodes after a successful request. */
-const WANDER = 10;
+const SWITCH_NODE_PERCENT = 10;
 
 /** A client that switches nodes after each failure, and occasionally at random. */
-export class Caller {
-  readonly #ground: Ground;
+export class HttpClient {
+  readonly #context: ClientContext;
   #url: string;
 
-  constructor(ground: Ground) {
-    this.#ground = ground;
-    this.#url = ground.random.pick(ground.urls);
+  constructor(context: ClientContext) {
+    this.#context = context;
+    this.#url = context.random.pick(context.urls);
   }
 
   /** Sends the request once. Rejects with UnexpectedResponse if the response violates the API. */
-  async ask(question: Question): Promise<Answer> {
+  async send(apiRequest: ApiRequest): Promise<ApiResponse> {
     const call = performance.now();
-    const outcome = await ask(this.#ground.agent, this.#url, question);
+    const outcome = await send(this.#context.agent, this.#url, apiRequest);
     const isServed = outcome.outcome === "ok" || outcome.outcome === "refused";
-    if (!isServed || this.#ground.random.chance(WANDER)) this.move();
+    if (!isServed || this.#context.random.chance(SWITCH_NODE_PERCENT)) this.switchNode();
     return { ...outcome, call, end: performance.now() };
   }
 
   /** Picks a random node for the next request. */
-  move(): void {
-    this.#url = this.#ground.random.pick(this.#ground.urls);
+  switchNode(): void {
+    this.#url = this.#context.random.pick(this.#context.urls);
   }
 }
 
-async function ask(agent: Agent, url: string, question: Question): Promise<Outcome> {
-  const { method, path, body, idempotencyKey, patienceMs = PATIENCE_MS } = question;
+async function send(agent: Agent, url: string, apiRequest: ApiRequest): Promise<Outcome> {
+  const { method, path, body, idempotencyKey, clientTimeoutMs = CLIENT_TIMEOUT_MS } = apiRequest;
   const query = `${path.includes("?") ? "&" : "?"}timeout=${TIMEOUT}`;
   try {
     const response = await request(`${url}${path}${query}`, {
@@ -82,13 +82,13 @@ async function ask(agent: Agent, url: string, question: Question): Promise<Outco
         ...(idempotencyKey !== undefined && { "idempotency-key": idempotencyKey }),
       },
       dispatcher: agent,
-      signal: AbortSignal.timeout(patienceMs),
+      signal: AbortSignal.timeout(clientTimeoutMs),
     });
     const isReplayed = response.headers["idempotency-replayed"] === "true";
     return outcomeOf(response.statusCode, await response.body.text(), isReplayed);
   } catch (error) {
-    if (error instanceof UnexpectedAnswer) throw error;
-    return withoutAnswer(error);
+    if (error instanceof UnexpectedResponse) throw error;
+    return outcomeOfError(error);
   }
 }
 
@@ -97,25 +97,25 @@ export function outcomeOf(status: number, text: string, isReplayed: boolean): Ou
   const body = parse(text);
   if (status === 200 || status === 201) return { outcome: "ok", body, isReplayed };
   const { code, outcome } = body;
-  const why = `${status} ${String(code)}`;
-  if (CANNOT_NOW.has(status) && outcome === "unknown") return { outcome, why };
-  if (outcome !== "not_applied") throw new UnexpectedAnswer(`${status} with ${text}`);
-  if (CANNOT_NOW.has(status)) return { outcome: "failed", why };
-  if (!REFUSED.has(status)) throw new UnexpectedAnswer(`${status} with ${text}`);
+  const reason = `${status} ${String(code)}`;
+  if (UNAVAILABLE.has(status) && outcome === "unknown") return { outcome, reason };
+  if (outcome !== "not_applied") throw new UnexpectedResponse(`${status} with ${text}`);
+  if (UNAVAILABLE.has(status)) return { outcome: "failed", reason };
+  if (!REFUSED.has(status)) throw new UnexpectedResponse(`${status} with ${text}`);
   return { outcome: "refused", code: String(code) };
 }
 
 /** Without a response, only a refused connection proves that the request was not applied. */
-export function withoutAnswer(error: unknown): Outcome {
+export function outcomeOfError(error: unknown): Outcome {
   const { code, name } = error as { code?: string | number; name?: string };
-  const why = typeof code === "string" ? code : (name ?? String(error));
-  return { outcome: code === "ECONNREFUSED" ? "failed" : "unknown", why };
+  const reason = typeof code === "string" ? code : (name ?? String(error));
+  return { outcome: code === "ECONNREFUSED" ? "failed" : "unknown", reason };
 }
 
-function parse(text: string): Fields {
+function parse(text: string): JsonBody {
   try {
-    return JSON.parse(text) as Fields;
+    return JSON.parse(text) as JsonBody;
   } catch (cause) {
-    throw new UnexpectedAnswer(`not JSON: ${text}`, { cause });
+    throw new UnexpectedResponse(`not JSON: ${text}`, { cause });
   }
 }

@@ -1,10 +1,10 @@
 /** Mutations of multi-key responses, such as incomplete ranges and partial transactions. */
-import type { AnyOperation, RangeOperation, StepOut, TxnOperation } from "./history.ts";
-import { change, type Lie, pick } from "./mutate.ts";
+import type { AnyOperation, RangeOperation, StepResult, TxnOperation } from "./history.ts";
+import { change, type Mutation, pick } from "./mutate.ts";
 
 const NEGATED = { "=": "!=", "!=": "=" } as const;
 
-export const JOINED_LIES: Readonly<Record<string, Lie>> = {
+export const MULTI_KEY_MUTATIONS: Readonly<Record<string, Mutation>> = {
   "a range is answered from the past": (operations, random) => {
     const later = pick(operations, random, isRange);
     const older = operations.filter(isRange).find((range) => {
@@ -15,7 +15,7 @@ export const JOINED_LIES: Readonly<Record<string, Lie>> = {
     return older === undefined || !later ? null : change(operations, later, { out: older.out });
   },
   "a range misses a key": (operations, random) => {
-    const range = pick(operations, random, isRangeOfSome);
+    const range = pick(operations, random, isNonEmptyRange);
     if (!range?.out) return null;
     const missing = random.pick(range.out.items);
     const items = range.out.items.filter((item) => item !== missing);
@@ -27,10 +27,10 @@ export const JOINED_LIES: Readonly<Record<string, Lie>> = {
     return change(operations, range, { out: { ...range.out, count: (range.out.count ?? 0) + 1 } });
   },
   "a transaction is half done": (operations, random) => {
-    const halves = operations.filter(isTxnDone).flatMap((txn) => {
+    const halves = operations.filter(isSuccessfulTxn).flatMap((txn) => {
       const puts = txn.in.success.flatMap((step) => (step.op === "put" ? [step] : []));
       const last = puts.length > 1 ? puts.at(-1) : undefined;
-      return operations.filter(isRangeOfSome).flatMap((range) => {
+      return operations.filter(isNonEmptyRange).flatMap((range) => {
         const item = range.out?.items.find(({ value }) => value === last?.value);
         return item === undefined ? [] : [{ range, item }];
       });
@@ -43,9 +43,9 @@ export const JOINED_LIES: Readonly<Record<string, Lie>> = {
     return change(operations, range, { out: { ...range.out, items, count } });
   },
   "a transaction is done twice": (operations, random) =>
-    withIncrements(operations, random, (told, by) => {
-      const value = String(Number(told.value) + by);
-      return { ...told, value, version: (told.version ?? 0) + 1 };
+    withIncrements(operations, random, (reported, by) => {
+      const value = String(Number(reported.value) + by);
+      return { ...reported, value, version: (reported.version ?? 0) + 1 };
     }),
   "a compare is decided wrongly": (operations, random) => {
     const isSingle = (each: AnyOperation): each is TxnOperation => {
@@ -59,17 +59,17 @@ export const JOINED_LIES: Readonly<Record<string, Lie>> = {
     return change(operations, txn, { in: { ...txn.in, compare: [{ ...compare, relation }] } });
   },
   "an increment in a transaction is lost": (operations, random) =>
-    withIncrements(operations, random, (told, by) => {
-      return { ...told, value: String(Number(told.value) - by) };
+    withIncrements(operations, random, (reported, by) => {
+      return { ...reported, value: String(Number(reported.value) - by) };
     }),
   "a prefix is not deleted whole": (operations, random) => {
     const deletes = (each: AnyOperation): each is TxnOperation =>
-      isTxnDone(each) && (each.out?.results[0]?.deleted ?? 0) > 0;
+      isSuccessfulTxn(each) && (each.out?.results[0]?.deleted ?? 0) > 0;
     const txn = pick(operations, random, deletes);
     return (
       txn &&
-      withResults(operations, txn, (told) => {
-        return told.deleted === undefined ? told : { deleted: told.deleted - 1 };
+      withResults(operations, txn, (reported) => {
+        return reported.deleted === undefined ? reported : { deleted: reported.deleted - 1 };
       })
     );
   },
@@ -79,28 +79,28 @@ function isRange(each: AnyOperation): each is RangeOperation {
   return each.op === "range" && each.outcome === "ok";
 }
 
-function isRangeOfSome(each: AnyOperation): each is RangeOperation {
+function isNonEmptyRange(each: AnyOperation): each is RangeOperation {
   return isRange(each) && (each.out?.items.length ?? 0) > 0;
 }
 
-function isTxnDone(each: AnyOperation): each is TxnOperation {
+function isSuccessfulTxn(each: AnyOperation): each is TxnOperation {
   return each.op === "txn" && each.out?.succeeded === true;
 }
 
 /** Changes the increment results of one random transaction. */
 function withIncrements(
-  operations: Parameters<Lie>[0],
-  random: Parameters<Lie>[1],
-  told: (told: StepOut, by: number) => StepOut,
-): ReturnType<Lie> {
+  operations: Parameters<Mutation>[0],
+  random: Parameters<Mutation>[1],
+  reported: (reported: StepResult, by: number) => StepResult,
+): ReturnType<Mutation> {
   const counts = (each: AnyOperation): each is TxnOperation =>
-    isTxnDone(each) && each.in.success.some(({ op }) => op === "increment");
+    isSuccessfulTxn(each) && each.in.success.some(({ op }) => op === "increment");
   const txn = pick(operations, random, counts);
   return (
     txn &&
     withResults(operations, txn, (result, i) => {
       const step = txn.in.success[i];
-      return step?.op === "increment" ? told(result, step.by) : result;
+      return step?.op === "increment" ? reported(result, step.by) : result;
     })
   );
 }
@@ -108,8 +108,8 @@ function withIncrements(
 function withResults(
   operations: readonly AnyOperation[],
   txn: TxnOperation,
-  lie: (told: StepOut, at: number) => StepOut,
+  mutate: (reported: StepResult, at: number) => StepResult,
 ): readonly AnyOperation[] | null {
   if (txn.out === undefined) return null;
-  return change(operations, txn, { out: { ...txn.out, results: txn.out.results.map(lie) } });
+  return change(operations, txn, { out: { ...txn.out, results: txn.out.results.map(mutate) } });
 }

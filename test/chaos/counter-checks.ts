@@ -1,8 +1,8 @@
 /** Checks that each increment with an Idempotency-Key is applied once, however often it is sent. */
-import { backwards, type Interval } from "./workload.ts";
+import { realTimeViolations, type Interval } from "./workload.ts";
 
 /** An increment by one, including all its retries under one Idempotency-Key. */
-export interface Count extends Interval {
+export interface Increment extends Interval {
   readonly name: string;
   readonly counter: string;
   /** The counter's new value; null if the client gave up with an unknown outcome. */
@@ -12,8 +12,8 @@ export interface Count extends Interval {
 }
 
 /** Describes every violation. `finals` holds the final value of each counter. */
-export function countProblems(
-  counts: readonly Count[],
+export function counterProblems(
+  counts: readonly Increment[],
   finals: ReadonlyMap<string, number>,
 ): readonly string[] {
   return [...finals].flatMap(([counter, final]) => {
@@ -21,7 +21,7 @@ export function countProblems(
     const finished = own.flatMap((count) =>
       count.value === null ? [] : [{ ...count, value: count.value }],
     );
-    const problems = [...twice(finished), ...finished.flatMap(otherwise)];
+    const problems = [...duplicateValues(finished), ...finished.flatMap(repeatProblems)];
     const [least, most] = [finished.length, own.length];
     if (final < least || final > most) {
       problems.push(
@@ -31,7 +31,7 @@ export function countProblems(
     for (const { name, value } of finished) {
       if (value < 1 || value > final) problems.push(`${name} counted ${value} of ${final}`);
     }
-    for (const [later, earlier] of backwards(finished, ({ value }) => value)) {
+    for (const [later, earlier] of realTimeViolations(finished, ({ value }) => value)) {
       problems.push(
         `${later.name} counted ${later.value} after ${earlier.name} had counted ${earlier.value}`,
       );
@@ -40,7 +40,9 @@ export function countProblems(
   });
 }
 
-function twice(finished: readonly { readonly name: string; readonly value: number }[]): string[] {
+function duplicateValues(
+  finished: readonly { readonly name: string; readonly value: number }[],
+): string[] {
   const names = new Map<number, string>();
   return finished.flatMap(({ name, value }) => {
     const other = names.get(value);
@@ -49,7 +51,7 @@ function twice(finished: readonly { readonly name: string; readonly value: numbe
   });
 }
 
-function otherwise({ name, value, again }: Count): string[] {
+function repeatProblems({ name, value, again }: Increment): string[] {
   if (again === null || (again.value === value && again.isReplayed)) return [];
   const how = again.isReplayed ? "replayed" : "done again";
   return [`${name} counted ${value}, and was ${how} as ${again.value}`];
