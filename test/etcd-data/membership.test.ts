@@ -4,13 +4,14 @@ import { join } from "node:path";
 import { brotliDecompressSync } from "node:zlib";
 import { describe, expect, test } from "vitest";
 import { BoltReader } from "../../src/etcd-data/bolt-reader.ts";
-import { etcdPathsOf } from "../../src/etcd-data/data-dir.ts";
+import { etcdPathsOf, readCluster } from "../../src/etcd-data/data-dir.ts";
+import { EtcdDatabase } from "../../src/etcd-data/database.ts";
 import { decodeRaftSnapshot } from "../../src/etcd-data/member-records.ts";
 import { type Membership, MembershipLog } from "../../src/etcd-data/membership.ts";
 import { encodeFields } from "../../src/etcd-data/protobuf.ts";
 import { Entry, type WalRecord, walRecords } from "../../src/etcd-data/wal.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
-import { sourceOf, unpackFolder } from "./fixtures.ts";
+import { finish, sourceOf, unpackFolder } from "./fixtures.ts";
 
 const file = join(import.meta.dirname, "fixtures/membership.json.br");
 const stages: Record<string, { files: Record<string, string>; members: string[] }> = JSON.parse(
@@ -38,6 +39,7 @@ function directoryOf(stage: string, isPurged = false) {
   const records = [...log.collect(kept)];
   const indexes = records.flatMap((record) => (record.type === "entry" ? [record.index] : []));
   return {
+    paths,
     log,
     indexes,
     listed: members,
@@ -59,8 +61,9 @@ function rolesOf({ members }: Membership): string {
 }
 
 test.for(Object.keys(stages))("the members are those that etcd listed: %s", (stage) => {
-  const { log, listed } = directoryOf(stage);
-  expect(linesOf(log.at(Infinity))).toEqual(listed);
+  const { paths, listed } = directoryOf(stage);
+  const database = finish(EtcdDatabase.read(sourceOf(readFileSync(paths.database))));
+  expect(linesOf(finish(readCluster(paths, database)))).toEqual(listed);
 });
 
 test.for(["", ", with snapshots"])("removed members are known%s", (suffix) => {
