@@ -10,7 +10,7 @@ import type { Entry } from "./encoding.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
 import type { Watch } from "../watch/hub.ts";
 import type { Selection } from "../watch/selection.ts";
-import type { WatchFailure } from "../watch/watcher.ts";
+import { notifyingSink } from "../watch/notifying-sink.ts";
 import { must } from "../lib/assert.ts";
 import { type Call, callWithin } from "../request/call.ts";
 import { removalOf } from "../service/locks/layout.ts";
@@ -178,20 +178,14 @@ export function watchChanges(
   context: CallContext,
   { selection, needsLeader, onChange, onEnd }: Changes,
 ): Watch {
-  const sink = {
-    hasRoom: () => true,
-    events: () => {
-      onChange();
-      return true;
-    },
-    progress: () => true,
-    keepAlive: () => true,
-    fail: ({ code }: WatchFailure) => {
+  const sink = notifyingSink({
+    onChange,
+    onFailure: ({ code }) => {
       if (code === "NO_LEADER") onEnd(failure("noLeader"));
       else onEnd(failure(code === "PERMISSION_DENIED" ? "permissionDenied" : "stopped"));
     },
-    abort: () => onEnd(failure("stopped")),
-  };
+    onAbort: () => onEnd(failure("stopped")),
+  });
   const progressMs = Number.POSITIVE_INFINITY;
   const { service } = backend;
   const since = service.revision;

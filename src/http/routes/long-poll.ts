@@ -8,8 +8,9 @@ import { ServiceError } from "../../request/errors.ts";
 import type { KvService } from "../../service/kv-service.ts";
 import type { WithExpiry } from "../../service/reads.ts";
 import { accessRefused, conditionFailed } from "../../service/refusals.ts";
+import { type ChangeListener, notifyingSink } from "../../watch/notifying-sink.ts";
 import { EVENT_KINDS } from "../../watch/selection.ts";
-import type { WatchSink, WatchFailure } from "../../watch/watcher.ts";
+import type { WatchFailure } from "../../watch/watcher.ts";
 import { type Headers, withHeaders } from "../errors.ts";
 import type { readParams, waitParams } from "../params.ts";
 import { invalid, preferredWaitMs, type Tag, tagsOf } from "../request.ts";
@@ -138,18 +139,18 @@ export function changeOrQuiet(
       if (found instanceof ServiceError) reject(found);
       else resolve(found);
     };
-    const sink = new OneChange(since, finish);
+    const waiter = new OneChange(since, finish);
     const wanted = { ...selection, kinds: new Set(EVENT_KINDS), withPrevious: false };
-    const watch = service.watch({ selection: wanted, since, sink }, call);
+    const watch = service.watch({ selection: wanted, since, sink: notifyingSink(waiter) }, call);
     const stopTimer = service.scheduler.clock.after(waitMs, () => {
-      sink.isOver({ isAhead: service.revision <= since });
+      waiter.isOver({ isAhead: service.revision <= since });
     });
     const stopListening = call.scope?.onClose(() => finish(since));
   });
 }
 
 /** Waits for one change, or for the end of the time. */
-class OneChange implements WatchSink {
+class OneChange implements ChangeListener {
   readonly #finish: (found: number | null | ServiceError) => void;
   /** Nothing has changed up to here. */
   #quietTo: number;
@@ -167,23 +168,17 @@ class OneChange implements WatchSink {
     if (isAhead || this.#isCaughtUp) this.#finish(this.#quietTo);
   }
 
-  hasRoom(): boolean {
-    return true;
-  }
-
-  events(): boolean {
+  onChange(): void {
     this.#finish(null);
-    return true;
   }
 
-  progress(revision: number): boolean {
+  onProgress(revision: number): void {
     this.#isCaughtUp = true;
     this.#quietTo = Math.max(this.#quietTo, revision);
     if (this.#isOver) this.#finish(this.#quietTo);
-    return true;
   }
 
-  fail({ code }: WatchFailure): void {
+  onFailure({ code }: WatchFailure): void {
     // The client finds out what there is now when it reads again.
     if (code === "REVISION_COMPACTED") return this.#finish(null);
     if (code === "PERMISSION_DENIED") return this.#finish(accessRefused(code));
@@ -191,11 +186,7 @@ class OneChange implements WatchSink {
     this.#finish(new ServiceError(code, text));
   }
 
-  keepAlive(): boolean {
-    return true;
-  }
-
-  abort(): void {
+  onAbort(): void {
     this.#finish(this.#quietTo);
   }
 }
