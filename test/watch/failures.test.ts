@@ -13,24 +13,22 @@ function guarded() {
   return { fixture: new WatchFixture({}, new Guard({ failStop: fail, report })), report };
 }
 
-test.each([
+test.each(["hasRoom", "events", "progress", "keepAlive"])(
   "an exception in a sink's %s aborts only that watch",
-  "events",
-  "progress",
-  "keepAlive",
-])("a sink whose %s throws", (method) => {
-  const { fixture, report } = guarded();
-  const [broken, healthy] = [fixture.open(), fixture.open()];
-  broken.client[method] = fail;
-  for (const value of ["1", "2"]) {
-    fixture.clock.pass(20_000);
-    fixture.put("a", value);
-  }
-  fixture.clock.pass(1_000);
-  expect(report).toHaveBeenCalledTimes(1);
-  expect([broken.client.isAborted, fixture.hub.count]).toEqual([true, 1]);
-  expect(fixture.problems(healthy, 3)).toEqual([]);
-});
+  (method) => {
+    const { fixture, report } = guarded();
+    const [broken, healthy] = [fixture.open(), fixture.open()];
+    broken.client[method] = fail;
+    for (const value of ["1", "2"]) {
+      fixture.clock.pass(20_000);
+      fixture.put("a", value);
+    }
+    fixture.clock.pass(1_000);
+    expect(report).toHaveBeenCalledTimes(1);
+    expect([broken.client.isAborted, fixture.hub.count]).toEqual([true, 1]);
+    expect(fixture.problems(healthy, 3)).toEqual([]);
+  },
+);
 
 test("an exception while changes are collected aborts all watches, and the write succeeds", () => {
   const { fixture, report } = guarded();
