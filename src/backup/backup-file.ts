@@ -5,7 +5,7 @@ import { isBolt, Meta } from "../etcd-data/bolt-format.ts";
 import { openFile, spool } from "../etcd-data/files.ts";
 import { UnsupportedError } from "../etcd-data/obstacles.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { reason } from "../storage/node-files.ts";
+import { describeFsError } from "../storage/node-files.ts";
 import { SLICE_BYTES } from "../storage/snapshot-files.ts";
 import { isS3, openTarget } from "./open-target.ts";
 import { clusterOf, type StoredBackup } from "./target.ts";
@@ -38,7 +38,7 @@ export async function readBackup(from: string, options: ReadOptions = {}): Promi
       throw new StartError(`cannot restore ${file}: ${cause.message}`, { cause });
     }
     if (!(cause instanceof MalformedError)) {
-      throw new StartError(`cannot read ${file}: ${reason(cause)}`, { cause });
+      throw new StartError(`cannot read ${file}: ${describeFsError(cause)}`, { cause });
     }
     throw new StartError(
       `${file} is damaged or incomplete (${cause.message}): nothing was restored; ` +

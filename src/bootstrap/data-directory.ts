@@ -4,7 +4,7 @@ import { join, resolve } from "node:path";
 import type { Config } from "../config/config.ts";
 import { IDENTITY_FILE } from "../node/identity.ts";
 import type { Log } from "../process/log.ts";
-import { makePrivate, reason } from "../storage/node-files.ts";
+import { makePrivate, describeFsError } from "../storage/node-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { describeDirectory, layoutIn } from "./directory-contents.ts";
 import { type DurableFiles, durableFiles } from "./durable-files.ts";
@@ -51,7 +51,7 @@ export async function prepareDataDirectory(options: PrepareOptions): Promise<Dat
   } catch (error) {
     if (!(error instanceof Error && "syscall" in error)) throw error;
     const { path = dataDir } = error as NodeJS.ErrnoException;
-    throw new StorageError(`cannot use ${path}: ${reason(error)}`, { cause: error });
+    throw new StorageError(`cannot use ${path}: ${describeFsError(error)}`, { cause: error });
   }
 }
 

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { BoltReader } from "../etcd-data/bolt-reader.ts";
 import { openFile } from "../etcd-data/files.ts";
 import { MalformedError } from "../lib/bytes.ts";
-import { NodeFolder } from "../storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { foreignDataIn } from "./foreign-data.ts";
 import {
@@ -43,7 +43,7 @@ export async function describeDirectory(
     etcd,
     oldConversion:
       migration === null ? await oldConversionIn(paths, { ...options, hasEtcdData }) : null,
-    isSwapping: member !== null && isSwapUnfinished(new NodeFolder(paths.quorate)),
+    isSwapping: member !== null && isSwapUnfinished(new ReadOnlyNodeDisk(paths.quorate)),
     foreignFile: isNew ? foreignDataIn(paths.dataDir, readsEtcd ? ["member"] : []) : null,
   };
 }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { clusterKeeping } from "../cluster/node-member-ids.ts";
 import { inSlices } from "../etcd-data/files.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../node/identity.ts";
-import { NodeFolder } from "../storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
 import { durableFiles } from "./durable-files.ts";
 import type { EtcdSource } from "./etcd-source.ts";
 import { isDirectory, type MemberPaths } from "./member-directory.ts";
@@ -25,7 +25,7 @@ export async function earlierConversionIn(
   source: EtcdSource,
 ): Promise<EarlierConversion | null> {
   const path = join(paths.member, SUPERSEDED);
-  const folder = new NodeFolder(path);
+  const folder = new ReadOnlyNodeDisk(path);
   const identity = isDirectory(path) ? readIdentity(folder) : null;
   if (identity === null || identity.joined) return null;
   // That version derived the id of the cluster from the data and the members.

@@ -9,7 +9,7 @@ import { inSlices, openFile, readSnapshot } from "../etcd-data/files.ts";
 import type { Steps } from "../etcd-data/key-scan.ts";
 import { UnsupportedError } from "../etcd-data/obstacles.ts";
 import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
-import { reason } from "../storage/node-files.ts";
+import { describeFsError } from "../storage/node-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 
 export interface EtcdSnapshotReport {
@@ -52,7 +52,7 @@ export async function inspectEtcdSnapshot(path: string): Promise<EtcdSnapshotRep
     }
   } catch (cause) {
     if (!(cause instanceof Error && "syscall" in cause)) throw cause;
-    throw new StorageError(`cannot read ${path}: ${reason(cause)}`, { cause });
+    throw new StorageError(`cannot read ${path}: ${describeFsError(cause)}`, { cause });
   }
 }
 

@@ -7,7 +7,7 @@ import { normalizeOrigin } from "../lib/node-url.ts";
 import { printable } from "../lib/text.ts";
 import type { NodeIdentity } from "../node/identity.ts";
 import { configurationOf, MEMBERS_MAX, sortedById } from "../raft/membership.ts";
-import { fittedProfile } from "../raft/profile.ts";
+import { truncatedProfile } from "../raft/profile.ts";
 import { asIndex, type Configuration, type Member } from "../raft/types.ts";
 import { StartError } from "../process/lifetime.ts";
 import { newIncarnation } from "./local-identity.ts";
@@ -62,6 +62,6 @@ function founderOf({ id, name, clientUrls, ...member }: EtcdMember): Member {
     incarnation: "",
     epoch: asIndex(0),
     isJoining: false,
-    profile: fittedProfile({ memberId: hexId(id), name, peerUrls, clientUrls }),
+    profile: truncatedProfile({ memberId: hexId(id), name, peerUrls, clientUrls }),
   };
 }

@@ -7,7 +7,7 @@ import type { Steps } from "../etcd-data/key-scan.ts";
 import { UnsupportedError } from "../etcd-data/obstacles.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import type { Log } from "../process/log.ts";
-import { reason } from "../storage/node-files.ts";
+import { describeFsError } from "../storage/node-files.ts";
 import { StorageError } from "../storage/storage-error.ts";
 import { checkMemory } from "./etcd-check.ts";
 import { foundingConfiguration } from "./etcd-founder.ts";
@@ -106,5 +106,5 @@ export function explainEtcdError(error: unknown, { member }: Pick<EtcdPaths, "me
         "otherwise restore every member from a snapshot",
     );
   }
-  return error instanceof Error && "syscall" in error ? failed(reason(error)) : error;
+  return error instanceof Error && "syscall" in error ? failed(describeFsError(error)) : error;
 }

@@ -7,11 +7,11 @@ import {
   idsOfLoneFounder,
   keepsEtcdId,
 } from "../cluster/node-member-ids.ts";
-import { fittedProfile } from "../raft/profile.ts";
+import { truncatedProfile } from "../raft/profile.ts";
 import { peerUrlsOf } from "../raft/change.ts";
 import type { Config } from "../config/config.ts";
 import {
-  type Hello,
+  type HelloResponse,
   mayStart,
   type NodeIdentity,
   readIdentity,
@@ -106,7 +106,7 @@ export async function identityFor(
 function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
   const token = config.initialClusterToken || ETCD_DEFAULT_TOKEN;
   const { memberId, clusterId } = idsOfLoneFounder(config.peerUrls, token);
-  const profile = fittedProfile({ ...profileOf(config), memberId: hexId(memberId) });
+  const profile = truncatedProfile({ ...profileOf(config), memberId: hexId(memberId) });
   const members = identity.bootstrap.members.map((member) => ({ ...member, profile }));
   return {
     ...identity,
@@ -150,7 +150,7 @@ async function rename(disk: Disk, found: NodeIdentity, config: Config): Promise<
     if (member.id !== found.id) return member;
     return {
       ...member,
-      profile: fittedProfile({ ...member.profile, name: config.etcdName ?? name }),
+      profile: truncatedProfile({ ...member.profile, name: config.etcdName ?? name }),
     };
   });
   const identity = { ...found, bootstrap: { ...found.bootstrap, members: renamed } };
@@ -237,7 +237,7 @@ export interface FirstQuestions {
   readonly inUseMs: number;
 }
 
-interface Answer extends Hello {
+interface Answer extends HelloResponse {
   readonly silentMs: number | null;
 }
 

@@ -8,7 +8,7 @@ import type { Entry } from "../raft/entry.ts";
 import { decodeConfiguration } from "../raft/membership.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { ReadableDisk } from "../storage/disk.ts";
-import { NodeFolder } from "../storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
 import { recoverLog } from "../storage/recovery.ts";
 import { segmentSequence } from "../storage/segment.ts";
 import { type SnapshotFile, snapshotPosition, verifySnapshot } from "../storage/snapshot-files.ts";
@@ -42,7 +42,7 @@ export function inspect(path: string): Inspected {
   checkIsDirectory(path);
   for (let read = 1; ; read++) {
     try {
-      return inspectDisk(new NodeFolder(nodeDirectoryOf(path)), path);
+      return inspectDisk(new ReadOnlyNodeDisk(nodeDirectoryOf(path)), path);
     } catch (error) {
       const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
       if (code !== "ENOENT" || read === READS_MAX) throw error;

@@ -1,6 +1,6 @@
 /** Who this node is, as it tells the others. That changes when it loses its log. */
 import type { Profile } from "../raft/types.ts";
-import { fittedProfile } from "../raft/profile.ts";
+import { truncatedProfile } from "../raft/profile.ts";
 import { randomBytes } from "node:crypto";
 import { FORMAT } from "../kv/format.ts";
 import { type NodeIdentity, writeIdentity } from "../node/identity.ts";
@@ -121,5 +121,5 @@ export class LocalIdentity implements NodeIdentity {
 
 /** What the settings say. The id of the member comes from the cluster. */
 export function profileOf({ etcdName, name, peerUrls, clientUrls }: Config): Profile {
-  return fittedProfile({ name: etcdName ?? name, peerUrls, clientUrls });
+  return truncatedProfile({ name: etcdName ?? name, peerUrls, clientUrls });
 }

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { bytesOf } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import { IDENTITY_FILE } from "../node/identity.ts";
-import { NodeFolder } from "../storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
 import { type DurableFiles, replace } from "./durable-files.ts";
 import { hasGuard, type MemberPaths, retireEtcdData } from "./member-directory.ts";
 import { isNodeFile } from "./node-file-names.ts";
@@ -37,7 +37,7 @@ export function migrationIn(paths: MemberPaths): "migrating" | "abandoned" | nul
 export function migrate(paths: MemberPaths, files: DurableFiles): void {
   // An unfinished conversion may have left these.
   if (!existsSync(paths.layoutFile) && !hasGuard(paths)) {
-    for (const name of new NodeFolder(paths.quorate).list())
+    for (const name of new ReadOnlyNodeDisk(paths.quorate).list())
       files.remove(join(paths.quorate, name));
   }
   retireEtcdData(paths, { files });
@@ -93,7 +93,7 @@ function removeRecords({ dataDir }: MemberPaths, files: DurableFiles): void {
 }
 
 function movableFiles({ dataDir }: MemberPaths): string[] {
-  const names = new NodeFolder(dataDir).list();
+  const names = new ReadOnlyNodeDisk(dataDir).list();
   return names.filter((name) => isNodeFile(name) && name !== IDENTITY_FILE);
 }
 

@@ -17,7 +17,7 @@ import { UnsupportedError } from "../etcd-data/obstacles.ts";
 import { walRecords } from "../etcd-data/wal.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { readIdentity } from "../node/identity.ts";
-import { NodeFolder } from "../storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
 import { DamageError } from "../storage/storage-error.ts";
 import { type MemberPaths, namesIn } from "./member-directory.ts";
 import { nodeFilesAmong } from "./node-file-names.ts";
@@ -38,7 +38,7 @@ export async function oldConversionIn(
   if (!existsSync(path)) return null;
   if (!hasEtcdData) return "unchanged";
   const origin = parseOrigin(readFileSync(path, "utf8"));
-  if (!mayHaveServed(new NodeFolder(paths.dataDir), origin)) return "unfinished";
+  if (!mayHaveServed(new ReadOnlyNodeDisk(paths.dataDir), origin)) return "unfinished";
   const file = openFile(paths.etcd.database);
   try {
     return await inSlices(compare(paths.etcd, file, origin), () => signal.throwIfAborted());
@@ -59,7 +59,7 @@ function parseOrigin(text: string): Origin | null {
   }
 }
 
-function mayHaveServed(top: NodeFolder, origin: Origin | null): boolean {
+function mayHaveServed(top: ReadOnlyNodeDisk, origin: Origin | null): boolean {
   const files = nodeFilesAmong(top.list());
   if (files !== "complete") return files === "no-identity" && origin?.isComplete !== false;
   try {

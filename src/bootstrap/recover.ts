@@ -16,7 +16,7 @@ import {
   encodeConfiguration,
   memberOf,
 } from "../raft/membership.ts";
-import type { Saved } from "../raft/options.ts";
+import type { SavedState } from "../raft/options.ts";
 import { asIndex, asTerm, type ClusterTime, type Index } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
 import { type OpenStorage, openStorage } from "../storage/open.ts";
@@ -89,7 +89,7 @@ export async function recover(
 }
 
 /** The log without the entries from `index` on. The entries that are written next replace them. */
-function before(saved: Saved, index: number): Saved {
+function before(saved: SavedState, index: number): SavedState {
   const { snapshot, base, entries } = saved;
   const last = (entries.at(-1) ?? base).index;
   if (index > last) {
@@ -130,7 +130,7 @@ function revisionReached(disk: Disk, { snapshotName, saved }: OpenStorage): numb
  * The node is a member since the entry `at`, as if it had been removed and added again. New members
  * read the old configurations in the log, and must not take the old member for this one.
  */
-function aloneInNewCluster(survivor: NodeIdentity, saved: Saved, at: Index): NodeIdentity {
+function aloneInNewCluster(survivor: NodeIdentity, saved: SavedState, at: Index): NodeIdentity {
   const { id } = survivor;
   // With its profile, it keeps the name and the id that clients know.
   const { peerUrl = "", profile } = lastKnown(survivor, saved) ?? {};
@@ -152,7 +152,7 @@ function aloneInNewCluster(survivor: NodeIdentity, saved: Saved, at: Index): Nod
 }
 
 /** The survivor as the newest configuration describes it, or else as it has started. */
-function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: Saved) {
+function lastKnown({ id, bootstrap }: NodeIdentity, { entries, snapshot }: SavedState) {
   const entry = entries.findLast(({ kind }) => kind === "config");
   const newest = entry === undefined ? snapshot?.configuration : decodeConfiguration(entry.data);
   const [first, last] = [bootstrap, newest ?? bootstrap].map((each) => memberOf(each, id));
@@ -187,7 +187,7 @@ const FORGED = 2 ** 52;
  * Lowers terms and times that forged messages have raised so far that no larger number could
  * follow. That is safe, as messages of the old cluster are refused.
  */
-function withoutForged(saved: Saved, dataDir: string): Saved {
+function withoutForged(saved: SavedState, dataDir: string): SavedState {
   const { hardState, snapshot, base, entries } = saved;
   const last = entries.at(-1);
   if (Math.max(hardState.term, last?.time ?? 0) < FORGED) return saved;
@@ -215,7 +215,7 @@ function lower<N extends number>(number: N, max: N): N {
 
 /** The configuration with this node alone, in a term that had no leader. */
 function recoveryEntry(
-  { hardState, snapshot, base, entries }: Saved,
+  { hardState, snapshot, base, entries }: SavedState,
   { bootstrap }: NodeIdentity,
 ): Entry {
   const last = entries.at(-1);

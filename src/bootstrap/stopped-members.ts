@@ -10,7 +10,7 @@ import { catchMalformed } from "../lib/bytes.ts";
 import { ApplyError } from "../node/apply-error.ts";
 import { type NodeIdentity, QUARANTINE_FILE, readIdentity } from "../node/identity.ts";
 import { decodeConfiguration, memberOf } from "../raft/membership.ts";
-import type { Saved } from "../raft/options.ts";
+import type { SavedState } from "../raft/options.ts";
 import { tally } from "../raft/quorum.ts";
 import type { Configuration, NodeId, Position } from "../raft/types.ts";
 import type { Disk } from "../storage/disk.ts";
@@ -93,7 +93,7 @@ function uncheckedVoters({ configuration }: StoppedMember, members: readonly Sto
 interface OpenMember {
   readonly member: StoppedMember;
   readonly disk: Disk;
-  readonly saved: Saved;
+  readonly saved: SavedState;
   readonly snapshotName: string | null;
 }
 

@@ -2,7 +2,7 @@
 import { open, rename, rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { syncDirectory } from "../lib/node-files.ts";
-import { reason } from "../storage/node-files.ts";
+import { describeFsError } from "../storage/node-files.ts";
 import { CommandError, EXIT } from "./exit.ts";
 
 export type WritePiece = (piece: Uint8Array) => Promise<void>;
@@ -41,6 +41,6 @@ async function onDisk<Result>(file: string, work: () => Promise<Result>): Promis
   try {
     return await work();
   } catch (error) {
-    throw new CommandError(`cannot write ${file}: ${reason(error)}`, EXIT.failed);
+    throw new CommandError(`cannot write ${file}: ${describeFsError(error)}`, EXIT.failed);
   }
 }

@@ -1,5 +1,5 @@
 /** Which nodes this one listens to: members, and nodes that may have become members lately. */
-import type { PeerBook } from "../node/identity.ts";
+import type { PeerRegistry } from "../node/identity.ts";
 import type { RaftNode } from "../node/node.ts";
 import { memberOf } from "../raft/membership.ts";
 import { wasRemoved } from "../raft/reconfigure.ts";
@@ -8,7 +8,7 @@ import type { Admission, Sender } from "../transport/identity.ts";
 
 export interface AdmissionDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers" | "committedMembers">;
-  readonly book: Pick<PeerBook, "admit">;
+  readonly book: Pick<PeerRegistry, "admit">;
   /** Whether the incarnation proves who the sender is. */
   isProven(sender: Sender): boolean;
   /** Notes the address of the sender. */

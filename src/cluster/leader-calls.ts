@@ -4,7 +4,7 @@ import type { Clock } from "../lib/clock.ts";
 import type { Guard } from "../lib/guard.ts";
 import { TransientSet } from "../lib/transient.ts";
 import type { ReadProof } from "../node/node.ts";
-import type { Refusal } from "../raft/message.ts";
+import type { ProposalRefusal } from "../raft/message.ts";
 import type { Index, NodeId, Position } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
@@ -120,7 +120,7 @@ export class LeaderCalls<Request, Reply> {
  * The position of a forwarded command in the log, or the reason why it was refused. After a
  * PeerCallError with `sent`, the leader may have appended the command or not.
  */
-export type Forwarded = Position | Refusal | PeerCallError;
+export type Forwarded = Position | ProposalRefusal | PeerCallError;
 
 /** Forwards commands. Two calls run at once under load, so that the leader always has work. */
 export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, Forwarded> {

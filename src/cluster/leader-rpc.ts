@@ -2,7 +2,7 @@
 import { checkForwarded } from "../kv/commands/command.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
-import type { Refusal } from "../raft/message.ts";
+import type { ProposalRefusal } from "../raft/message.ts";
 import { asIndex, type NodeId } from "../raft/types.ts";
 import type {
   CallRefused,
@@ -87,7 +87,7 @@ export function acceptMembers(
   });
 }
 
-function refused(node: AskedNode, reason: Refusal): CallRefused {
+function refused(node: AskedNode, reason: ProposalRefusal): CallRefused {
   const { leader, term } = node.status();
   return { type: "refused", reason, leader, term };
 }

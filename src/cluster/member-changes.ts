@@ -2,7 +2,7 @@
 import { isPeerUrl, normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isPlainName, PLAIN_NAME } from "../lib/text.ts";
 import type { ChangeProblem, MemberChange } from "../raft/change.ts";
-import { fittedProfile } from "../raft/profile.ts";
+import { truncatedProfile } from "../raft/profile.ts";
 import type { ChangeRefusal } from "../raft/reconfigure.ts";
 import { isNodeId, NODE_ID, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
 import { ServiceError } from "../request/errors.ts";
@@ -33,7 +33,7 @@ export function addChange({ name, peerUrl, role, incarnation }: NewMember): Memb
     peerUrl: peerUrlIn(peerUrl),
     incarnation: incarnation ?? "",
     isJoining: role === "voter",
-    profile: fittedProfile({ memberId: newMemberId(), name }),
+    profile: truncatedProfile({ memberId: newMemberId(), name }),
   };
 }
 

@@ -4,7 +4,7 @@ import type { KvStore } from "../kv/store.ts";
 import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
 import { isDone, withoutOutgoing, type MemberChange } from "../raft/change.ts";
 import { isJoint, memberOf } from "../raft/membership.ts";
-import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
+import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
@@ -336,7 +336,7 @@ function notPassedOn(): ServiceError {
   return new ServiceError("MEMBER_REMOVED", text);
 }
 
-function answeredChange(result: ChangeTaken | ChangeRefusal): Answered<Position> {
+function answeredChange(result: ChangeAccepted | ChangeRefusal): Answered<Position> {
   if (!("refused" in result)) return { done: result };
   if (result.refused === "not_leader" || result.refused === "not_ready") return "retry";
   throw asMemberError(result);

@@ -224,6 +224,6 @@ export function snapshotLimits(config: Config): SnapshotLimits {
     logBytes: config.snapshotBytes,
     // A node that was away for a moment needs no snapshot, as the log has what it lacks.
     trailingEntries: Math.floor(entries / 2),
-    besideBytesMax: Math.min(availableBytes() * BESIDE_SHARE, BESIDE_BYTES_MAX),
+    liveLoadBytesMax: Math.min(availableBytes() * BESIDE_SHARE, BESIDE_BYTES_MAX),
   };
 }

@@ -8,7 +8,7 @@ import { type RpcError } from "../grpc/status.ts";
 import { normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isAnnounced, type MemberChange, peerUrlsOf } from "../raft/change.ts";
 import { memberOf } from "../raft/membership.ts";
-import { fittedProfile } from "../raft/profile.ts";
+import { truncatedProfile } from "../raft/profile.ts";
 import { majority } from "../raft/quorum.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 import type { Call } from "../request/call.ts";
@@ -101,7 +101,7 @@ function memberWith(backend: Backend, id: bigint): Member {
 
 /** The change for this very member, and not for a later one with the same name. */
 function of({ profile }: Member, change: MemberChange, peerUrls: readonly string[] = []) {
-  return { ...change, profile: fittedProfile({ memberId: profile?.memberId ?? "", peerUrls }) };
+  return { ...change, profile: truncatedProfile({ memberId: profile?.memberId ?? "", peerUrls }) };
 }
 
 /** Adds a member without a name. Until it starts, its node id follows from its peer URL. */
@@ -115,7 +115,7 @@ function announcement(
   const wanted = nodeIdAt(peerUrl);
   const name = memberOf(configuration, wanted) ? distinctNodeId(wanted, memberId) : wanted;
   const added = addChange({ name, peerUrl, role, incarnation: null });
-  return { ...added, profile: fittedProfile({ memberId, peerUrls }) };
+  return { ...added, profile: truncatedProfile({ memberId, peerUrls }) };
 }
 
 /** The checks of etcd's `--strict-reconfig-check` before a member is added. */
@@ -154,7 +154,7 @@ function peerUrlsIn(given: readonly string[]): readonly [string, ...string[]] {
   );
   const peerUrls = [...new Set(urls)].toSorted();
   const [first] = peerUrls;
-  const fits = fittedProfile({ peerUrls }).peerUrls.length === peerUrls.length;
+  const fits = truncatedProfile({ peerUrls }).peerUrls.length === peerUrls.length;
   if (first === undefined || !fits) throw failure("badMemberUrls");
   return [first, ...peerUrls.slice(1)];
 }

@@ -34,7 +34,7 @@ export interface NodeIdentity {
 }
 
 export const IDENTITY_FILE = "identity.json";
-/** The file of `PeerBook`. */
+/** The file of `PeerRegistry`. */
 export const PEERS_FILE = "peers.json";
 /** The node is in quarantine while this file exists, even if it is empty. */
 export const QUARANTINE_FILE = "quarantine.txt";
@@ -47,8 +47,8 @@ export function readIdentity(disk: ReadableDisk): NodeIdentity | null {
   if (!disk.list().includes(IDENTITY_FILE)) return null;
   const read = readJson(disk, IDENTITY_FILE);
   const { cluster, id, incarnation, joined, since, voters, members, ...unknown } = read;
-  checkKnown(IDENTITY_FILE, unknown);
-  const isWhole =
+  rejectUnknownFields(IDENTITY_FILE, unknown);
+  const isValid =
     typeof cluster === "string" &&
     typeof id === "string" &&
     isNodeId(id) &&
@@ -57,7 +57,7 @@ export function readIdentity(disk: ReadableDisk): NodeIdentity | null {
     (since === null || typeof since === "number") &&
     typeof voters === "number" &&
     typeof members === "string";
-  if (!isWhole) throw new DamageError(`${IDENTITY_FILE} is damaged`);
+  if (!isValid) throw new DamageError(`${IDENTITY_FILE} is damaged`);
   const bootstrap = readMembers(members);
   return { cluster, id, incarnation, joined, since, voters, bootstrap };
 }
@@ -73,7 +73,7 @@ function readMembers(text: string): Configuration {
 }
 
 /** The checksum of the file is right, so an unknown field comes from a newer version. */
-function checkKnown(file: string, unknown: Readonly<Record<string, unknown>>): void {
+function rejectUnknownFields(file: string, unknown: Readonly<Record<string, unknown>>): void {
   const [field] = Object.keys(unknown);
   if (field === undefined) return;
   throw new StorageError(`${file}: ${new NewerFormatError(`the field "${field}"`).message}`);
@@ -96,7 +96,7 @@ export function join(disk: Disk, identity: NodeIdentity, done: () => void): void
 }
 
 /** A peer's response to the handshake of a node with a new data directory. */
-export interface Hello {
+export interface HelloResponse {
   /** The peer has saved another incarnation for this node. */
   readonly knowsAnother: boolean;
 }
@@ -109,11 +109,11 @@ export interface Hello {
  */
 export function mayStart(
   voters: readonly NodeId[],
-  answers: ReadonlyMap<NodeId, Hello>,
+  responses: ReadonlyMap<NodeId, HelloResponse>,
 ): "yes" | "lost" | "wait" {
-  if ([...answers.values()].some(({ knowsAnother }) => knowsAnother)) return "lost";
+  if ([...responses.values()].some(({ knowsAnother }) => knowsAnother)) return "lost";
   const needed = Math.min(majority(voters.length), voters.length - 1);
-  return answers.size >= needed ? "yes" : "wait";
+  return responses.size >= needed ? "yes" : "wait";
 }
 
 /**
@@ -138,7 +138,7 @@ export function isOlderCopy(start: number, known: number): boolean {
 }
 
 /** The identity that a peer sends with its messages. */
-interface Presented {
+interface PeerIdentity {
   readonly incarnation: string;
   /** As in NodeIdentity. */
   readonly since: number | null;
@@ -147,7 +147,7 @@ interface Presented {
 }
 
 /** What this node has saved about a peer. */
-export interface Known {
+export interface KnownPeer {
   readonly incarnation: string;
   readonly since: number;
   /** The number of the peer's newest start; 0: unknown. */
@@ -159,11 +159,11 @@ export interface Known {
  * recovered and replaces it. The newest start of each peer is kept too, so that an older copy of
  * its data directory is noticed (docs/DESIGN-NOTES.md#older-copies).
  */
-export class PeerBook {
+export class PeerRegistry {
   private readonly disk: Disk;
-  private readonly known: Map<NodeId, Known>;
+  private readonly known: Map<NodeId, KnownPeer>;
   /** The part of `known` that is on disk. */
-  private readonly durable: Map<NodeId, Known>;
+  private readonly durable: Map<NodeId, KnownPeer>;
   private writing = false;
   private waiting: { readonly id: NodeId; readonly done: () => void }[] = [];
 
@@ -173,9 +173,9 @@ export class PeerBook {
     this.known = new Map();
     if (disk.list().includes(PEERS_FILE)) {
       for (const [id, peer] of Object.entries(readJson(disk, PEERS_FILE))) {
-        if (!isNodeId(id) || !isKnown(peer)) throw new DamageError(`${PEERS_FILE} is damaged`);
+        if (!isNodeId(id) || !isKnownPeer(peer)) throw new DamageError(`${PEERS_FILE} is damaged`);
         const { incarnation, since, start = 0, ...unknown } = peer;
-        checkKnown(PEERS_FILE, unknown);
+        rejectUnknownFields(PEERS_FILE, unknown);
         this.known.set(id, { incarnation, since, start });
       }
     }
@@ -188,7 +188,7 @@ export class PeerBook {
   }
 
   /** Null: this node has never accepted a message of the peer. */
-  get(id: NodeId): Known | null {
+  get(id: NodeId): KnownPeer | null {
     return this.known.get(id) ?? null;
   }
 
@@ -203,7 +203,10 @@ export class PeerBook {
    * rolled back. A recovering peer has no vote, so its messages are accepted, unless this
    * incarnation already completed recovery, which also indicates a rollback.
    */
-  admit(from: NodeId, { incarnation, since, start }: Presented): "yes" | "no" | "older" | "later" {
+  admit(
+    from: NodeId,
+    { incarnation, since, start }: PeerIdentity,
+  ): "yes" | "no" | "older" | "later" {
     const known = this.known.get(from);
     if (since === null) {
       const hadRecovered = known?.incarnation === incarnation && known.since > 0;
@@ -222,7 +225,7 @@ export class PeerBook {
   }
 
   /** Saves the incarnation unless one is known, and calls `done` when the known one is durable. */
-  record(from: NodeId, presented: Presented, done: () => void): void {
+  record(from: NodeId, presented: PeerIdentity, done: () => void): void {
     if (this.admit(from, presented) === "later") this.waiting.push({ id: from, done });
     else done();
   }
@@ -244,7 +247,9 @@ export class PeerBook {
 }
 
 /** Older versions of Quorate wrote no `start`. */
-function isKnown(peer: unknown): peer is Omit<Known, "start"> & Partial<Pick<Known, "start">> {
+function isKnownPeer(
+  peer: unknown,
+): peer is Omit<KnownPeer, "start"> & Partial<Pick<KnownPeer, "start">> {
   if (typeof peer !== "object" || peer === null) return false;
   if (!("incarnation" in peer) || !("since" in peer)) return false;
   if ("start" in peer && typeof peer.start !== "number") return false;

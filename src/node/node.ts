@@ -3,11 +3,11 @@ import { MalformedError, NewerFormatError } from "../lib/bytes.ts";
 import type { Guard } from "../lib/guard.ts";
 import type { MemberChange } from "../raft/change.ts";
 import type { Entry } from "../raft/entry.ts";
-import type { Input, Message, Ready, Refusal } from "../raft/message.ts";
-import { whyImplausible } from "../raft/plausible.ts";
+import type { Input, Message, Ready, ProposalRefusal } from "../raft/message.ts";
+import { implausibleReason } from "../raft/plausibility.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { RaftStatus } from "../raft/status.ts";
-import type { ChangeRefusal, ChangeTaken } from "../raft/reconfigure.ts";
+import type { ChangeRefusal, ChangeAccepted } from "../raft/reconfigure.ts";
 import type { TransferRefusal } from "../raft/transfer.ts";
 import type { ClusterTime, Configuration, Index, NodeId, Position } from "../raft/types.ts";
 import type { Millis, Runtime } from "../lib/clock.ts";
@@ -17,9 +17,9 @@ import { snapshotBytes } from "../storage/snapshot-format.ts";
 import type { Wal } from "../storage/wal.ts";
 import { ApplyError } from "./apply-error.ts";
 import { CommitRecorder } from "./commit-recorder.ts";
-import type { SnapshotChunk } from "./incoming.ts";
-import { SleepWatch } from "./sleep-watch.ts";
-import type { ChunkAnswer, SavedSnapshot, Snapshots } from "./snapshots.ts";
+import type { SnapshotChunk } from "./incoming-snapshot.ts";
+import { SuspendDetector } from "./suspend-detector.ts";
+import type { ChunkResponse, SavedSnapshot, Snapshots } from "./snapshots.ts";
 import { type Waiter, Waiters } from "./waiters.ts";
 
 /** A turn applies entries for no longer than this, as heartbeats wait meanwhile. */
@@ -29,7 +29,7 @@ const APPLY_MS = 10;
  * batch is much cheaper than many small ones. They wait at most this long after the previous batch
  * began, so a slow disk or network adds no extra round trip.
  */
-const GATHER_MS = 5;
+const BATCH_DELAY_MS = 5;
 
 export interface NodeDeps<Result> {
   readonly raft: Raft;
@@ -76,7 +76,7 @@ export type ReadProof = "quorum" | "lease";
 type ReadDone = (index: Index | null, proof: ReadProof) => void;
 
 /** Reads that wait for the next turn, by the weakest proof that they accept. */
-type ReadsAsked = Readonly<Record<ReadProof, ReadDone[]>>;
+type QueuedReads = Readonly<Record<ReadProof, ReadDone[]>>;
 
 /**
  * Drives one Raft core. Inputs only queue; all the work happens in `turn`, once per event-loop
@@ -88,15 +88,15 @@ export class RaftNode<Result> {
   private readonly waiters: Waiters<Result>;
   private inbox: Input[] = [];
   private requests: ((now: Millis) => void)[] = [];
-  private reads: ReadsAsked = { quorum: [], lease: [] };
+  private reads: QueuedReads = { quorum: [], lease: [] };
   private readonly pendingReads = new TransientMap<number, ReadDone>();
   private readToken = 0;
-  private writesUnderWay = 0;
-  private gatherUntil = 0;
-  private stopGatherTimer: (() => void) | null = null;
-  private readonly sleep: SleepWatch;
-  private awake = false;
-  private isTickTimed = false;
+  private writesInFlight = 0;
+  private batchUntil = 0;
+  private stopBatchTimer: (() => void) | null = null;
+  private readonly suspend: SuspendDetector;
+  private isTurnScheduled = false;
+  private isTickScheduled = false;
   private isRetired = false;
   /** The last command, whose postponed work may still fail. */
   private lastCommand: Entry | null = null;
@@ -108,7 +108,7 @@ export class RaftNode<Result> {
     this.commitRecorder = new CommitRecorder(deps.raft.core, deps.log);
     this.waiters = new Waiters((result) => deps.machine.resultBytes(result), deps.guard);
     this.lastStatus = deps.raft.status(deps.runtime.now());
-    this.sleep = new SleepWatch(deps.runtime, deps.raft.core.options.electionMs);
+    this.suspend = new SuspendDetector(deps.runtime, deps.raft.core.options.electionMs);
     deps.snapshots.attach((input) => this.enqueue(input));
   }
 
@@ -127,11 +127,11 @@ export class RaftNode<Result> {
     guard.critical(() => {
       raft.stepDown();
       const { messages, readsLost, committed } = raft.drain();
-      if (committed[0] !== undefined) raft.core.log.giveBackFrom(committed[0].index);
+      if (committed[0] !== undefined) raft.core.log.untakeFrom(committed[0].index);
       this.send(messages);
-      for (const token of readsLost) this.answerRead(token, null, "quorum");
+      for (const token of readsLost) this.completeRead(token, null, "quorum");
       this.isRetired = true;
-      this.answerAll();
+      this.flushAll();
       this.notifyChange();
     });
   }
@@ -149,7 +149,7 @@ export class RaftNode<Result> {
   /** Queues a peer's messages. If any is implausible, queues none and throws MalformedError. */
   receive(messages: readonly Message[]): void {
     for (const message of messages) {
-      const reason = whyImplausible(this.deps.raft.core, message);
+      const reason = implausibleReason(this.deps.raft.core, message);
       if (reason !== null) throw new MalformedError(reason);
     }
     this.deps.guard.critical(() => {
@@ -160,10 +160,10 @@ export class RaftNode<Result> {
   /**
    * Handles a chunk of a peer's snapshot. Calls `respond` once, with the next offset or a refusal.
    */
-  receiveSnapshot(chunk: SnapshotChunk, answer: (answer: ChunkAnswer) => void): void {
-    if (this.isRetired) return answer({ type: "refused", reason: "not_wanted" });
+  receiveSnapshot(chunk: SnapshotChunk, respond: (respond: ChunkResponse) => void): void {
+    if (this.isRetired) return respond({ type: "refused", reason: "not_wanted" });
     const { snapshots, raft, guard } = this.deps;
-    guard.critical(() => snapshots.receive(chunk, raft.core, this.guarded(answer)));
+    guard.critical(() => snapshots.receive(chunk, raft.core, this.guarded(respond)));
   }
 
   /** The core gets the input in the next turn. */
@@ -176,8 +176,8 @@ export class RaftNode<Result> {
    * Appends all commands to the log, or none. `done` gets the position of the first one, or a
    * refusal, which guarantees that none will ever be applied.
    */
-  submit(data: readonly Uint8Array[], taken: (result: Position | Refusal) => void): void {
-    this.ask((now) => this.deps.raft.propose(data, now), taken);
+  submit(data: readonly Uint8Array[], done: (result: Position | ProposalRefusal) => void): void {
+    this.queueRequest((now) => this.deps.raft.propose(data, now), done);
   }
 
   /**
@@ -186,9 +186,9 @@ export class RaftNode<Result> {
    */
   change(
     changes: readonly MemberChange[],
-    taken: (result: ChangeTaken | ChangeRefusal) => void,
+    done: (result: ChangeAccepted | ChangeRefusal) => void,
   ): void {
-    this.ask((now) => this.deps.raft.change(changes, now), taken);
+    this.queueRequest((now) => this.deps.raft.change(changes, now), done);
   }
 
   /**
@@ -197,9 +197,9 @@ export class RaftNode<Result> {
    */
   transfer(
     target: NodeId | null,
-    begun: (result: { readonly target: NodeId } | TransferRefusal) => void,
+    done: (result: { readonly target: NodeId } | TransferRefusal) => void,
   ): void {
-    this.ask((now) => this.deps.raft.transfer(target, now), begun);
+    this.queueRequest((now) => this.deps.raft.transfer(target, now), done);
   }
 
   currentMembers(): CurrentConfiguration {
@@ -233,7 +233,7 @@ export class RaftNode<Result> {
    */
   whenApplied(position: Position, done: Waiter<Result>): () => void {
     if (position.index <= this.deps.raft.core.log.applied) {
-      this.waiters.answerApplied(position, done);
+      this.waiters.resolveApplied(position, done);
       return () => {};
     }
     return this.waiters.addProposal(position, done);
@@ -281,44 +281,44 @@ export class RaftNode<Result> {
     return (reply) => this.deps.guard.contained("a request to the node", () => done(reply));
   }
 
-  private ask<Reply>(request: (now: Millis) => Reply, done: (reply: Reply) => void): void {
+  private queueRequest<Reply>(request: (now: Millis) => Reply, done: (reply: Reply) => void): void {
     this.requests.push((now) => this.guarded(done)(request(now)));
-    if (!this.isGathering) return this.wake();
-    this.stopGatherTimer ??= this.deps.runtime.after(
-      this.gatherUntil - this.deps.runtime.now(),
+    if (!this.isBatching) return this.wake();
+    this.stopBatchTimer ??= this.deps.runtime.after(
+      this.batchUntil - this.deps.runtime.now(),
       () => {
-        this.gatherUntil = 0;
+        this.batchUntil = 0;
         this.wake();
       },
     );
   }
 
-  private get isGathering(): boolean {
+  private get isBatching(): boolean {
     const { raft, runtime } = this.deps;
     const { log, role } = raft.core;
     const isReplicating = role.kind === "leader" && log.committed < log.lastIndex;
-    return (this.writesUnderWay > 0 || isReplicating) && runtime.now() < this.gatherUntil;
+    return (this.writesInFlight > 0 || isReplicating) && runtime.now() < this.batchUntil;
   }
 
   private wake(): void {
-    if (this.awake) return;
-    this.awake = true;
+    if (this.isTurnScheduled) return;
+    this.isTurnScheduled = true;
     this.deps.runtime.defer(() => this.deps.guard.critical(() => this.turn()));
   }
 
   private turn(): void {
-    this.awake = false;
+    this.isTurnScheduled = false;
     const inputs = this.inbox;
     this.inbox = [];
-    if (this.isRetired) return this.answerAll();
+    if (this.isRetired) return this.flushAll();
     const { raft, runtime } = this.deps;
     runtime.labelWork("consensus");
     const now = runtime.now();
     for (const input of inputs) raft.step(input, now);
-    if (this.requests.length > 0 && !this.isGathering) this.answerRequests();
+    if (this.requests.length > 0 && !this.isBatching) this.flushRequests();
     this.beginReads();
-    this.carryOut(raft.drain());
-    if (this.requests.length > 0 && !this.isGathering) this.wake();
+    this.handleReady(raft.drain());
+    if (this.requests.length > 0 && !this.isBatching) this.wake();
     this.commitRecorder.afterTurn(now);
     runtime.labelWork("snapshots");
     this.deps.snapshots.afterTurn(raft);
@@ -327,19 +327,19 @@ export class RaftNode<Result> {
     runtime.labelWork("something else");
   }
 
-  private answerAll(): void {
-    this.answerRequests();
+  private flushAll(): void {
+    this.flushRequests();
     this.beginReads();
   }
 
   /** If this node does not lead, the core refuses them. */
-  private answerRequests(): void {
+  private flushRequests(): void {
     const { requests } = this;
     this.requests = [];
     const now = this.deps.runtime.now();
-    this.gatherUntil = now + GATHER_MS;
-    this.stopGatherTimer?.();
-    this.stopGatherTimer = null;
+    this.batchUntil = now + BATCH_DELAY_MS;
+    this.stopBatchTimer?.();
+    this.stopBatchTimer = null;
     for (const request of requests) request(now);
   }
 
@@ -347,26 +347,26 @@ export class RaftNode<Result> {
     const { reads } = this;
     if (reads.quorum.length + reads.lease.length === 0) return;
     this.reads = { quorum: [], lease: [] };
-    this.readTogether(reads.quorum, "quorum");
-    this.readTogether(reads.lease, "lease");
+    this.startReadBatch(reads.quorum, "quorum");
+    this.startReadBatch(reads.lease, "lease");
   }
 
   /** The reads arrived together, so one confirmation by a quorum serves all of them. */
-  private readTogether(reads: readonly ReadDone[], wanted: ReadProof): void {
+  private startReadBatch(reads: readonly ReadDone[], wanted: ReadProof): void {
     if (reads.length === 0) return;
     const { raft, runtime, guard } = this.deps;
     const token = ++this.readToken;
-    const answer: ReadDone = (index, proof) => {
+    const respond: ReadDone = (index, proof) => {
       for (const done of reads) guard.contained("a read", () => done(index, proof));
     };
     const now = runtime.now();
-    const lease = wanted === "lease" && !this.sleep.mayHaveSlept(now) ? { now } : null;
-    if (raft.read(token, lease)) this.pendingReads.set(token, answer);
-    else answer(null, wanted);
+    const lease = wanted === "lease" && !this.suspend.mayHaveSuspended(now) ? { now } : null;
+    if (raft.read(token, lease)) this.pendingReads.set(token, respond);
+    else respond(null, wanted);
   }
 
   /** The order of these steps matters. */
-  private carryOut(ready: Ready): void {
+  private handleReady(ready: Ready): void {
     this.send(ready.messages);
     this.write(ready);
     if (ready.restore !== null) {
@@ -375,9 +375,9 @@ export class RaftNode<Result> {
     }
     this.apply(ready);
     for (const { token, index, byLease } of ready.reads) {
-      this.answerRead(token, index, byLease ? "lease" : "quorum");
+      this.completeRead(token, index, byLease ? "lease" : "quorum");
     }
-    for (const token of ready.readsLost) this.answerRead(token, null, "quorum");
+    for (const token of ready.readsLost) this.completeRead(token, null, "quorum");
     const { term } = this.deps.raft.core;
     for (const transfer of ready.snapshotsTo) this.deps.snapshots.sendTo(transfer, term);
     if (ready.moreCommitted) this.wake();
@@ -386,11 +386,11 @@ export class RaftNode<Result> {
 
   /** The core learns the time only from inputs. */
   private tickAt(time: Millis): void {
-    if (this.isTickTimed) return;
-    this.isTickTimed = true;
+    if (this.isTickScheduled) return;
+    this.isTickScheduled = true;
     const { runtime } = this.deps;
     runtime.after(time - runtime.now(), () => {
-      this.isTickTimed = false;
+      this.isTickScheduled = false;
       this.enqueue({ type: "tick" });
     });
   }
@@ -398,11 +398,11 @@ export class RaftNode<Result> {
   private write(ready: Ready): void {
     const { write, messagesAfterPersist: promises } = ready;
     if (write === null && promises.length === 0) return;
-    if (write !== null) this.writesUnderWay += 1;
+    if (write !== null) this.writesInFlight += 1;
     const written = () => {
       this.send(promises);
       if (write === null) return;
-      this.writesUnderWay -= 1;
+      this.writesInFlight -= 1;
       this.enqueue({ type: "persisted", write: write.number });
     };
     const recorded = write && { ...write, commit: this.commitRecorder.current };
@@ -422,7 +422,7 @@ export class RaftNode<Result> {
     };
     for (const entry of ready.committed) {
       if (!settle() || isOver()) {
-        log.giveBackFrom(entry.index);
+        log.untakeFrom(entry.index);
         this.wake();
         break;
       }
@@ -438,7 +438,7 @@ export class RaftNode<Result> {
     try {
       return this.deps.machine.apply(entry.data, entry.time);
     } catch (error) {
-      throw this.blamed(error);
+      throw this.toApplyError(error);
     }
   }
 
@@ -448,22 +448,22 @@ export class RaftNode<Result> {
       if (isSettled) this.lastCommand = null;
       return isSettled;
     } catch (error) {
-      throw this.blamed(error);
+      throw this.toApplyError(error);
     }
   }
 
   /** Wraps the error in an ApplyError, unless the command is valid but needs a newer version. */
-  private blamed(error: unknown): unknown {
+  private toApplyError(error: unknown): unknown {
     const entry = this.lastCommand;
     if (entry === null || (error instanceof Error && error.cause instanceof NewerFormatError))
       return error;
     return new ApplyError(entry, this.deps.machine.typeOf(entry.data), error);
   }
 
-  private answerRead(token: number, index: Index | null, proof: ReadProof): void {
-    const answer = this.pendingReads.get(token);
+  private completeRead(token: number, index: Index | null, proof: ReadProof): void {
+    const respond = this.pendingReads.get(token);
     this.pendingReads.delete(token);
-    answer?.(index, proof);
+    respond?.(index, proof);
   }
 
   /** Makes one call for each peer, with all messages to it. */

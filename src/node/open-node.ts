@@ -52,7 +52,7 @@ export interface OpenNode<Result> {
   readonly start: number;
   /** Its `step` must be called every SCRUB_STEP_MS. */
   readonly scrub: Scrub;
-  /** Its `check` must be called every HEADROOM_STEP_MS. */
+  /** Its `check` must be called every HEADROOM_CHECK_INTERVAL_MS. */
   readonly headroom: Headroom;
   /** What was repaired, each in one line for the operator. */
   readonly notes: readonly string[];
@@ -72,9 +72,9 @@ export function openNode<Result>(
     wal.write(null, () => {
       const { logBytesMax } = options.raft;
       const headroom = new Headroom({ disk, wal, snapshots, state: machine, logBytesMax });
-      headroom.fitReserve(() => {
+      headroom.shrinkReserve(() => {
         // On a full disk this may free the space for the first write.
-        headroom.look();
+        headroom.check();
         const commit = storage.commit && { ...storage.commit, isFinal: false };
         wal.write({ ...EMPTY_WRITE, commit }, () =>
           done(assemble(options, { ...storage, headroom })),
@@ -168,7 +168,7 @@ function assemble<Result>(
       }),
     wal,
     onEvent: options.onSnapshot,
-    onNotTaken: (name) => scrub.suspect(name),
+    onSendFailed: (name) => scrub.suspect(name),
   });
   const scrub = new Scrub({
     disk,

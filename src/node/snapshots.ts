@@ -2,9 +2,9 @@
 import { assert, must } from "../lib/assert.ts";
 import { MalformedError, catchMalformed } from "../lib/bytes.ts";
 import type { Core } from "../raft/core.ts";
-import { neededAfterSnapshots } from "../raft/leader.ts";
+import { snapshotRetentionIndex } from "../raft/leader.ts";
 import type { Input, SnapshotTransfer } from "../raft/message.ts";
-import { whyImplausible } from "../raft/plausible.ts";
+import { implausibleReason } from "../raft/plausibility.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { Millis } from "../lib/clock.ts";
 import type { Index, NodeId, SnapshotMeta, Term } from "../raft/types.ts";
@@ -14,7 +14,7 @@ import type { Damage } from "../storage/scrub.ts";
 import { snapshotName, verifySnapshot } from "../storage/snapshot-files.ts";
 import type { SnapshotStore } from "../storage/snapshots.ts";
 import type { Wal } from "../storage/wal.ts";
-import { IncomingSnapshot, type SnapshotChunk } from "./incoming.ts";
+import { IncomingSnapshot, type SnapshotChunk } from "./incoming-snapshot.ts";
 import type { FrozenState, Restorer, StateMachine, Transport } from "./ports.ts";
 
 export interface SnapshotLimits {
@@ -28,11 +28,11 @@ export interface SnapshotLimits {
    * A state up to this size stays in use while a received snapshot is loaded alongside it. A larger
    * state is freed first, and the node pauses until the snapshot is loaded. Unlimited if omitted.
    */
-  readonly besideBytesMax?: number;
+  readonly liveLoadBytesMax?: number;
 }
 
 /** `want` requests the chunk at `offset`. An offset at the end means the file is durable. */
-export type ChunkAnswer =
+export type ChunkResponse =
   | { readonly type: "want"; readonly offset: number }
   | { readonly type: "refused"; readonly reason: "stale_term" | "not_wanted" | "no_space" };
 
@@ -55,7 +55,7 @@ export type SnapshotEvent =
   | { readonly type: "damaged"; readonly file: string; readonly what: string }
   | { readonly type: "healed"; readonly file: string };
 
-const NO_SPACE: ChunkAnswer = { type: "refused", reason: "no_space" };
+const NO_SPACE: ChunkResponse = { type: "refused", reason: "no_space" };
 
 export interface SnapshotDeps {
   readonly id: NodeId;
@@ -74,7 +74,7 @@ export interface SnapshotDeps {
   readonly wal: Pick<Wal, "release" | "write">;
   readonly onEvent: (event: SnapshotEvent) => void;
   /** A peer did not accept the whole snapshot, so its file may be damaged. */
-  readonly onNotTaken: (name: string) => void;
+  readonly onSendFailed: (name: string) => void;
 }
 
 /** Damage on disk that the next snapshot repairs. */
@@ -86,13 +86,13 @@ interface Healing {
 /** A received chunk is read in parts of this size, one in each turn. */
 const READ_BYTES = 32 * 1024;
 /** The backoff after a snapshot that did not fit on the disk. */
-const FULL_PAUSE_MS = 10_000;
+const DISK_FULL_BACKOFF_MS = 10_000;
 /**
  * The log may grow to this fraction of the last snapshot's size. The log keeps overwritten values
  * in memory, and is several times slower than a snapshot to read at startup.
  */
 const LOG_SHARE = 1 / 4;
-const EVERYTHING = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
+const UNLIMITED = { bytes: Number.POSITIVE_INFINITY, entries: Number.POSITIVE_INFINITY };
 
 /** A received snapshot that is durable and checked, and that Raft may install in the next turn. */
 interface Prepared {
@@ -161,13 +161,13 @@ export class Snapshots {
     const { store } = this.deps;
     // Requests that arrive while the snapshot is written need a newer one.
     const count = this.requests.length;
-    const answer = () => {
+    const respond = () => {
       const { meta, bytes } = must(store.newest, "a snapshot was saved");
       for (const done of this.requests.splice(0, count)) done({ index: meta.index, bytes });
     };
     const meta = raft.snapshotMeta();
-    if (meta !== null) this.save(meta, answer);
-    else if (store.newest !== null) answer();
+    if (meta !== null) this.save(meta, respond);
+    else if (store.newest !== null) respond();
   }
 
   /** Drops the entries before the newest snapshot if the log uses much memory. */
@@ -175,7 +175,7 @@ export class Snapshots {
     const { log, snapshot } = core;
     if (snapshot === null || log.bytes < this.deps.limits.logBytes) return false;
     if (snapshot.index <= log.base.index || snapshot.index > log.durable) return false;
-    if (this.isHeld(core)) return false;
+    if (this.isRetainedForFollower(core)) return false;
     const compactTo = snapshot.index;
     this.enqueue({ type: "snapshotSaved", meta: snapshot, compactTo, isUrgent: true });
     return true;
@@ -186,14 +186,14 @@ export class Snapshots {
    * otherwise need another one. Retention ends when the log is half full, or has many entries and
    * half the snapshot's size. Until then a new snapshot could not shorten the log.
    */
-  private isHeld(core: Core): boolean {
+  private isRetainedForFollower(core: Core): boolean {
     const { log, snapshot, options, role } = core;
     if (snapshot === null || role.kind !== "leader") return false;
     if (log.bytes >= options.logBytesMax / 2) return false;
     const { limits, store } = this.deps;
     const isLong = log.lastIndex - log.base.index >= limits.entries;
     if (isLong && log.bytes >= (store.newest?.bytes ?? 0) / 2) return false;
-    return neededAfterSnapshots(core, role) < snapshot.index;
+    return snapshotRetentionIndex(core, role) < snapshot.index;
   }
 
   private saveIfDue(raft: Raft): void {
@@ -215,7 +215,7 @@ export class Snapshots {
     const { limits, store } = this.deps;
     const count = log.applied - (snapshot?.index ?? 0);
     if (log.bytes < limits.logBytes && count < limits.entries) return false;
-    if (this.isHeld(core)) return false;
+    if (this.isRetainedForFollower(core)) return false;
     return log.bytes >= Math.min((store.newest?.bytes ?? 0) * LOG_SHARE, options.logBytesMax / 2);
   }
 
@@ -229,7 +229,7 @@ export class Snapshots {
     onEvent({ type: "sending", index: file.meta.index, to: peer });
     transport.sendSnapshot(peer, { name: file.name, bytes: file.bytes, term }, (ok) => {
       unpin();
-      if (!ok) this.deps.onNotTaken(file.name);
+      if (!ok) this.deps.onSendFailed(file.name);
       onEvent({ type: "sent", to: peer, ok });
       ended(ok);
     });
@@ -238,25 +238,25 @@ export class Snapshots {
   /**
    * Handles a chunk of a peer's snapshot. Calls `respond` once, with the next offset or a refusal.
    */
-  receive(chunk: SnapshotChunk, core: Core, answer: (answer: ChunkAnswer) => void): void {
+  receive(chunk: SnapshotChunk, core: Core, respond: (respond: ChunkResponse) => void): void {
     const { from, term } = chunk;
     const isOld = term < core.term || (term === core.term && (core.leader ?? from) !== from);
-    if (isOld) return answer({ type: "refused", reason: "stale_term" });
+    if (isOld) return respond({ type: "refused", reason: "stale_term" });
     if (this.incoming === null || !this.incoming.isOf(chunk)) {
-      if (this.deps.disk.space().freeOnDisk < chunk.bytes) return answer(NO_SPACE);
+      if (this.deps.disk.space().freeOnDisk < chunk.bytes) return respond(NO_SPACE);
       this.beginReceiving(chunk);
     }
     const { incoming } = this;
     const isNext = incoming !== null && !incoming.isReading && chunk.offset === incoming.received;
     if (!isNext || chunk.data.length === 0) {
-      return answer({ type: "want", offset: incoming?.received ?? 0 });
+      return respond({ type: "want", offset: incoming?.received ?? 0 });
     }
     const data = chunk.data.slice();
-    this.read(incoming, data, (isSound) => {
-      if (!isSound && this.incoming === incoming) this.stopReceiving();
+    this.read(incoming, data, (isValid) => {
+      if (!isValid && this.incoming === incoming) this.stopReceiving();
       // Another snapshot may have begun meanwhile.
-      if (this.incoming === incoming) this.keep({ ...chunk, data }, core, answer);
-      else answer({ type: "want", offset: this.incoming?.received ?? 0 });
+      if (this.incoming === incoming) this.keep({ ...chunk, data }, core, respond);
+      else respond({ type: "want", offset: this.incoming?.received ?? 0 });
     });
   }
 
@@ -266,7 +266,7 @@ export class Snapshots {
   private read(
     incoming: IncomingSnapshot,
     data: Uint8Array,
-    done: (isSound: boolean) => void,
+    done: (isValid: boolean) => void,
   ): void {
     const isLast = data.length <= READ_BYTES;
     incoming.isReading = !isLast;
@@ -281,26 +281,26 @@ export class Snapshots {
   }
 
   /** Stores the chunk that was read, if this node still needs the snapshot. */
-  private keep(chunk: SnapshotChunk, core: Core, answer: (answer: ChunkAnswer) => void): void {
+  private keep(chunk: SnapshotChunk, core: Core, respond: (respond: ChunkResponse) => void): void {
     const { from, term, data } = chunk;
     const incoming = must(this.incoming, "the snapshot was just read");
     const { meta } = incoming;
     const message = meta && { type: "snapshot" as const, from, to: this.deps.id, term, meta };
-    if (message !== null && whyImplausible(core, message) !== null) {
+    if (message !== null && implausibleReason(core, message) !== null) {
       this.stopReceiving();
-      return answer({ type: "refused", reason: "not_wanted" });
+      return respond({ type: "refused", reason: "not_wanted" });
     }
     if (meta !== null && meta.index <= core.log.committed) {
       // This node has these entries already. A refusal would make the sender try again.
       this.stopReceiving();
-      return answer({ type: "want", offset: chunk.bytes });
+      return respond({ type: "want", offset: chunk.bytes });
     }
     const { isComplete, received } = incoming;
     incoming.write(data, (isWanted, isDurable) => {
-      const reply = () => answer({ type: "want", offset: received });
+      const reply = () => respond({ type: "want", offset: received });
       if (!isDurable) {
         if (this.incoming === incoming) this.stopReceiving();
-        return answer(NO_SPACE);
+        return respond(NO_SPACE);
       }
       if (isWanted && isComplete) this.adopt(incoming, chunk, reply);
       else reply();
@@ -347,7 +347,7 @@ export class Snapshots {
       if (isWanted) this.saving = null;
       thaw();
       if (file === null) {
-        this.pausedUntil = now() + FULL_PAUSE_MS;
+        this.pausedUntil = now() + DISK_FULL_BACKOFF_MS;
         return onEvent({ type: "no space", index: meta.index });
       }
       const { bytes } = file;
@@ -383,7 +383,7 @@ export class Snapshots {
         return healed();
       }
       // These entries were all written to the log before, so this write only repeats them.
-      const entries = core.log.batchFrom((meta.index + 1) as Index, EVERYTHING);
+      const entries = core.log.batchFrom((meta.index + 1) as Index, UNLIMITED);
       wal.write({ number: 0, hardState: null, reset: meta, entries }, healed);
     });
   }
@@ -400,7 +400,7 @@ export class Snapshots {
     this.incomingCount += 1;
     const fileName = `incoming-${this.incomingCount}`;
     const restorer = machine.restorer();
-    const isLoadedLater = machine.heldBytes > (limits.besideBytesMax ?? Number.POSITIVE_INFINITY);
+    const isLoadedLater = machine.heldBytes > (limits.liveLoadBytesMax ?? Number.POSITIVE_INFINITY);
     this.incoming = new IncomingSnapshot({ disk, fileName, first: chunk, restorer, isLoadedLater });
   }
 

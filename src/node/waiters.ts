@@ -56,10 +56,10 @@ export class Waiters<Result> {
   }
 
   /** Calls `done` at once, for an index that is applied: `unknown` if that was too long ago. */
-  answerApplied(position: Position, done: Waiter<Result>): void {
+  resolveApplied(position: Position, done: Waiter<Result>): void {
     const recent = this.recent[position.index % RECENT_MAX];
     if (recent?.position.index !== position.index) done({ kind: "unknown" });
-    else answer(position.term, done, recent);
+    else resolveOutcome(position.term, done, recent);
   }
 
   /** Calls `done` when the entry at this position is applied. Returns a cancel function. */
@@ -92,7 +92,7 @@ export class Waiters<Result> {
     const list = this.proposals.get(index);
     if (list === undefined) return;
     this.proposals.delete(index);
-    for (const waiting of list) answer(waiting.term, waiting.done, applied);
+    for (const waiting of list) resolveOutcome(waiting.term, waiting.done, applied);
   }
 
   /** Must be called when a snapshot up to `index` was installed. */
@@ -138,7 +138,7 @@ export class Waiters<Result> {
   }
 }
 
-function answer<Result>(
+function resolveOutcome<Result>(
   term: Term,
   done: Waiter<Result>,
   applied: { readonly position: Position; readonly result: Result | null },

@@ -22,21 +22,21 @@ import type { Configuration, Index, Member, NodeId, Profile } from "./types.ts";
  */
 export type MemberChange =
   /** Adds a learner, or sets the incarnation of a member that was announced without one. */
-  | (Arrival & { readonly type: "add"; readonly isJoining: boolean })
+  | (NewMember & { readonly type: "add"; readonly isJoining: boolean })
   /** The member that was announced at `peerUrl` gets this id and this incarnation. */
-  | (Arrival & { readonly type: "claim" })
-  | (OfMember & { readonly type: "promote" })
+  | (NewMember & { readonly type: "claim" })
+  | (MemberRef & { readonly type: "promote" })
   /** Makes a voter a learner. */
-  | (OfMember & { readonly type: "demote" })
-  | (OfMember & { readonly type: "remove" })
+  | (MemberRef & { readonly type: "demote" })
+  | (MemberRef & { readonly type: "remove" })
   /** Changes the peer URL. The profile lists all new peer URLs. */
-  | (OfMember & { readonly type: "move"; readonly peerUrl: string })
+  | (MemberRef & { readonly type: "move"; readonly peerUrl: string })
   /** Publishes the member's name and URLs from the profile. */
   | { readonly type: "describe"; readonly id: NodeId; readonly profile?: Profile };
 
-type Arrival = Pick<Member, "id" | "peerUrl" | "incarnation" | "profile">;
+type NewMember = Pick<Member, "id" | "peerUrl" | "incarnation" | "profile">;
 
-interface OfMember {
+interface MemberRef {
   readonly id: NodeId;
   /** The change is refused unless the member has the `memberId` of this profile. */
   readonly profile?: Profile;
@@ -78,8 +78,8 @@ export function configurationAfter(
   if (taken !== undefined) return { problem: "url_taken", id: taken.id };
   if (next.voters.length === 0) return { problem: "no_voters", id: null };
   // A joint configuration has more members: voters that leave stay until the change has ended.
-  const most = firstStep(config, next).members.length;
-  if (most > MEMBERS_MAX) return { problem: "too_many", id: null };
+  const memberCount = firstStep(config, next).members.length;
+  if (memberCount > MEMBERS_MAX) return { problem: "too_many", id: null };
   return next;
 }
 
@@ -114,15 +114,15 @@ export function isDone(config: Configuration, change: MemberChange): boolean {
     case "claim":
       return member?.incarnation === change.incarnation;
     case "promote":
-      return isMeant(member, change) && config.voters.includes(change.id);
+      return isTargetOf(member, change) && config.voters.includes(change.id);
     case "demote":
-      return isMeant(member, change) && config.learners.includes(change.id);
+      return isTargetOf(member, change) && config.learners.includes(change.id);
     case "remove":
       return false;
     case "move":
-      return isMeant(member, change) && areEqual(member, moved(member, change));
+      return isTargetOf(member, change) && areEqual(member, withPeerUrl(member, change));
     case "describe":
-      return member !== undefined && areEqual(member, described(member, change.profile));
+      return member !== undefined && areEqual(member, withProfile(member, change.profile));
   }
 }
 
@@ -135,7 +135,7 @@ export function peerUrlsOf({ peerUrl, profile }: Pick<Member, "peerUrl" | "profi
   return profile?.peerUrls.includes(peerUrl) ? profile.peerUrls : [peerUrl];
 }
 
-function isMeant(member: Member | undefined, { profile }: OfMember): member is Member {
+function isTargetOf(member: Member | undefined, { profile }: MemberRef): member is Member {
   if (member === undefined) return false;
   return profile === undefined || profile.memberId === (member.profile?.memberId ?? "");
 }
@@ -147,7 +147,7 @@ function areEqual(one: Member, other: Member): boolean {
   return textOf(one) === textOf(other);
 }
 
-function moved(member: Member, change: Pick<Member, "peerUrl" | "profile">): Member {
+function withPeerUrl(member: Member, change: Pick<Member, "peerUrl" | "profile">): Member {
   const { peerUrl, profile: { peerUrls } = NO_PROFILE } = change;
   const needsProfile = member.profile !== undefined || peerUrls.length > 1;
   const profile = { ...NO_PROFILE, ...member.profile, peerUrls };
@@ -155,7 +155,7 @@ function moved(member: Member, change: Pick<Member, "peerUrl" | "profile">): Mem
 }
 
 /** Applies a published profile, but keeps the member id and any peer URLs set by an operator. */
-function described(member: Member, given = NO_PROFILE): Member {
+function withProfile(member: Member, given = NO_PROFILE): Member {
   const { memberId, peerUrls: known } = member.profile ?? NO_PROFILE;
   const isFirst = known.length === 0 && given.peerUrls.includes(member.peerUrl);
   return { ...member, profile: { ...given, memberId, peerUrls: isFirst ? given.peerUrls : known } };
@@ -180,9 +180,9 @@ function applyChange(
   const member = memberOf(config, id);
   if (change.type === "add" || change.type === "claim") return addMember(config, change, at);
   if (member !== undefined && change.type === "describe") {
-    return withMember(config, described(member, change.profile));
+    return withMember(config, withProfile(member, change.profile));
   }
-  if (change.type === "describe" || !isMeant(member, change)) return { problem: "unknown", id };
+  if (change.type === "describe" || !isTargetOf(member, change)) return { problem: "unknown", id };
   const isLearner = config.learners.includes(id);
   switch (change.type) {
     case "promote":
@@ -207,7 +207,7 @@ function applyChange(
         members: config.members.filter((other) => other.id !== id),
       };
     case "move":
-      return withMember(config, moved(member, change));
+      return withMember(config, withPeerUrl(member, change));
   }
 }
 
@@ -234,7 +234,7 @@ function addMember(
   const isJoining = announced?.isJoining ?? (change.type === "add" && change.isJoining);
   const known = announced ?? (profile && { profile });
   const member = { ...known, id, peerUrl, incarnation, epoch: at, isJoining };
-  const next = withMember(rest, announced && profile ? described(member, profile) : member);
+  const next = withMember(rest, announced && profile ? withProfile(member, profile) : member);
   return { ...next, learners: [...rest.learners, id].sort() };
 }
 

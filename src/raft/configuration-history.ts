@@ -1,6 +1,6 @@
 /** The configurations in the log, by index. */
 import { assert } from "../lib/assert.ts";
-import { isDescription, memberOf } from "./membership.ts";
+import { isProfileOnlyChange, memberOf } from "./membership.ts";
 import type { Configuration, Index, Member, SnapshotMeta } from "./types.ts";
 
 interface Item {
@@ -60,7 +60,7 @@ export class ConfigurationHistory {
     const before = this.last();
     // A node that joins starts with a bootstrap configuration that is ahead of its log.
     const isLater = before.configuration.members.some(({ epoch }) => epoch > before.index);
-    const isSame = !isLater && isDescription(before.configuration, configuration);
+    const isSame = !isLater && isProfileOnlyChange(before.configuration, configuration);
     this.list.push({ index, configuration, changedAt: isSame ? before.changedAt : index });
   }
 

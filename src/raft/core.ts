@@ -9,8 +9,8 @@ import { ConfigurationHistory } from "./configuration-history.ts";
 import { type Entry, type EntryKind, makeEntry } from "./entry.ts";
 import { RaftLog } from "./log.ts";
 import { decodeConfiguration, isVoter, memberOf } from "./membership.ts";
-import type { Body, Message, SnapshotTransfer, Write } from "./message.ts";
-import type { RaftOptions, Saved } from "./options.ts";
+import type { MessageBody, Message, SnapshotTransfer, Write } from "./message.ts";
+import type { RaftOptions, SavedState } from "./options.ts";
 import { type ConfirmedRead, ReadQueue } from "./read-index.ts";
 import { Recovering } from "./recovering.ts";
 import type { Role } from "./role.ts";
@@ -40,10 +40,10 @@ interface PendingWrite {
 const STALL_TICKS = 5;
 const ROUND_BOUND = 2 ** 31;
 /** How often `baseline` is sampled. */
-const PAST_MS = 60_000;
+const BASELINE_INTERVAL_MS = 60_000;
 
 /** A sample of the node's term, last index and cluster time. */
-interface Past {
+interface Baseline {
   readonly at: Millis;
   readonly term: Term;
   readonly index: Index;
@@ -78,7 +78,7 @@ export class Core {
   /** The index of the entry that completed a recovery in this process, or null. */
   recoveredIndex: Index | null = null;
   /** A sample at most `BASELINE_INTERVAL_MS` old, used to detect implausible messages. */
-  past: Past;
+  baseline: Baseline;
   /** The election deadline. */
   electionAt: Millis;
   /** When this node last heard from the leader of this term. */
@@ -116,7 +116,7 @@ export class Core {
   private writeNumber = 0;
   lastTickAt: Millis;
 
-  constructor(options: RaftOptions, saved: Saved, now: Millis) {
+  constructor(options: RaftOptions, saved: SavedState, now: Millis) {
     // After `electionMs` without a heartbeat the followers may elect another leader.
     assert(options.leaseMs < options.electionMs, "a lease that is longer than electionMs");
     this.options = options;
@@ -129,23 +129,23 @@ export class Core {
     this.durableTerm = this.term;
     this.snapshot = saved.snapshot;
     this.log = new RaftLog(saved);
-    this.past = this.present();
+    this.baseline = this.sampleBaseline();
     this.configurations = new ConfigurationHistory(
       saved.snapshot?.index ?? asIndex(0),
       saved.snapshot?.configuration ?? options.bootstrap,
     );
     const { recoveringAs: incarnation } = saved;
     this.recovering = incarnation === null ? null : new Recovering({ id: options.id, incarnation });
-    for (const entry of saved.entries) this.learnFrom(entry);
+    for (const entry of saved.entries) this.trackEntry(entry);
     const restarted = this.term > 0;
     this.mayVoteAt = (restarted ? now + options.electionMs : now) as Millis;
     this.round = options.random.below(ROUND_BOUND);
     this.electionAt = now;
-    if (!this.isAlone) this.resetElectionTimer();
+    if (!this.isSoleMember) this.resetElectionTimer();
   }
 
   /** True if no other node has ever been a member, so no other leader can exist. */
-  private get isAlone(): boolean {
+  private get isSoleMember(): boolean {
     const { current, index } = this.configurations;
     return index === 0 && current.members.length === 1 && isVoter(current, this.id);
   }
@@ -194,17 +194,17 @@ export class Core {
   // ---- messages
 
   /** Sends now. The message must not depend on anything that is not on disk yet. */
-  send(to: NodeId, body: Body): void {
+  send(to: NodeId, body: MessageBody): void {
     this.outbox.push({ from: this.id, to, term: this.term, ...body });
   }
 
   /** Sends once all earlier writes are durable. For messages that promise durability. */
-  sendAfterPersist(to: NodeId, body: Body): void {
+  sendAfterPersist(to: NodeId, body: MessageBody): void {
     this.outboxAfterPersist.push({ from: this.id, to, term: this.term, ...body });
   }
 
   /** Sends a response that promises only this node's term, which must be on disk (§5.1). */
-  reply(to: NodeId, body: Body): void {
+  reply(to: NodeId, body: MessageBody): void {
     if (this.durableTerm === this.term) this.send(to, body);
     else this.sendAfterPersist(to, body);
   }
@@ -265,8 +265,8 @@ export class Core {
    */
   private forgetLeader(): void {
     if (this.heardLeaderAt === null) return;
-    const loyalUntil = this.heardLeaderAt + this.options.electionMs;
-    this.mayVoteAt = Math.max(this.mayVoteAt, loyalUntil) as Millis;
+    const leaseExpiry = this.heardLeaderAt + this.options.electionMs;
+    this.mayVoteAt = Math.max(this.mayVoteAt, leaseExpiry) as Millis;
     this.heardLeaderAt = null;
   }
 
@@ -300,7 +300,7 @@ export class Core {
 
   append(entry: Entry): void {
     this.log.append(entry);
-    this.learnFrom(entry);
+    this.trackEntry(entry);
   }
 
   truncateFrom(index: number): void {
@@ -323,7 +323,7 @@ export class Core {
   }
 
   /** Tracks configuration and recovery entries, which Raft itself consumes. */
-  private learnFrom(entry: Entry): void {
+  private trackEntry(entry: Entry): void {
     this.recovering?.entryAppended(entry);
     if (entry.kind !== "config" || entry.index <= (this.snapshot?.index ?? 0)) return;
     this.configurations.append(entry.index, decodeConfiguration(entry.data));
@@ -379,7 +379,7 @@ export class Core {
    */
   noteTick(): number {
     const { tickMs, heartbeatMs, electionMs } = this.options;
-    if (this.now - this.past.at >= PAST_MS) this.past = this.present();
+    if (this.now - this.baseline.at >= BASELINE_INTERVAL_MS) this.baseline = this.sampleBaseline();
     const gap = this.now - this.lastTickAt;
     this.lastTickAt = this.now;
     if (gap <= STALL_TICKS * tickMs) return 0;
@@ -392,7 +392,7 @@ export class Core {
     return stalled;
   }
 
-  private present(): Past {
+  private sampleBaseline(): Baseline {
     const { now: at, term, log } = this;
     return { at, term, index: log.lastIndex, time: log.lastTime };
   }

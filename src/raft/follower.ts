@@ -106,7 +106,7 @@ export function onSnapshot(core: Core, m: MessageOf<"snapshot">): void {
  * leader was elected either without this node or with a vote that this node has lost. So the node
  * records a vote for that leader, which prevents a second vote in this term.
  */
-export function finishRecovering(core: Core): void {
+export function finishRecovery(core: Core): void {
   const { recovering, leader, log } = core;
   const requestIndex = recovering?.requestIndex ?? null;
   if (recovering === null || requestIndex === null || leader === null) return;

@@ -3,7 +3,7 @@ import { assert, must } from "../lib/assert.ts";
 import type { Core } from "./core.ts";
 import { encodeRecoveryRequest } from "./entry.ts";
 import { membersOf } from "./membership.ts";
-import type { MessageOf, Refusal, SnapshotTransfer } from "./message.ts";
+import type { MessageOf, ProposalRefusal, SnapshotTransfer } from "./message.ts";
 import { Progress } from "./progress.ts";
 import { quorumReached } from "./quorum.ts";
 import { hasCommittedInTerm, onMembersTick, reconfigureDrain } from "./reconfigure.ts";
@@ -44,7 +44,7 @@ export function becomeLeader(core: Core): void {
 }
 
 /** Appends all commands or none. Returns the position of the first one. */
-export function propose(core: Core, data: readonly Uint8Array[]): Position | Refusal {
+export function propose(core: Core, data: readonly Uint8Array[]): Position | ProposalRefusal {
   // The log must not grow during a leadership transfer, so that the target can catch up.
   if (core.role.kind !== "leader" || core.role.transfer !== null) return "not_leader";
   if (isBusy(core, core.role, data)) return "busy";
@@ -193,14 +193,14 @@ export function onSnapshotSent(core: Core, leader: Leader, result: SnapshotResul
   const after = result.ok ? progress.snapshotIndex + 1 : 0;
   progress.probeFrom(Math.min(after, core.log.lastIndex + 1));
   // After a failure, retry only once the peer has responded again.
-  if (!result.ok) pauseUntilHeard(core, progress);
+  if (!result.ok) pauseUntilResponse(core, progress);
 }
 
 /**
  * The index after which entries must be retained for followers that have received or are receiving
  * a snapshot. Otherwise a slow follower would need snapshot after snapshot.
  */
-export function neededAfterSnapshots(core: Core, leader: Leader): Index {
+export function snapshotRetentionIndex(core: Core, leader: Leader): Index {
   let index = core.log.lastIndex;
   for (const { transfer, heardAt, matchIndex, mode, snapshotIndex } of leader.progress.values()) {
     if (transfer === 0 || core.now - heardAt >= core.options.electionMs) continue;
@@ -221,7 +221,7 @@ export function leaderDrain(core: Core, leader: Leader): void {
   reconfigureDrain(core, leader);
   if (core.role !== leader) return;
   transferFromSlowDisk(core, leader);
-  if (core.reads.hasWaiting && hasCommittedInTerm(core)) readNow(core, leader);
+  if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads(core, leader);
   transferDrain(core, leader);
   for (const [peer, progress] of leader.progress) replicate(core, peer, progress);
   if (leader.hedgeAt === null) return;
@@ -230,12 +230,12 @@ export function leaderDrain(core: Core, leader: Leader): void {
 }
 
 /** Confirms waiting reads by the lease or in one round. Later reads wait for the next round. */
-function readNow(core: Core, leader: Leader): void {
+function startReads(core: Core, leader: Leader): void {
   const { reads, log } = core;
   if (core.now < leader.leaseUntil) core.confirmedReads.push(...reads.takeLeased(log.committed));
-  if (reads.hasWaiting && !reads.isAsking) {
+  if (reads.hasWaiting && !reads.hasReadsInFlight) {
     reads.startRound(core.now, log.committed);
-    if (!askQuickFollowers(core, leader)) broadcastHeartbeat(core, leader);
+    if (!sendToFastFollowers(core, leader)) broadcastHeartbeat(core, leader);
     confirmReads(core, leader);
   }
 }
@@ -245,15 +245,15 @@ function readNow(core: Core, leader: Leader): void {
  * nodes. This is as safe as delaying the other heartbeats. Returns false if nothing was sent and
  * the caller must broadcast.
  */
-function askQuickFollowers(core: Core, leader: Leader): boolean {
+function sendToFastFollowers(core: Core, leader: Leader): boolean {
   const { readHedgeMs } = core.options;
   if (readHedgeMs === undefined || core.now >= leader.heartbeatAt) return false;
-  let hasQuick = false;
-  for (const { isQuick } of leader.progress.values()) hasQuick ||= isQuick;
-  if (!hasQuick) return false;
+  let hasFast = false;
+  for (const { isFast } of leader.progress.values()) hasFast ||= isFast;
+  if (!hasFast) return false;
   for (const [peer, progress] of leader.progress) {
     // The follower's own reads may wait for the commit index.
-    if (!progress.isQuick && commitFor(core, progress) <= progress.commitSent) continue;
+    if (!progress.isFast && commitFor(core, progress) <= progress.commitSent) continue;
     sendHeartbeat(core, peer, progress);
   }
   leader.hedgeAt = (core.now + readHedgeMs) as Millis;
@@ -273,7 +273,7 @@ function replicate(core: Core, peer: NodeId, progress: Progress): void {
     sent = true;
   }
   if (sent) return;
-  if (overdue) sendEmpty(core, peer, progress);
+  if (overdue) sendEmptyAppend(core, peer, progress);
   else sendCommit(core, peer, progress);
 }
 
@@ -301,7 +301,7 @@ function sendCommit(core: Core, peer: NodeId, progress: Progress): void {
 
 /** Whether an append is probably lost: the follower has since responded, but not to the append. */
 function isOverdue(core: Core, progress: Progress): boolean {
-  if (!progress.unanswered || core.now < progress.retryAt) return false;
+  if (!progress.hasUnacked || core.now < progress.retryAt) return false;
   return progress.heardAt + core.options.heartbeatMs > progress.retryAt;
 }
 
@@ -319,14 +319,14 @@ function sendAppend(core: Core, peer: NodeId, progress: Progress): boolean {
   core.send(peer, { type: "append", prevIndex, prevTerm, entries, commit: log.committed });
   const last = asIndex(prevIndex + entries.length);
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
-  if (!progress.unanswered) progress.retryAt = nextHeartbeatAt(core);
+  if (!progress.hasUnacked) progress.retryAt = nextHeartbeatAt(core);
   progress.sent(last, bytes);
   progress.commitSent = asIndex(Math.min(log.committed, Math.max(last, progress.commitSent)));
   return true;
 }
 
 /** Sends an empty append. The follower rejects it if an earlier append was lost. */
-function sendEmpty(core: Core, peer: NodeId, progress: Progress): void {
+function sendEmptyAppend(core: Core, peer: NodeId, progress: Progress): void {
   const prevIndex = asIndex(progress.nextIndex - 1);
   const prevTerm = core.log.termAt(prevIndex);
   if (prevTerm === null) return startSnapshot(core, peer, progress);
@@ -338,7 +338,7 @@ function sendEmpty(core: Core, peer: NodeId, progress: Progress): void {
 function startSnapshot(core: Core, peer: NodeId, progress: Progress): void {
   // A peer that is down cannot take a snapshot.
   const silent = core.now - progress.heardAt >= core.options.electionMs;
-  if (silent) return pauseUntilHeard(core, progress);
+  if (silent) return pauseUntilResponse(core, progress);
   const { index } = must(core.snapshot, "the log was compacted without a snapshot");
   core.transfers += 1;
   progress.startSnapshot(core.transfers, index);
@@ -383,7 +383,7 @@ function confirmReads(core: Core, leader: Leader): void {
   if (served.length > 0) {
     leader.hedgeAt = null;
     for (const progress of leader.progress.values())
-      progress.isQuick = progress.readAcked >= confirmed;
+      progress.isFast = progress.readAcked >= confirmed;
   }
   if (sentAt === null || !leader.mayLease) return;
   leader.leaseUntil = Math.max(leader.leaseUntil, sentAt + core.options.leaseMs) as Millis;
@@ -402,7 +402,7 @@ function commitFor(core: Core, progress: Progress): Index {
 }
 
 /** Pauses appends to the follower until it responds again. */
-function pauseUntilHeard(core: Core, progress: Progress): void {
+function pauseUntilResponse(core: Core, progress: Progress): void {
   progress.probeFrom(progress.nextIndex);
   progress.retryAt = nextHeartbeatAt(core);
   progress.sent(asIndex(progress.nextIndex - 1), 0);

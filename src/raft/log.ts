@@ -2,7 +2,7 @@
 import { assert, must } from "../lib/assert.ts";
 import type { Entry } from "./entry.ts";
 import { hasProfiles } from "./membership.ts";
-import type { Saved } from "./options.ts";
+import type { SavedState } from "./options.ts";
 import {
   asIndex,
   type ClusterTime,
@@ -46,7 +46,7 @@ export class RaftLog {
   /** Cluster time of the newest snapshot, for a log without entries. */
   private snapshotTime: ClusterTime;
 
-  constructor(saved: Saved) {
+  constructor(saved: SavedState) {
     this.base = saved.base;
     this.entries = [...saved.entries];
     this.bytes = sizeOf(saved.entries);
@@ -135,7 +135,7 @@ export class RaftLog {
   }
 
   /** Undoes `takeCommitted` from `index` on, for entries that the driver did not apply. */
-  giveBackFrom(index: Index): void {
+  untakeFrom(index: Index): void {
     assert(index > this.base.index && index <= this.applied, "entries that were not taken");
     const from = index - this.base.index - 1;
     this.unappliedBytes += sizeOf(this.entries.slice(from, this.applied - this.base.index));

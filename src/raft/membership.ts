@@ -80,7 +80,7 @@ export function memberOf(config: Configuration, id: NodeId): Member | undefined 
 }
 
 /** Whether `next` has profiles, and differs from `before` in nothing else. */
-export function isDescription(before: Configuration, next: Configuration): boolean {
+export function isProfileOnlyChange(before: Configuration, next: Configuration): boolean {
   const textOf = (config: Configuration) =>
     config.members.map((each) => {
       return [each.id, each.epoch, each.peerUrl, flagsOf(config, each) & ~HAS_PROFILE];
@@ -161,9 +161,10 @@ function readMember(
   const flags = source.u8();
   const isLearner = (flags & LEARNER) !== 0;
   const lastFlag = format === FORMAT ? HAS_PROFILE : JOINING;
-  const isPart = (flags & (VOTER | OUTGOING | LEARNER)) !== 0 && flags < 2 * lastFlag;
-  const isOne = !isLearner || (flags & VOTER) === 0;
-  if (!isPart || !isOne) throw new MalformedError(`${id} cannot be a member as ${flags}`);
+  const hasValidRole = (flags & (VOTER | OUTGOING | LEARNER)) !== 0 && flags < 2 * lastFlag;
+  const isConsistent = !isLearner || (flags & VOTER) === 0;
+  if (!hasValidRole || !isConsistent)
+    throw new MalformedError(`${id} cannot be a member as ${flags}`);
   const isJoining = (flags & JOINING) !== 0;
   if (isJoining && !isLearner) throw new MalformedError(`${id} has joined already`);
   const peerUrl = source.sizedString();

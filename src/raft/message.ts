@@ -8,11 +8,15 @@ import type { HardState, Index, NodeId, SnapshotMeta, Term } from "./types.ts";
  * A message between two nodes. The network may lose, repeat, delay or reorder it. `term` is the
  * sender's term when it sent the message, so a receiver recognises old ones.
  */
-export type Message = { readonly from: NodeId; readonly to: NodeId; readonly term: Term } & Body;
+export type Message = {
+  readonly from: NodeId;
+  readonly to: NodeId;
+  readonly term: Term;
+} & MessageBody;
 
 export type MessageOf<T extends Message["type"]> = Extract<Message, { type: T }>;
 
-export type Body =
+export type MessageBody =
   /** Asks for a vote in `term + 1`, without effect on the receiver (§9.6 of the thesis). */
   | {
       readonly type: "preVote";
@@ -136,4 +140,4 @@ export interface SnapshotTransfer {
 }
 
 /** Why a proposal was refused. It will certainly never be applied. */
-export type Refusal = "not_leader" | "busy";
+export type ProposalRefusal = "not_leader" | "busy";

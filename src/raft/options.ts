@@ -48,7 +48,7 @@ export interface Window {
 }
 
 /** What recovery found on disk. */
-export interface Saved {
+export interface SavedState {
   readonly hardState: HardState;
   /** The newest snapshot. Its state is restored before the node starts. */
   readonly snapshot: SnapshotMeta | null;

@@ -38,18 +38,18 @@ function decodeName(encoded: string): string {
 }
 
 /** Truncates an overlong name or URL list, so that the profile can be encoded. */
-export function fittedProfile(parts: Partial<Profile>): Profile {
+export function truncatedProfile(parts: Partial<Profile>): Profile {
   const { memberId, name, peerUrls, clientUrls } = { ...NO_PROFILE, ...parts };
   const fits = isPart(encodeURIComponent(name.toWellFormed()));
   return {
     memberId,
     name: (fits ? name : name.slice(0, SHORT_NAME_CHARS)).toWellFormed(),
-    peerUrls: fittedUrls(peerUrls),
-    clientUrls: fittedUrls(clientUrls),
+    peerUrls: truncatedUrls(peerUrls),
+    clientUrls: truncatedUrls(clientUrls),
   };
 }
 
-function fittedUrls(all: readonly string[]): readonly string[] {
+function truncatedUrls(all: readonly string[]): readonly string[] {
   const kept: string[] = [];
   for (const url of all) if (/^\S+$/.test(url) && isPart([...kept, url].join(" "))) kept.push(url);
   return kept;

@@ -41,7 +41,7 @@ export class Progress {
   /** The newest read round that the follower has confirmed. */
   readAcked = 0;
   /** Whether the follower was in the quorum that confirmed the last read round. */
-  isQuick = false;
+  isFast = false;
   /** The last commit index that was sent to the follower. */
   commitSent: Index = asIndex(0);
   /** The highest index whose commit the follower's clients are waiting for. */
@@ -54,7 +54,7 @@ export class Progress {
   transfer = 0;
   /** The last entry that the snapshot covers. */
   snapshotIndex: Index = asIndex(0);
-  /** Whether the follower caught up in time in the last round measured by `noteRound`. */
+  /** Whether the follower caught up in time in the last round measured by `measureCatchUp`. */
   keepsUp = false;
   private round: { readonly target: Index; readonly startedAt: Millis };
   /** A probe has no response yet: send no other before `retryAt`. */
@@ -73,7 +73,7 @@ export class Progress {
    * Measures whether the follower keeps up (§4.2.1 of the thesis): within `limitMs` it must get all
    * entries that the log had when the measurement began. `last` is the end of the log now.
    */
-  noteRound(last: Index, now: Millis, limitMs: number): void {
+  measureCatchUp(last: Index, now: Millis, limitMs: number): void {
     const took = now - this.round.startedAt;
     const isOver = this.matchIndex >= this.round.target;
     if (isOver) this.round = { target: last, startedAt: now };
@@ -108,7 +108,7 @@ export class Progress {
   }
 
   /** Whether an append has no response yet. */
-  get unanswered(): boolean {
+  get hasUnacked(): boolean {
     return this.waiting || this.inflight.length > 0;
   }
 
@@ -140,14 +140,14 @@ export class Progress {
    * duplicated or reordered. A response below the probed index belongs to an older append.
    */
   noteMatch(matchIndex: Index): void {
-    const isProbeAnswered = matchIndex >= this.nextIndex - 1;
+    const isProbeAcked = matchIndex >= this.nextIndex - 1;
     if (matchIndex > this.matchIndex) this.matchIndex = matchIndex;
     if (this.nextIndex <= this.matchIndex) this.nextIndex = asIndex(this.matchIndex + 1);
     while (this.inflight[0] !== undefined && this.inflight[0].last <= this.matchIndex) {
       this.inflightBytes -= this.inflight[0].bytes;
       this.inflight.shift();
     }
-    if (this.mode === "probe" && isProbeAnswered) this.replicate();
+    if (this.mode === "probe" && isProbeAcked) this.replicate();
   }
 
   /** Goes back to mode `probe`, from `next` or the first entry that may not match. */

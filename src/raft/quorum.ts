@@ -14,10 +14,10 @@ export function majority(count: number): number {
  * Infinity if there are no voters.
  */
 export function quorumReached(config: VoterSets, value: (id: NodeId) => number): number {
-  return Math.min(reachedBy(config.voters, value), reachedBy(config.outgoing, value));
+  return Math.min(majorityValue(config.voters, value), majorityValue(config.outgoing, value));
 }
 
-function reachedBy(ids: readonly NodeId[], value: (id: NodeId) => number): number {
+function majorityValue(ids: readonly NodeId[], value: (id: NodeId) => number): number {
   if (ids.length === 0) return Number.POSITIVE_INFINITY;
   // Insertion sort, descending. This runs every turn, and `sort` has a high fixed cost.
   const values: number[] = [];

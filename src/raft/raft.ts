@@ -8,7 +8,7 @@ import { countOwnVote, onPreVoteResponse, onVoteResponse } from "./candidate.ts"
 import type { MemberChange } from "./change.ts";
 import { Core } from "./core.ts";
 import {
-  finishRecovering,
+  finishRecovery,
   mayVote,
   onAppend,
   onCommit,
@@ -21,7 +21,7 @@ import {
 } from "./follower.ts";
 import {
   awaitCommit,
-  neededAfterSnapshots,
+  snapshotRetentionIndex,
   leaderDrain,
   onAppended,
   onHeartbeatResponse,
@@ -33,9 +33,9 @@ import {
   propose,
   quorumContact,
 } from "./leader.ts";
-import type { Input, Message, Ready, Refusal, SnapshotSaved } from "./message.ts";
-import type { RaftOptions, Saved } from "./options.ts";
-import { changeMembers, type ChangeRefusal, type ChangeTaken } from "./reconfigure.ts";
+import type { Input, Message, Ready, ProposalRefusal, SnapshotSaved } from "./message.ts";
+import type { RaftOptions, SavedState } from "./options.ts";
+import { changeMembers, type ChangeRefusal, type ChangeAccepted } from "./reconfigure.ts";
 import type { Role } from "./role.ts";
 import { type RaftStatus, statusOf } from "./status.ts";
 import { startTransfer, stepDown, type TransferRefusal } from "./transfer.ts";
@@ -50,7 +50,7 @@ export class Raft {
    */
   private contactAt: number | null = null;
 
-  constructor(options: RaftOptions, saved: Saved, now: Millis) {
+  constructor(options: RaftOptions, saved: SavedState, now: Millis) {
     this.core = new Core(options, saved, now);
   }
 
@@ -63,8 +63,8 @@ export class Raft {
     const { core } = this;
     const { role } = core;
     core.now = now;
-    this.take(input);
-    if (core.recovering !== null) finishRecovering(core);
+    this.dispatch(input);
+    if (core.recovering !== null) finishRecovery(core);
     this.noteContact(role);
   }
 
@@ -77,7 +77,7 @@ export class Raft {
     }
   }
 
-  private take(input: Input): void {
+  private dispatch(input: Input): void {
     const { core } = this;
     if (core.isRolledBack && (input.type === "tick" || input.type === "message")) return;
     switch (input.type) {
@@ -110,7 +110,7 @@ export class Raft {
    * when `drain` returns an entry with that index and term. After a refusal none of them is ever
    * applied.
    */
-  propose(data: readonly Uint8Array[], now: Millis): Position | Refusal {
+  propose(data: readonly Uint8Array[], now: Millis): Position | ProposalRefusal {
     this.core.now = now;
     return propose(this.core, data);
   }
@@ -119,7 +119,7 @@ export class Raft {
    * Changes the members, all together or not at all. The change has ended when the configuration is
    * committed and not joint.
    */
-  change(changes: readonly MemberChange[], now: Millis): ChangeTaken | ChangeRefusal {
+  change(changes: readonly MemberChange[], now: Millis): ChangeAccepted | ChangeRefusal {
     this.core.now = now;
     return changeMembers(this.core, changes);
   }
@@ -217,12 +217,12 @@ export class Raft {
     if (m.type === "vote" && m.term > core.term && !mayVote(core, m.isTransfer)) return;
     if (m.term > core.term) core.becomeFollower(m.term);
     if (m.type === "preVoteResponse") return onPreVoteResponse(core, m);
-    if (m.term < core.term) return this.onOldMessage(m);
+    if (m.term < core.term) return this.onStaleMessage(m);
     this.onCurrentMessage(m);
   }
 
   /** Responds to a message from an older term, so that the sender learns the current term. */
-  private onOldMessage(m: Message): void {
+  private onStaleMessage(m: Message): void {
     const { core } = this;
     if (m.type === "vote") {
       core.reply(m.from, { type: "voteResponse", granted: false });
@@ -277,7 +277,7 @@ function onSnapshotSaved(core: Core, { meta, compactTo, isUrgent }: SnapshotSave
   core.configurations.compactTo(meta.index);
   const { role } = core;
   const keeps = role.kind === "leader" && !isUrgent;
-  const held = keeps ? neededAfterSnapshots(core, role) : compactTo;
+  const held = keeps ? snapshotRetentionIndex(core, role) : compactTo;
   // Entries that are not on disk yet stay in the log.
   core.log.compactTo(asIndex(Math.min(compactTo, held, core.log.durable)), meta);
 }

@@ -25,7 +25,7 @@ interface Round {
   readonly sentAt: Millis;
 }
 
-export interface Confirmed {
+export interface ConfirmedRounds {
   readonly reads: readonly ConfirmedRead[];
   /** When the newest confirmed round was sent; null: no round was confirmed. */
   readonly sentAt: Millis | null;
@@ -51,7 +51,7 @@ export class ReadQueue {
   }
 
   /** Whether a round with reads is in flight. */
-  get isAsking(): boolean {
+  get hasReadsInFlight(): boolean {
     return this.rounds.some(({ tokens }) => tokens.length > 0);
   }
 
@@ -67,7 +67,7 @@ export class ReadQueue {
   }
 
   /** Removes all rounds up to `seq`, which a quorum has confirmed, and returns their reads. */
-  confirm(seq: number): Confirmed {
+  confirm(seq: number): ConfirmedRounds {
     const reads: ConfirmedRead[] = [];
     let sentAt: Millis | null = null;
     while (this.rounds[0] !== undefined && this.rounds[0].seq <= seq) {

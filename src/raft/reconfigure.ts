@@ -48,17 +48,17 @@ export type ChangeRefusal =
  * The position of the entry that starts the change. If the leader fails, the entry may be replaced
  * by one of another term. For a no-op change, this is the last committed entry.
  */
-export type ChangeTaken = Position;
+export type ChangeAccepted = Position;
 
 /** Appends a configuration with all changes, or refuses all of them. */
 export function changeMembers(
   core: Core,
   changes: readonly MemberChange[],
-): ChangeTaken | ChangeRefusal {
+): ChangeAccepted | ChangeRefusal {
   const { role, configuration, log, term } = core;
   if (role.kind !== "leader" || role.transfer !== null) return { refused: "not_leader" };
   if (!hasCommittedInTerm(core)) return { refused: "not_ready" };
-  if (isPublishing(core)) return { refused: "not_ready" };
+  if (hasPendingProfileUpdate(core)) return { refused: "not_ready" };
   if (!isSettled(core)) return { refused: "in_progress" };
   if (changes.every((change) => isDone(configuration, change))) {
     return { index: log.committed, term };
@@ -66,7 +66,7 @@ export function changeMembers(
   const at = asIndex(log.lastIndex + 1);
   const target = configurationAfter(configuration, changes, at);
   if ("problem" in target) return { refused: "problem", ...target };
-  const refusal = whyUnsafe(core, role, target);
+  const refusal = checkQuorumSafety(core, role, target);
   if (refusal !== null) return refusal;
   appendConfiguration(core, role, firstStep(configuration, target));
   return { index: at, term };
@@ -82,7 +82,7 @@ export function reconfigureDrain(core: Core, leader: Leader): void {
   }
   // A removed leader leads until its removal is committed (§6).
   if (!isVoter(core.configuration, core.id)) return stepDown(core, leader);
-  if (leader.transfer === null) promoteJoined(core, leader);
+  if (leader.transfer === null) promoteCaughtUpLearners(core, leader);
 }
 
 /**
@@ -96,8 +96,8 @@ function mayLeaveJoint(core: Core, leader: Leader): boolean {
   const { configuration } = core;
   return configuration.members.every(({ id }) => {
     const progress = leader.progress.get(id);
-    const isTold = progress === undefined || progress.commitSent >= progress.commitAwaited;
-    return isTold || isMemberAfterChange(configuration, id);
+    const isNotified = progress === undefined || progress.commitSent >= progress.commitAwaited;
+    return isNotified || isMemberAfterChange(configuration, id);
   });
 }
 
@@ -105,14 +105,14 @@ function mayLeaveJoint(core: Core, leader: Leader): boolean {
 export function onMembersTick(core: Core, leader: Leader): void {
   const { electionMs } = core.options;
   for (const progress of leader.progress.values()) {
-    progress.noteRound(core.log.lastIndex, core.now, electionMs);
+    progress.measureCatchUp(core.log.lastIndex, core.now, electionMs);
   }
 }
 
 /** Promotes joining learners that have caught up. If refused, the next drain retries. */
-function promoteJoined(core: Core, leader: Leader): void {
+function promoteCaughtUpLearners(core: Core, leader: Leader): void {
   const joined = core.configuration.members.filter(
-    ({ id, isJoining }) => isJoining && isPresent(core, leader, id) && keepsUp(leader, id),
+    ({ id, isJoining }) => isJoining && isActive(core, leader, id) && keepsUp(leader, id),
   );
   if (joined.length === 0) return;
   changeMembers(
@@ -138,7 +138,7 @@ function appendConfiguration(core: Core, leader: Leader, configuration: Configur
 }
 
 /** Whether only a profile update is uncommitted. It must not make an operator's change fail. */
-function isPublishing({ configurations: { index, changedAt }, log }: Core): boolean {
+function hasPendingProfileUpdate({ configurations: { index, changedAt }, log }: Core): boolean {
   return index > log.committed && changedAt <= log.committed;
 }
 
@@ -152,19 +152,23 @@ export function hasCommittedInTerm({ log, term }: Core): boolean {
 }
 
 /** Returns a refusal if the cluster might lose its quorum after the change, otherwise null. */
-function whyUnsafe(core: Core, leader: Leader, target: Configuration): ChangeRefusal | null {
+function checkQuorumSafety(
+  core: Core,
+  leader: Leader,
+  target: Configuration,
+): ChangeRefusal | null {
   const { configuration } = core;
   const isNew = (id: NodeId) => !configuration.voters.includes(id);
-  const isReady = (id: NodeId) => keepsUp(leader, id) && isPresent(core, leader, id);
+  const isReady = (id: NodeId) => keepsUp(leader, id) && isActive(core, leader, id);
   const behind = target.voters.filter((id) => isNew(id) && !isReady(id));
   if (behind.length > 0) return { refused: "behind", ids: behind };
-  const missing = target.voters.filter((id) => !isPresent(core, leader, id));
+  const missing = target.voters.filter((id) => !isActive(core, leader, id));
   const count = target.voters.length;
   if (count - missing.length < majority(count)) return { refused: "unsafe", ids: missing };
   return null;
 }
 
-function isPresent(core: Core, leader: Leader, id: NodeId): boolean {
+function isActive(core: Core, leader: Leader, id: NodeId): boolean {
   if (id === core.id) return true;
   const progress = leader.progress.get(id);
   if (progress === undefined || progress.recoveringAs !== null) return false;

@@ -77,12 +77,12 @@ function mostUpToDate(core: Core, leader: Leader): NodeId | null {
 function canTakeOver(core: Core, leader: Leader, id: NodeId): boolean {
   const progress = leader.progress.get(id);
   if (progress === undefined || !core.configuration.voters.includes(id)) return false;
-  const isHeard = core.now - progress.heardAt < core.options.electionMs;
-  return isHeard && progress.recoveringAs === null && progress.mode !== "snapshot";
+  const isResponsive = core.now - progress.heardAt < core.options.electionMs;
+  return isResponsive && progress.recoveringAs === null && progress.mode !== "snapshot";
 }
 
 /** How many election timeouts a disk may lag: longer than a snapshot or a write burst takes. */
-const SLOW_DISK_PATIENCE = 10;
+const SLOW_DISK_TIMEOUTS = 10;
 
 /**
  * Moves leadership away from a slow disk (§10.2.1 of the thesis). A quorum of the other voters can
@@ -95,8 +95,8 @@ const SLOW_DISK_PATIENCE = 10;
 export function transferFromSlowDisk(core: Core, leader: Leader): void {
   const { log, now, options } = core;
   const isBehind = log.durable < log.committed && core.writingMs(now) >= options.heartbeatMs;
-  const patienceMs = SLOW_DISK_PATIENCE * options.electionMs;
-  if (isBehind && now - leader.diskKeptUpAt < patienceMs) return;
+  const timeoutMs = SLOW_DISK_TIMEOUTS * options.electionMs;
+  if (isBehind && now - leader.diskKeptUpAt < timeoutMs) return;
   leader.diskKeptUpAt = now;
   if (isBehind) startTransfer(core, null);
 }

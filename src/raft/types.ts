@@ -99,4 +99,4 @@ export interface SnapshotMeta extends Position {
 }
 
 /** The position before the first entry. */
-export const NOWHERE: Position = { index: 0 as Index, term: 0 as Term };
+export const ZERO_POSITION: Position = { index: 0 as Index, term: 0 as Term };

@@ -1,7 +1,7 @@
 /** Damage and loss of data: what the log says about it, and how the node recovers. */
 import { must } from "../lib/assert.ts";
 import type { KvResult } from "../kv/store.ts";
-import { PeerBook } from "../node/identity.ts";
+import { PeerRegistry } from "../node/identity.ts";
 import type { OpenNode } from "../node/open-node.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { Disk } from "../storage/disk.ts";
@@ -90,13 +90,13 @@ export function endRecovery({ disk, self, opened }: Healing, now: RaftStatus, lo
 }
 
 /** Opens the book of peers. If it is damaged, a new one starts, as the other nodes have theirs. */
-export async function openPeerBook(disk: Disk, log: Log): Promise<PeerBook> {
+export async function openPeerBook(disk: Disk, log: Log): Promise<PeerRegistry> {
   try {
-    return new PeerBook(disk);
+    return new PeerRegistry(disk);
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
     log.error(`${error.message}; set aside: it will be rebuilt`);
-    await new Promise<void>((resolve) => PeerBook.setAside(disk, resolve));
-    return new PeerBook(disk);
+    await new Promise<void>((resolve) => PeerRegistry.setAside(disk, resolve));
+    return new PeerRegistry(disk);
   }
 }

@@ -2,7 +2,7 @@
 import type { Jobs } from "../process/jobs.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { shortage } from "../cluster/space.ts";
-import { HEADROOM_STEP_MS, type Headroom } from "../storage/headroom.ts";
+import { HEADROOM_CHECK_INTERVAL_MS, type Headroom } from "../storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "../process/log.ts";
 import { throttled } from "../process/throttle.ts";
@@ -35,8 +35,8 @@ export function watchSpace(
   const warnOfNode = throttled(warn, PAUSE_MS);
   const warnOfCluster = throttled(warn, PAUSE_MS);
   let wasLow = false;
-  jobs.every("the free space check", HEADROOM_STEP_MS, () => {
-    headroom.look();
+  jobs.every("the free space check", HEADROOM_CHECK_INTERVAL_MS, () => {
+    headroom.check();
     const { isLow } = headroom;
     if (isLow !== wasLow) {
       eventLog.add(

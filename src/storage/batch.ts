@@ -160,7 +160,7 @@ export function readBatch(file: Uint8Array, location: UnchainedLocation): ReadBa
   if (state === "foreign") return damaged(offset, "another batch belongs here");
   if (state === "written") return readFrom(file, expected, first);
   if (location.chain === null) return damaged(offset, "the segment's first batch is missing");
-  return must(missing(file, expected, file.length), "a blank sector is a missing one");
+  return must(checkSectors(file, expected, file.length), "a blank sector is a missing one");
 }
 
 /** Parses the first sector of a batch. Returns null if it is damaged or from another batch. */
@@ -181,7 +181,7 @@ export function readHead(sector: Uint8Array, location: UnchainedLocation): Batch
  * its first batch. Returns null if the sector is damaged. The position is unverified until the
  * whole batch is read.
  */
-export function readStart(
+export function readSegmentStart(
   sector: Uint8Array,
   segment: number,
 ): { readonly position: Position; readonly end: number } | null {
@@ -204,8 +204,8 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
   const { stateLength, entriesLength, checksum } = header;
   const length = HEADER_BYTES + stateLength + entriesLength;
   const end = offset + sectorsFor(length);
-  const trouble = missing(file, location, end);
-  if (trouble !== null) return trouble;
+  const incomplete = checkSectors(file, location, end);
+  if (incomplete !== null) return incomplete;
   const content = file.subarray(offset + HEAD_BYTES, end);
   if (crc32c(content) !== header.contentChecksum) {
     return damaged(offset, "the batch's checksum is wrong");
@@ -228,7 +228,7 @@ function readFrom(file: Uint8Array, location: Location, headerBytes: Uint8Array)
  * Returns null if all sectors of the batch have its tag, and `torn` if some were never written and
  * nothing follows. Missing sectors followed by more data are damage, because appends never overlap.
  */
-function missing(file: Uint8Array, location: Location, end: number): ReadBatch | null {
+function checkSectors(file: Uint8Array, location: Location, end: number): ReadBatch | null {
   const tag = tagAt(location);
   let complete = end <= file.length;
   for (let at = location.offset; at < Math.min(end, file.length); at += SECTOR_BYTES) {

@@ -3,7 +3,7 @@
  * stay on disk in case that snapshot is damaged, and the scrub checks them.
  */
 import type { Index } from "../raft/types.ts";
-import { readStart } from "./batch.ts";
+import { readSegmentStart } from "./batch.ts";
 import type { Disk } from "./disk.ts";
 import { SECTOR_BYTES } from "./sector.ts";
 import { type Segment, segmentName } from "./segment.ts";
@@ -24,7 +24,7 @@ export function coveredSegments(
     const first = sequences[at] ?? 0;
     if (sequences[at - 1] !== first - 1) break;
     const name = segmentName(first);
-    const start = readStart(disk.read(name, { offset: 0, length: SECTOR_BYTES }), first);
+    const start = readSegmentStart(disk.read(name, { offset: 0, length: SECTOR_BYTES }), first);
     if (start === null || start.position.index > index) continue;
     // The last append may be torn, so it cannot be the first batch that is read.
     if (at === sequences.length - 1 && start.end >= disk.size(name)) continue;

@@ -59,7 +59,7 @@ export interface Disk extends ReadableDisk {
    * Like `append`, but reports false if the disk is full, possibly after a partial write. This is
    * for files that the node can do without.
    */
-  tryAppend(name: string, chunks: readonly Uint8Array[], done: (isThere: boolean) => void): void;
+  tryAppend(name: string, chunks: readonly Uint8Array[], done: (isWritten: boolean) => void): void;
   /**
    * Overwrites the file from `offset` on, and truncates it after these bytes, durably. This makes
    * all names in the directory durable, too.

@@ -24,7 +24,7 @@ export interface HeadroomDeps {
 }
 
 /** How often to call `check`. */
-export const HEADROOM_STEP_MS = 1_000;
+export const HEADROOM_CHECK_INTERVAL_MS = 1_000;
 
 const MIB = 1024 * 1024;
 /** The log stays below this or the size of the state, even if memory allows for more. */
@@ -84,7 +84,7 @@ export class Headroom {
   }
 
   /** Shrinks a reserve file left by a run with a larger quota, since it counts as used space. */
-  fitReserve(done: Done): void {
+  shrinkReserve(done: Done): void {
     const { disk } = this.deps;
     const offset = reserveBytes(disk.space());
     const hasReserve = disk.list().includes(RESERVE);
@@ -94,7 +94,7 @@ export class Headroom {
   }
 
   /** Checks the disk space, and removes optional files if it is running low. */
-  look(): void {
+  check(): void {
     const { disk, wal, snapshots, state } = this.deps;
     this.last = disk.space();
     const { free, freeOnDisk } = this.last;
@@ -107,13 +107,13 @@ export class Headroom {
     // The next change frees the bytes that the last one deleted, so they must not block it.
     const next = Math.min(state.heldBytes - state.lastDeletedBytes, replaced);
     const needed = next + logBytesMax + (hasReserve ? 0 : reserve);
-    const fills = free < 2 * needed;
+    const isFilling = free < 2 * needed;
     this.low = free < needed * (this.low ? HYSTERESIS : 1);
     this.neededBytes = needed * HYSTERESIS;
     this.fitsSnapshot = freeOnDisk >= snapshot;
-    this.wasteful = fills && replaced > 2 * snapshot + logBytesMax / 2;
+    this.wasteful = isFilling && replaced > 2 * snapshot + logBytesMax / 2;
     // The older snapshot, and the log since then, are needed only if the newer one is damaged.
-    snapshots.keep(fills ? 1 : 2);
+    snapshots.keep(isFilling ? 1 : 2);
     wal.release(snapshots.releasable);
     if (!hasReserve && !this.low && !this.isMakingReserve) this.makeReserve(reserve);
   }
@@ -131,8 +131,8 @@ export class Headroom {
       // Some file systems store equal blocks only once.
       for (let at = 0; at < noise.length; at += BLOCK_WORDS) noise[at] = left;
       const piece = new Uint8Array(noise.buffer, 0, Math.min(left, PIECE_BYTES));
-      disk.tryAppend(temporary, [piece], (isThere) => {
-        if (isThere) return write(left - piece.length);
+      disk.tryAppend(temporary, [piece], (isWritten) => {
+        if (isWritten) return write(left - piece.length);
         disk.remove(temporary);
         end();
       });

@@ -27,9 +27,9 @@ import {
   isFull,
   makePrivate,
   readRange,
-  readRangeNow,
-  reason,
-  spaceIn,
+  readRangeSync,
+  describeFsError,
+  diskSpaceOf,
   writeAll,
 } from "./node-files.ts";
 import { type DirectoryLock, lockDirectory } from "./node-lock.ts";
@@ -56,9 +56,9 @@ export interface NodeDiskOptions {
 }
 
 /** How often to check that the directory and its lock still exist. */
-const LOOK_MS = 1_000;
+const LOCK_CHECK_INTERVAL_MS = 1_000;
 /** The pause before a write to a full disk is tried again. */
-const FULL_PAUSE_MS = 500;
+const DISK_FULL_RETRY_MS = 500;
 
 /**
  * Creates the directory if it does not exist, makes it private and locks it. Rejects with
@@ -71,7 +71,7 @@ export async function openNodeDisk(options: NodeDiskOptions): Promise<NodeDisk> 
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     const isFile = code === "EEXIST" || code === "ENOTDIR";
-    const why = isFile ? "it is a file, or lies below one" : reason(error);
+    const why = isFile ? "it is a file, or lies below one" : describeFsError(error);
     throw new StorageError(`cannot use ${path} as data directory: ${why}`, { cause: error });
   }
   const lock = await lockDirectory(path);
@@ -79,7 +79,7 @@ export async function openNodeDisk(options: NodeDiskOptions): Promise<NodeDisk> 
 }
 
 /** A directory that is only read, without a lock, so a node may run there. */
-export class NodeFolder implements ReadableDisk {
+export class ReadOnlyNodeDisk implements ReadableDisk {
   readonly #path: string;
 
   constructor(path: string) {
@@ -92,7 +92,7 @@ export class NodeFolder implements ReadableDisk {
       const files = readdirSync(path, { withFileTypes: true });
       return files.flatMap((file) => (file.isFile() ? [file.name] : [])).sort();
     } catch (error) {
-      throw new StorageError(`cannot list ${path}: ${reason(error)}`, { cause: error });
+      throw new StorageError(`cannot list ${path}: ${describeFsError(error)}`, { cause: error });
     }
   }
 
@@ -101,20 +101,20 @@ export class NodeFolder implements ReadableDisk {
       const fd = openSync(join(this.#path, name), "r");
       try {
         const length = range?.length ?? fstatSync(fd).size;
-        return readRangeNow(fd, { offset: range?.offset ?? 0, length });
+        return readRangeSync(fd, { offset: range?.offset ?? 0, length });
       } finally {
         closeSync(fd);
       }
     } catch (error) {
-      throw new StorageError(`cannot read ${name}: ${reason(error)}`, { cause: error });
+      throw new StorageError(`cannot read ${name}: ${describeFsError(error)}`, { cause: error });
     }
   }
 }
 
-export class NodeDisk extends NodeFolder implements Disk {
+export class NodeDisk extends ReadOnlyNodeDisk implements Disk {
   readonly #options: NodeDiskOptions;
   readonly #lock: DirectoryLock;
-  readonly #checking: NodeJS.Timeout;
+  readonly #lockTimer: NodeJS.Timeout;
   readonly #directory: number;
   readonly #queues = new FileQueues();
   readonly #files: OpenFiles;
@@ -127,14 +127,14 @@ export class NodeDisk extends NodeFolder implements Disk {
     this.#directory = openSync(options.path, "r");
     this.#files = new OpenFiles(options.path, fstatSync(this.#directory));
     const check = () => this.#hasFailed(lock.lost(), `continue in ${options.path}`);
-    this.#checking = setInterval(check, LOOK_MS).unref();
+    this.#lockTimer = setInterval(check, LOCK_CHECK_INTERVAL_MS).unref();
   }
 
   size(name: string): number {
     try {
       return statSync(this.#pathOf(name)).size;
     } catch (error) {
-      throw new StorageError(`cannot read ${name}: ${reason(error)}`, { cause: error });
+      throw new StorageError(`cannot read ${name}: ${describeFsError(error)}`, { cause: error });
     }
   }
 
@@ -163,19 +163,19 @@ export class NodeDisk extends NodeFolder implements Disk {
       const write = (left: readonly Uint8Array[]): void => {
         this.#write({ name, what, chunks: left }, (error, rest) => {
           // Retry by appending only the bytes that did not fit.
-          if (!this.#waits(error, what, () => write(rest))) finish();
+          if (!this.#retryIfFull(error, what, () => write(rest))) finish();
         });
       };
       write(chunks);
     });
   }
 
-  tryAppend(name: string, chunks: readonly Uint8Array[], done: (isThere: boolean) => void): void {
+  tryAppend(name: string, chunks: readonly Uint8Array[], done: (isWritten: boolean) => void): void {
     const what = `append to ${name}`;
     this.#queues.add(name, (next) => {
-      const finish = (isThere: boolean) => {
+      const finish = (isWritten: boolean) => {
         next();
-        done(isThere);
+        done(isWritten);
       };
       const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
       if (this.space().freeOnDisk < bytes) return void setImmediate(finish, false);
@@ -199,7 +199,7 @@ export class NodeDisk extends NodeFolder implements Disk {
           });
         const write = (): void =>
           writeAll({ fd, position: end.offset }, [end.bytes], (writeError) => {
-            if (this.#waits(writeError, what, write)) return;
+            if (this.#retryIfFull(writeError, what, write)) return;
             ftruncate(fd, end.offset + end.bytes.length, (cutError) => {
               if (!this.#hasFailed(cutError, what)) sync();
             });
@@ -211,7 +211,7 @@ export class NodeDisk extends NodeFolder implements Disk {
 
   space(): DiskSpace {
     const { path, bytesMax = null } = this.#options;
-    return spaceIn(path, bytesMax);
+    return diskSpaceOf(path, bytesMax);
   }
 
   rename(from: string, to: string, done: Done): void {
@@ -221,7 +221,7 @@ export class NodeDisk extends NodeFolder implements Disk {
       this.#files.close(to);
       const move = (): void =>
         rename(this.#pathOf(from), this.#pathOf(to), (error) => {
-          if (this.#waits(error, what, move)) return;
+          if (this.#retryIfFull(error, what, move)) return;
           this.#syncDirectory(what, () => {
             next();
             done();
@@ -245,7 +245,7 @@ export class NodeDisk extends NodeFolder implements Disk {
   async close(): Promise<void> {
     await this.#queues.idle();
     this.#files.closeAll();
-    clearInterval(this.#checking);
+    clearInterval(this.#lockTimer);
     closeSync(this.#directory);
     await this.#lock.unlock();
   }
@@ -260,7 +260,7 @@ export class NodeDisk extends NodeFolder implements Disk {
     // Some file systems report a full disk only at fsync. The next start needs some space.
     if (isFull(error)) rmSync(this.#pathOf(RESERVE), { force: true });
     this.#queues.stop();
-    this.#options.fail(error, `cannot ${what}: ${reason(error)}`);
+    this.#options.fail(error, `cannot ${what}: ${describeFsError(error)}`);
     return true;
   }
 
@@ -268,7 +268,7 @@ export class NodeDisk extends NodeFolder implements Disk {
    * Returns true if the caller must stop, because of a failure or a full disk. On a full disk it
    * schedules `again`: as soon as the reserve file is removed or, if there is none, after a delay.
    */
-  #waits(error: NodeJS.ErrnoException | null, what: string, again: Done): boolean {
+  #retryIfFull(error: NodeJS.ErrnoException | null, what: string, again: Done): boolean {
     const { onFull } = this.#options;
     if (!isFull(error) || onFull === undefined) return this.#hasFailed(error, what);
     unlink(this.#pathOf(RESERVE), (missing) => {
@@ -277,7 +277,7 @@ export class NodeDisk extends NodeFolder implements Disk {
       onFull(
         `cannot ${what} until there is space on the disk: free some, and this node will continue`,
       );
-      setTimeout(again, FULL_PAUSE_MS);
+      setTimeout(again, DISK_FULL_RETRY_MS);
     });
     return true;
   }

@@ -28,14 +28,14 @@ type Failure = Error | null;
 export function makePrivate(path: string): void {
   const first = mkdirSync(path, { recursive: true, mode: 0o700 });
   for (let made = path; first !== undefined && made.length >= first.length; made = dirname(made)) {
-    syncNow(dirname(made));
+    syncDirectory(dirname(made));
   }
   const { mode, uid } = statSync(path);
   if ((mode & 0o077) !== 0 && uid === process.getuid?.()) chmodSync(path, 0o700);
   accessSync(path, constants.R_OK | constants.W_OK | constants.X_OK);
 }
 
-function syncNow(directory: string): void {
+function syncDirectory(directory: string): void {
   const fd = openSync(directory, "r");
   try {
     fsyncSync(fd);
@@ -45,7 +45,7 @@ function syncNow(directory: string): void {
 }
 
 /** Blocks until the range is read. At the end of the file, it has fewer bytes. */
-export function readRangeNow(fd: number, { offset, length }: Range): Uint8Array {
+export function readRangeSync(fd: number, { offset, length }: Range): Uint8Array {
   const bytes = new Uint8Array(length);
   let filled = 0;
   while (filled < length) {
@@ -115,7 +115,7 @@ const ADVICE: ReadonlyMap<string, string> = new Map([
 ]);
 
 /** Describes the error, with advice for the operator if there is any. */
-export function reason(error: unknown): string {
+export function describeFsError(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error && typeof error.code === "string" ? error.code : "";
   const advice = ADVICE.get(code);
@@ -126,7 +126,7 @@ export function reason(error: unknown): string {
 export type Inode = Readonly<Pick<Stats, "dev" | "ino">>;
 
 /** Returns an error if `path` no longer refers to this inode, otherwise null. */
-export function replaced(path: string, { dev, ino }: Inode): Error | null {
+export function checkSameInode(path: string, { dev, ino }: Inode): Error | null {
   try {
     const found = statSync(path, { throwIfNoEntry: false });
     if (found?.ino === ino && found.dev === dev) return null;
@@ -143,7 +143,7 @@ export function replaced(path: string, { dev, ino }: Inode): Error | null {
 const FILES_MIN = 16;
 
 /** `bytesMax`: how much the directory may use; null: the whole file system. */
-export function spaceIn(path: string, bytesMax: number | null): DiskSpace {
+export function diskSpaceOf(path: string, bytesMax: number | null): DiskSpace {
   const { bavail, blocks, bsize, frsize, files, ffree } = statfsSync(path);
   // The counts are in fragments, whose size older versions of Node.js do not report.
   const unit = frsize || bsize;

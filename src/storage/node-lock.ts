@@ -16,7 +16,7 @@ import { randomBytes } from "node:crypto";
 import { closeSync, openSync, readdirSync, rmSync, statSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
 import { join } from "node:path";
-import { replaced } from "./node-files.ts";
+import { checkSameInode } from "./node-files.ts";
 import { StorageError } from "./storage-error.ts";
 
 export interface DirectoryLock {
@@ -32,7 +32,7 @@ const LOCK_NAME = /^lock-(\d+)-[0-9a-f]{12}\.sock$/;
 export async function lockDirectory(path: string): Promise<DirectoryLock> {
   const directory = openSync(path, "r");
   // A socket path is limited to 108 bytes. On Linux, /proc offers a short alias for the directory.
-  const near = process.platform === "linux" ? `/proc/self/fd/${directory}` : path;
+  const shortPath = process.platform === "linux" ? `/proc/self/fd/${directory}` : path;
   const own = `lock-${process.pid}-${randomBytes(6).toString("hex")}.sock`;
   const server = createServer((socket) => socket.destroy());
   const unlock = async () => {
@@ -40,7 +40,7 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
     closeSync(directory);
   };
   try {
-    await listen(server, join(near, own));
+    await listen(server, join(shortPath, own));
   } catch (error) {
     closeSync(directory);
     throw new StorageError(`cannot lock ${path}: no socket can be created in it`, { cause: error });
@@ -49,7 +49,7 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
   for (const name of readdirSync(path)) {
     const pid = LOCK_NAME.exec(name)?.[1];
     if (pid === undefined || name === own) continue;
-    if (await isListening(join(near, name))) {
+    if (await isListening(join(shortPath, name))) {
       await unlock();
       throw new StorageError(`${path} is in use by process ${pid}`);
     }
@@ -59,8 +59,8 @@ export async function lockDirectory(path: string): Promise<DirectoryLock> {
     await unlock();
     throw new StorageError(`${path} is in use by a process whose lock-*.sock was removed`);
   }
-  const inode = statSync(join(near, own));
-  return { lost: () => replaced(join(path, own), inode), unlock };
+  const inode = statSync(join(shortPath, own));
+  return { lost: () => checkSameInode(join(path, own), inode), unlock };
 }
 
 /**

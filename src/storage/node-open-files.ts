@@ -1,7 +1,7 @@
 /** The files that are open for appending. */
 import { closeSync, fstatSync, open } from "node:fs";
 import { join } from "node:path";
-import { type Inode, replaced } from "./node-files.ts";
+import { type Inode, checkSameInode } from "./node-files.ts";
 
 export interface OpenFile {
   readonly path: string;
@@ -40,8 +40,8 @@ export class OpenFiles {
    * the directory entry is durable, the lock detects a replaced directory.
    */
   lost({ path, inode, isEntryDurable }: OpenFile): Error | null {
-    const elsewhere = isEntryDurable ? null : replaced(this.#path, this.#directory);
-    return elsewhere ?? replaced(path, inode);
+    const elsewhere = isEntryDurable ? null : checkSameInode(this.#path, this.#directory);
+    return elsewhere ?? checkSameInode(path, inode);
   }
 
   close(name: string): void {

@@ -5,8 +5,8 @@
  * Nothing is modified unless both are usable. Torn appends and obsolete files are then removed
  * before the first write to the log.
  */
-import { type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
-import type { Saved } from "../raft/options.ts";
+import { type HardState, type Index, ZERO_POSITION, type Position } from "../raft/types.ts";
+import type { SavedState } from "../raft/options.ts";
 import type { CommitRecord } from "./commit-record.ts";
 import { coveredSegments } from "./covered-segments.ts";
 import type { Disk, Done } from "./disk.ts";
@@ -18,7 +18,7 @@ import { DamageError, StorageError } from "./storage-error.ts";
 import { Wal } from "./wal.ts";
 
 export interface OpenStorage {
-  readonly saved: Saved;
+  readonly saved: SavedState;
   /** Null if it is unknown how much the node has served, or if its log may lack some of that. */
   readonly commit: CommitRecord | null;
   /** The file to restore the state from, with readSnapshotChunks. Null: the state is empty. */
@@ -53,14 +53,14 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
   const names = disk.list();
   const found = newestSnapshot(disk, options.checked);
   const { newest } = found;
-  const log = readLog(disk, names, newest?.meta.index ?? NOWHERE.index);
-  checkReach(log, found, recoveringAs !== null);
+  const log = readLog(disk, names, newest?.meta.index ?? ZERO_POSITION.index);
+  checkContinuity(log, found, recoveringAs !== null);
 
   const snapshot = newest?.meta ?? null;
-  const isReplaced = snapshot !== null && !holds(log, snapshot);
+  const isReplaced = snapshot !== null && !containsPosition(log, snapshot);
   const base = isReplaced ? { index: snapshot.index, term: snapshot.term } : log.base;
   const entries = isReplaced ? [] : log.entries;
-  const hardState = atLeast(log.hardState, snapshot);
+  const hardState = withSnapshotTerm(log.hardState, snapshot);
   const snapshots = new SnapshotStore(disk, newest, found.older);
   const wal = new Wal(disk, segmentBytesMax, {
     hardState,
@@ -72,7 +72,7 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
       for (const name of names) if (TEMPORARY.test(name)) disk.remove(name);
       for (const sequence of log.leftovers) disk.remove(segmentName(sequence));
       snapshots.prune();
-      inTurn(repairs(disk, log, found), done);
+      runInSequence(repairs(disk, log, found), done);
     },
   });
   return {
@@ -81,7 +81,7 @@ export function openStorage(disk: Disk, options: OpenStorageOptions): OpenStorag
     snapshotName: newest?.name ?? null,
     wal,
     snapshots,
-    notes: notesOn(log, found, isReplaced),
+    notes: repairNotes(log, found, isReplaced),
   };
 }
 
@@ -105,7 +105,7 @@ function readLog(disk: Disk, names: readonly string[], index: Index): RecoveredL
 }
 
 /** There must be a log, without a gap between the snapshot and its first entry. */
-function checkReach(
+function checkContinuity(
   { base, segments }: RecoveredLog,
   { newest, damaged }: FoundSnapshots,
   isRecovering: boolean,
@@ -117,7 +117,7 @@ function checkReach(
       `${name} exists, but the log is missing, and with it the term and the vote`,
     );
   }
-  const reached = newest?.meta.index ?? NOWHERE.index;
+  const reached = newest?.meta.index ?? ZERO_POSITION.index;
   if (base.index <= reached) return;
   const cause =
     first === undefined ? "a snapshot is missing" : `${first.name} is damaged: ${first.what}`;
@@ -128,7 +128,7 @@ function checkReach(
 }
 
 /** Whether the log has the last entry of the snapshot. If not, the log is older. */
-function holds({ base, entries }: RecoveredLog, { index, term }: Position): boolean {
+function containsPosition({ base, entries }: RecoveredLog, { index, term }: Position): boolean {
   if (index === base.index) return term === base.term;
   return entries[index - base.index - 1]?.term === term;
 }
@@ -137,7 +137,7 @@ function holds({ base, entries }: RecoveredLog, { index, term }: Position): bool
  * The snapshot can have a higher term than the log. This node has not voted in that term, or the
  * vote would be in the log.
  */
-function atLeast(hardState: HardState, snapshot: Position | null): HardState {
+function withSnapshotTerm(hardState: HardState, snapshot: Position | null): HardState {
   if (snapshot === null || snapshot.term <= hardState.term) return hardState;
   return { term: snapshot.term, vote: null };
 }
@@ -160,13 +160,13 @@ function repairs(disk: Disk, log: RecoveredLog, { damaged }: FoundSnapshots): re
   return steps;
 }
 
-function inTurn(steps: readonly Step[], done: Done): void {
+function runInSequence(steps: readonly Step[], done: Done): void {
   const [first, ...rest] = steps;
   if (first === undefined) done();
-  else first(() => inTurn(rest, done));
+  else first(() => runInSequence(rest, done));
 }
 
-function notesOn(log: RecoveredLog, found: FoundSnapshots, isReplaced: boolean): string[] {
+function repairNotes(log: RecoveredLog, found: FoundSnapshots, isReplaced: boolean): string[] {
   const notes: string[] = [];
   if (log.tear !== null) {
     const { sequence, length } = log.tear;

@@ -9,7 +9,13 @@
 import { must } from "../lib/assert.ts";
 import { MalformedError, catchMalformed } from "../lib/bytes.ts";
 import type { Entry } from "../raft/entry.ts";
-import { asIndex, type HardState, type Index, NOWHERE, type Position } from "../raft/types.ts";
+import {
+  asIndex,
+  type HardState,
+  type Index,
+  ZERO_POSITION,
+  type Position,
+} from "../raft/types.ts";
 import { type Batch, readBatch } from "./batch.ts";
 import { type CommitRecord, commitRecordAfter } from "./commit-record.ts";
 import type { FileEnd } from "./disk.ts";
@@ -37,7 +43,7 @@ export interface RecoveredLog {
   /** The segment to be written next, and the checksum of the last batch before it. */
   readonly next: { readonly sequence: number; readonly chain: number };
   /** An unfinished append at the end of the last segment; null: there is none. */
-  readonly tear: Tear | null;
+  readonly tear: TornAppend | null;
   /** The end of the last file, which may not be durable yet. Null: there is no file. */
   readonly end: SegmentEnd | null;
   /** Obsolete segments whose removal was undone by a crash. */
@@ -45,7 +51,7 @@ export interface RecoveredLog {
 }
 
 /** An unfinished append: the rest of the file from `offset` on. */
-export interface Tear {
+export interface TornAppend {
   readonly sequence: number;
   readonly offset: number;
   readonly length: number;
@@ -81,7 +87,7 @@ function recoverFrom(
   files: readonly SegmentFile[],
 ): RecoveredLog | LogProblem {
   const replay = new Replay();
-  const walk = new Walk(kept[0]?.sequence ?? 1);
+  const walk = new SegmentWalker(kept[0]?.sequence ?? 1);
   for (const file of kept) {
     const isLast = file === kept.at(-1);
     const problem = walk.segment({ sequence: file.sequence, bytes: file.read(), isLast }, replay);
@@ -90,7 +96,7 @@ function recoverFrom(
   return {
     kind: "log",
     hardState: replay.hardState,
-    base: replay.base ?? NOWHERE,
+    base: replay.base ?? ZERO_POSITION,
     entries: replay.entries,
     commit: replay.commit,
     segments: walk.segments,
@@ -126,9 +132,9 @@ interface SegmentBytes {
 }
 
 /** Reads the batches of one segment after another. */
-class Walk {
+class SegmentWalker {
   readonly segments: Segment[] = [];
-  tear: Tear | null = null;
+  tear: TornAppend | null = null;
   end: SegmentEnd | null = null;
   /** The checksum of the last batch. Null: the batch before the first segment is unknown. */
   private chain: number | null;
@@ -194,7 +200,7 @@ class Walk {
 
 /** The log after the batches that were read so far. */
 class Replay {
-  hardState: HardState = { term: NOWHERE.term, vote: null };
+  hardState: HardState = { term: ZERO_POSITION.term, vote: null };
   base: Position | null = null;
   entries: Entry[] = [];
   commit: CommitRecord | null = null;

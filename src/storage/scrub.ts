@@ -48,7 +48,7 @@ interface Task {
   readonly segment: Segment | null;
 }
 
-interface Reading {
+interface FileScan {
   readonly task: Task;
   /** How many bytes to read; null: the whole file. */
   readonly bytes: number | null;
@@ -65,7 +65,7 @@ export class Scrub {
   private readonly deps: ScrubDeps;
   /** Null: between two rounds. */
   private tasks: Task[] | null = null;
-  private reading: Reading | null = null;
+  private reading: FileScan | null = null;
   /** A slice is being read, or damage is being repaired. */
   private isBusy = false;
   private pause = 0;
@@ -90,7 +90,7 @@ export class Scrub {
       this.pause -= 1;
       return;
     }
-    this.tasks ??= this.everything();
+    this.tasks ??= this.allTasks();
     this.reading ??= this.begin(this.tasks);
     if (this.reading !== null) this.readSlice(this.reading);
     else this.endRound();
@@ -98,11 +98,11 @@ export class Scrub {
 
   /** Reads this snapshot next, as it may be damaged. */
   suspect(name: string): void {
-    this.tasks = [{ name, segment: null }, ...(this.tasks ?? this.everything())];
+    this.tasks = [{ name, segment: null }, ...(this.tasks ?? this.allTasks())];
     this.pause = 0;
   }
 
-  private everything(): Task[] {
+  private allTasks(): Task[] {
     const { wal, snapshots } = this.deps;
     const segments = wal.durable.map((segment) => {
       return { name: segmentName(segment.sequence), segment };
@@ -118,21 +118,21 @@ export class Scrub {
   }
 
   /** Skips files that are no longer needed. Null: no file is left. */
-  private begin(tasks: Task[]): Reading | null {
+  private begin(tasks: Task[]): FileScan | null {
     for (let task = tasks.shift(); task !== undefined; task = tasks.shift()) {
-      if (!this.isOfUse(task)) continue;
+      if (!this.isStillNeeded(task)) continue;
       return task.segment === null ? this.snapshot(task) : this.segment(task, task.segment);
     }
     return null;
   }
 
-  private isOfUse({ name, segment }: Task): boolean {
+  private isStillNeeded({ name, segment }: Task): boolean {
     const { wal, snapshots } = this.deps;
     if (segment === null) return snapshots.names.includes(name);
     return wal.durable.some(({ sequence }) => sequence === segment.sequence);
   }
 
-  private snapshot(task: Task): Reading {
+  private snapshot(task: Task): FileScan {
     const scanner = new SnapshotScanner();
     return {
       task,
@@ -144,7 +144,7 @@ export class Scrub {
     };
   }
 
-  private segment(task: Task, { sequence, bytes }: Segment): Reading {
+  private segment(task: Task, { sequence, bytes }: Segment): FileScan {
     const { last } = this;
     const follows = last !== null && last.sequence === sequence - 1;
     const first = sequence === 1 ? 0 : null;
@@ -161,12 +161,12 @@ export class Scrub {
     };
   }
 
-  private readSlice(reading: Reading): void {
+  private readSlice(reading: FileScan): void {
     const { task, bytes, offset } = reading;
     // Reading a removed file would be a fatal disk error.
-    if (!this.isOfUse(task)) return this.close(reading);
+    if (!this.isStillNeeded(task)) return this.close(reading);
     if (!this.deps.disk.list().includes(task.name))
-      return this.found(reading, "the file is missing");
+      return this.reportDamage(reading, "the file is missing");
     const length = Math.min(SLICE_BYTES, bytes === null ? SLICE_BYTES : bytes - offset);
     this.isBusy = true;
     this.deps.disk.readAt(task.name, { offset, length }, (slice) => {
@@ -177,12 +177,12 @@ export class Scrub {
         reading.push(slice);
         if (isLast) reading.finish();
       });
-      if (problem !== null) this.found(reading, problem.message);
+      if (problem !== null) this.reportDamage(reading, problem.message);
       else if (isLast) this.close(reading);
     });
   }
 
-  private found(reading: Reading, what: string): void {
+  private reportDamage(reading: FileScan, what: string): void {
     const { name, segment } = reading.task;
     this.close(reading);
     this.damages += 1;
@@ -195,7 +195,7 @@ export class Scrub {
     });
   }
 
-  private close(reading: Reading): void {
+  private close(reading: FileScan): void {
     assert(this.reading === reading, "another file is being read");
     this.reading = null;
     reading.release();

@@ -32,10 +32,10 @@ const SUFFIX = ".damaged";
  */
 export function setAside(disk: Disk, what: "log" | "log and snapshots", done: Done): void {
   const names = disk.list();
-  const isMeant = (name: string) =>
+  const shouldMove = (name: string) =>
     segmentSequence(name) !== null ||
     (what === "log and snapshots" && snapshotPosition(name) !== null);
-  const moved = names.filter(isMeant);
+  const moved = names.filter(shouldMove);
   for (const name of names) {
     const isOld = name.endsWith(SUFFIX) && !moved.includes(name.slice(0, -SUFFIX.length));
     if (isOld && moved.length > 0) disk.remove(name);

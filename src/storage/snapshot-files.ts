@@ -73,13 +73,13 @@ export function newestSnapshot(disk: Disk, checked: SnapshotFile | null = null):
   return { newest: null, older: [], damaged };
 }
 
-export interface SnapshotReading extends SnapshotEvents {
+export interface SnapshotReadEvents extends SnapshotEvents {
   /** Called once, with the file or with an error, which may come from `onChunk`. */
   readonly onEnd: (...end: [problem: MalformedError, file: null] | [null, SnapshotFile]) => void;
 }
 
 /** Reads and checks a snapshot file. The disk reads each part while the one before is decoded. */
-export function readSnapshotChunks(disk: Disk, name: string, events: SnapshotReading): void {
+export function readSnapshotChunks(disk: Disk, name: string, events: SnapshotReadEvents): void {
   const scanner = new SnapshotScanner(events);
   let hasFailed = false;
   const readFrom = (offset: number): void => {

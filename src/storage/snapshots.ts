@@ -65,10 +65,10 @@ export class SnapshotWriter {
   private writeSlice(parts: Uint8Array[], done: (bytes: number | null) => void): void {
     const isLast = this.fill(parts);
     for (const part of parts) this.bytes += part.length;
-    this.disk.tryAppend(this.name, parts, (isThere) => {
-      if (this.aborted || !isThere) this.disk.remove(this.name);
+    this.disk.tryAppend(this.name, parts, (isWritten) => {
+      if (this.aborted || !isWritten) this.disk.remove(this.name);
       if (this.aborted) return;
-      if (!isThere) done(null);
+      if (!isWritten) done(null);
       else if (isLast) done(this.bytes);
       else this.writeSlice([], done);
     });
@@ -103,7 +103,7 @@ export class SnapshotStore {
   private kept: { readonly name: string; readonly index: Index }[] = [];
   private readonly pins = new Map<string, number>();
   /** Snapshots that are removed as soon as they are not pinned. */
-  private readonly leaving = new Set<string>();
+  private readonly pendingRemoval = new Set<string>();
   private newestFile: SnapshotFile | null;
   private attempts = 0;
   /** How many snapshots are kept. The older one plus the log can replace a damaged newest one. */
@@ -145,7 +145,7 @@ export class SnapshotStore {
   /** Removes a damaged file. There must be a newer snapshot. */
   discard(name: string): void {
     this.kept = this.kept.filter((other) => other.name !== name);
-    this.leaving.add(name);
+    this.pendingRemoval.add(name);
     this.prune();
   }
 
@@ -179,7 +179,7 @@ export class SnapshotStore {
         this.newestFile = file;
       }
       this.kept = this.kept.filter((other) => other.name !== name);
-      this.leaving.delete(name);
+      this.pendingRemoval.delete(name);
       this.kept.push({ name, index: meta.index });
       this.kept.sort((a, b) => b.index - a.index);
       this.prune();
@@ -203,11 +203,11 @@ export class SnapshotStore {
 
   /** Removes all snapshots that are neither kept nor pinned. */
   prune(): void {
-    for (const { name } of this.kept.splice(this.count)) this.leaving.add(name);
-    for (const name of this.leaving) {
+    for (const { name } of this.kept.splice(this.count)) this.pendingRemoval.add(name);
+    for (const name of this.pendingRemoval) {
       if (this.pins.has(name)) continue;
       this.disk.remove(name);
-      this.leaving.delete(name);
+      this.pendingRemoval.delete(name);
     }
   }
 }

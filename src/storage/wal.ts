@@ -50,7 +50,7 @@ export interface LogWrite extends Omit<Write, "reset"> {
 /** A write without entries. It still appends a batch. */
 export const EMPTY_WRITE: Write = { number: 0, hardState: null, reset: null, entries: [] };
 
-interface Waiting {
+interface QueuedWrite {
   readonly write: LogWrite | null;
   readonly done: Done;
 }
@@ -61,11 +61,11 @@ type Content = Pick<Batch, "hardState" | "reset" | "entries" | "commit">;
 export class Wal {
   private readonly disk: Disk;
   private readonly segmentBytesMax: number;
-  private queue: Waiting[] = [];
+  private queue: QueuedWrite[] = [];
   private busy = true;
   private hardState: HardState;
   private end: Position;
-  private owedReset: Position | null;
+  private pendingReset: Position | null;
   /** Durable segments, oldest first. */
   private segments: Segment[];
   /** The segment being written; null: the next batch begins one. */
@@ -83,11 +83,11 @@ export class Wal {
     this.segmentBytesMax = segmentBytesMax;
     this.hardState = start.hardState;
     this.end = start.end;
-    this.owedReset = start.reset;
+    this.pendingReset = start.reset;
     this.segments = [...start.segments];
     this.nextSequence = start.next.sequence;
     this.chain = start.next.chain;
-    start.prepare(() => this.work());
+    start.prepare(() => this.flush());
   }
 
   /**
@@ -96,7 +96,7 @@ export class Wal {
    */
   write(write: LogWrite | null, done: Done): void {
     this.queue.push({ write, done });
-    if (!this.busy) this.work();
+    if (!this.busy) this.flush();
   }
 
   /** Removes segments that only have entries up to `index`, which a snapshot covers. */
@@ -121,7 +121,7 @@ export class Wal {
     return { batches, bytesWritten, segments: this.segments.length, bytesOnDisk };
   }
 
-  private work(): void {
+  private flush(): void {
     this.busy = true;
     while (this.queue.length > 0) {
       const group = this.takeGroup();
@@ -132,7 +132,7 @@ export class Wal {
       if (content !== null) {
         this.append(content, () => {
           finish();
-          this.work();
+          this.flush();
         });
         return;
       }
@@ -142,7 +142,7 @@ export class Wal {
   }
 
   /** Removes the oldest writes that fit into a batch, and at least one. */
-  private takeGroup(): readonly Waiting[] {
+  private takeGroup(): readonly QueuedWrite[] {
     let count = 0;
     let bytes = 0;
     for (const { write } of this.queue) {
@@ -154,10 +154,10 @@ export class Wal {
   }
 
   /** Merges writes, without the entries that a later write replaces. Null: there are no writes. */
-  private merge(group: readonly Waiting[]): Content | null {
+  private merge(group: readonly QueuedWrite[]): Content | null {
     let isEmpty = true;
     let hardState: HardState | null = null;
-    let reset = this.owedReset;
+    let reset = this.pendingReset;
     let entries: Entry[] = [];
     let { commit } = this;
     for (const { write } of group) {
@@ -177,7 +177,7 @@ export class Wal {
   private append(content: Content, done: Done): void {
     const position = this.end;
     this.hardState = content.hardState ?? this.hardState;
-    this.owedReset = null;
+    this.pendingReset = null;
     this.moveEnd(content);
 
     // A reset begins a new segment, so that all older ones can be removed.

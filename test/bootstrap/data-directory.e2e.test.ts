@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { retireEtcdData } from "../../src/bootstrap/member-directory.ts";
 import { readIdentity } from "../../src/node/identity.ts";
-import { NodeFolder } from "../../src/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 import {
   NODE_FILES,
@@ -59,7 +59,7 @@ describe("the migration", () => {
     const found = hashesIn(dataDir, NODE_FILES);
     if (found["identity.json"] === original["identity.json"]) expect(found).toEqual(original);
     else if (found["identity.json"] === undefined) expect(found).toEqual({});
-    else expect(() => readIdentity(new NodeFolder(dataDir))).toThrow("newer");
+    else expect(() => readIdentity(new ReadOnlyNodeDisk(dataDir))).toThrow("newer");
   }
 
   test.for(Object.entries(SOURCES))("survives a crash at every step: %s", async ([, make]) => {

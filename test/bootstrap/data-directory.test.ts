@@ -11,7 +11,7 @@ import { recover } from "../../src/bootstrap/recover.ts";
 import { clusterKeeping } from "../../src/cluster/node-member-ids.ts";
 import { writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { readIdentity, writeIdentity } from "../../src/node/identity.ts";
-import { NodeFolder } from "../../src/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 import {
   etcd,
@@ -183,7 +183,7 @@ describe("the migration", () => {
     const keepsQuorate = copyOf(dataDir);
     rmSync(join(keepsQuorate, "member"), { recursive: true });
     expect((await prepare(keepsQuorate)).action).toBe("open");
-    for (const name of new NodeFolder(dataDir).list()) rmSync(join(dataDir, name));
+    for (const name of new ReadOnlyNodeDisk(dataDir).list()) rmSync(join(dataDir, name));
     expect((await prepare(dataDir)).action).toBe("convert");
   });
 

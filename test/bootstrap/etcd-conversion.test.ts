@@ -11,7 +11,7 @@ import { prepareDataDirectory } from "../../src/bootstrap/data-directory.ts";
 import { convertEtcdData } from "../../src/bootstrap/etcd-conversion.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { readStatus } from "../../src/bootstrap/swap-status.ts";
-import { NodeFolder } from "../../src/storage/node-disk.ts";
+import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
 import { fixtureOf, historyIn, storeFrom, VERSIONS } from "../etcd-data/fixtures.ts";
 import { temporaryFolder } from "./data-dirs.ts";
 
@@ -37,7 +37,7 @@ function directoryOf(
   const fixture = fixtureOf(version);
   fixture.unpack(folder, dataDir);
   const config = { dataDir, walDir: null, forcesNewCluster: false };
-  const disk = new NodeFolder(join(dataDir, "member/quorate"));
+  const disk = new ReadOnlyNodeDisk(join(dataDir, "member/quorate"));
   return {
     ...fixture,
     dataDir,

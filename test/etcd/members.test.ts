@@ -7,7 +7,7 @@ import { Backend } from "../../src/etcd/backend.ts";
 import { clusterHandlers } from "../../src/etcd/cluster.ts";
 import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../src/raft/membership.ts";
-import { fittedProfile } from "../../src/raft/profile.ts";
+import { truncatedProfile } from "../../src/raft/profile.ts";
 import { etcdFounder } from "../../src/bootstrap/etcd-founder.ts";
 import { Gate } from "../../src/service/gate.ts";
 import { Lab, type LabOptions, within } from "../service/lab.ts";
@@ -38,7 +38,7 @@ async function start(names: readonly string[], options: LabOptions = {}, healthy
       catchUp: async () => true,
       vouch: async (_peer, claim) => claim.incarnation === listening,
     });
-    const profile = fittedProfile({ name: from, clientUrls: ["http://x", "http://y"] });
+    const profile = truncatedProfile({ name: from, clientUrls: ["http://x", "http://y"] });
     return joins.admit({ from, incarnation, peerUrl: urlA }, profile);
   };
   return { leader, backend, ask, add, join };
@@ -52,7 +52,7 @@ test("founders keep their ids, and a member that is added again gets a new one",
   await ask("memberRemove", { ID: first.ID });
   expect((await add()).ID).not.toBe(first.ID);
   await expect(ask("memberRemove", { ID: first.ID })).rejects.toThrow("member not found");
-  const profile = fittedProfile({ name: "n1", clientUrls: ["http://x"] });
+  const profile = truncatedProfile({ name: "n1", clientUrls: ["http://x"] });
   await leader.service.members.change([{ type: "describe", id: "n1", profile }], within());
   expect(backend.header().memberId).toBe(released);
 });
@@ -117,7 +117,7 @@ test("invalid changes get the errors of etcd", async () => {
 test("a voter that is down prevents additions, and can be removed at once", async () => {
   const { leader, backend, ask, add } = await start(["n1", "n2", "n3"], {}, 1);
   const down = await lab.follower();
-  const profile = fittedProfile({ name: "down", clientUrls: ["http://x"] });
+  const profile = truncatedProfile({ name: "down", clientUrls: ["http://x"] });
   // An operator's change waits for a profile that is being published.
   const changes = [
     { type: "describe", id: down.id, profile },

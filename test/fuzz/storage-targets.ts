@@ -11,7 +11,7 @@ import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts
 import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
 import type { Operation } from "../../src/kv/commands/operation.ts";
 import { KvStore } from "../../src/kv/store.ts";
-import { IncomingSnapshot } from "../../src/node/incoming.ts";
+import { IncomingSnapshot } from "../../src/node/incoming-snapshot.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
 import { encodeConfiguration, configurationOf } from "../../src/raft/membership.ts";
 import type { ClusterTime, Index, NodeId, SnapshotMeta, Term } from "../../src/raft/types.ts";

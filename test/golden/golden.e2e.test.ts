@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
-import { PeerBook, readIdentity } from "../../src/node/identity.ts";
+import { PeerRegistry, readIdentity } from "../../src/node/identity.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import { type OpenNode, openNode } from "../../src/node/open-node.ts";
 import type { Transport } from "../../src/node/ports.ts";
@@ -121,7 +121,7 @@ describe.each(versions)("U3: the data directories of %s", (version) => {
         });
       }
       const others = KEPT.filter((other) => other !== name);
-      const book = new PeerBook(disk);
+      const book = new PeerRegistry(disk);
       expect(others.filter((other) => book.incarnationOf(other as never) === null)).toEqual([]);
     });
   });

@@ -14,7 +14,7 @@ import { decodeCommand } from "../../src/kv/commands/command.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import {
   type NodeIdentity,
-  PeerBook,
+  PeerRegistry,
   readIdentity,
   writeIdentity,
 } from "../../src/node/identity.ts";
@@ -158,7 +158,7 @@ function addField(folder: string, file: string, change: (value: never) => unknow
 async function memberIn(folder: string, write: (disk: Disk) => Promise<void>): Promise<void> {
   await withDisk(folder, async (disk) => {
     await write(disk);
-    const peers = new PeerBook(disk);
+    const peers = new PeerRegistry(disk);
     await durable((done) => peers.record(n2, { incarnation: "x", since: 0, start: 0 }, done));
     await durable((done) => writeIdentity(disk, identity, done));
   });
@@ -194,7 +194,7 @@ function whyNot(folder: string): Promise<Error> {
     const config = configWith({ name: n1 });
     const opened = await new Promise((resolve) => {
       const found = must(readIdentity(disk), "an identity");
-      new PeerBook(disk).incarnationOf(n2);
+      new PeerRegistry(disk).incarnationOf(n2);
       const options = {
         identity: found,
         newIncarnation: () => "another",

@@ -4,7 +4,7 @@ import { must } from "../../src/lib/assert.ts";
 import {
   join,
   type NodeIdentity,
-  PeerBook,
+  PeerRegistry,
   readIdentity,
   startNumber,
 } from "../../src/node/identity.ts";
@@ -29,41 +29,41 @@ const second = { incarnation: "second", since: 0, start: 0 };
 
 test("a peer is admitted once its incarnation is durable, and only with that incarnation", () => {
   const { disk, pump } = openRig();
-  const book = new PeerBook(disk);
-  expect(book.admit(n2, first)).toBe("later");
-  expect(book.admit(n2, first)).toBe("later");
-  expect(book.admit(n2, second)).toBe("no");
+  const registry = new PeerRegistry(disk);
+  expect(registry.admit(n2, first)).toBe("later");
+  expect(registry.admit(n2, first)).toBe("later");
+  expect(registry.admit(n2, second)).toBe("no");
   let isDurable = false;
-  book.record(n2, first, () => {
+  registry.record(n2, first, () => {
     isDurable = true;
   });
   expect(isDurable).toBe(false);
   pump.settle();
   expect(isDurable).toBe(true);
-  expect(book.admit(n2, first)).toBe("yes");
-  expect(book.admit(n2, second)).toBe("no");
-  expect(new PeerBook(disk).admit(n2, second)).toBe("no");
-  expect(new PeerBook(disk).incarnationOf(n2)).toBe("first");
+  expect(registry.admit(n2, first)).toBe("yes");
+  expect(registry.admit(n2, second)).toBe("no");
+  expect(new PeerRegistry(disk).admit(n2, second)).toBe("no");
+  expect(new PeerRegistry(disk).incarnationOf(n2)).toBe("first");
 });
 
 test("a recovered incarnation replaces the previous one", () => {
   const { disk, pump } = openRig();
-  const book = new PeerBook(disk);
-  book.record(n2, first, () => {});
+  const registry = new PeerRegistry(disk);
+  registry.record(n2, first, () => {});
   pump.settle();
   const third = { incarnation: "third", since: 9, start: 0 };
   // A recovering peer does not count toward quorums, so it is admitted without being saved.
-  expect(book.admit(n2, { ...third, since: null })).toBe("yes");
-  expect(book.admit(n2, { ...third, since: 0 })).toBe("no");
-  expect(book.admit(n2, third)).toBe("later");
+  expect(registry.admit(n2, { ...third, since: null })).toBe("yes");
+  expect(registry.admit(n2, { ...third, since: 0 })).toBe("no");
+  expect(registry.admit(n2, third)).toBe("later");
   pump.settle();
-  expect(book.admit(n2, third)).toBe("yes");
-  expect(book.admit(n2, { ...third, incarnation: "another" })).toBe("no");
-  expect(book.admit(n2, { ...third, incarnation: "another", since: 5 })).toBe("older");
+  expect(registry.admit(n2, third)).toBe("yes");
+  expect(registry.admit(n2, { ...third, incarnation: "another" })).toBe("no");
+  expect(registry.admit(n2, { ...third, incarnation: "another", since: 5 })).toBe("older");
   // Earlier identities now indicate a rollback, including this incarnation while recovering.
-  expect(book.admit(n2, first)).toBe("older");
-  expect(book.admit(n2, { ...third, since: null })).toBe("older");
-  expect(new PeerBook(disk).admit(n2, first)).toBe("older");
+  expect(registry.admit(n2, first)).toBe("older");
+  expect(registry.admit(n2, { ...third, since: null })).toBe("older");
+  expect(new PeerRegistry(disk).admit(n2, first)).toBe("older");
 });
 
 /** A start number with the given random part. */
@@ -73,28 +73,28 @@ function startOf(segment: number, chance: number): number {
 
 test("a rolled-back data directory is detected by its start number", () => {
   const { disk, pump } = openRig();
-  const book = new PeerBook(disk);
+  const registry = new PeerRegistry(disk);
   const second = { ...first, start: startOf(2, 7) };
   for (const peer of [{ ...first, start: startOf(1, 900) }, second]) {
-    expect(book.admit(n2, peer)).toBe("later");
+    expect(registry.admit(n2, peer)).toBe("later");
     pump.settle();
-    expect(book.admit(n2, peer)).toBe("yes");
+    expect(registry.admit(n2, peer)).toBe("yes");
   }
   // The copy was made before the second start, and begins the same segment.
   for (const chance of [6, 8]) {
     const copy = { ...first, start: startOf(2, chance) };
-    expect(book.admit(n2, copy)).toBe("older");
-    expect(new PeerBook(disk).admit(n2, copy)).toBe("older");
+    expect(registry.admit(n2, copy)).toBe("older");
+    expect(new PeerRegistry(disk).admit(n2, copy)).toBe("older");
   }
-  expect(book.admit(n2, second)).toBe("yes");
+  expect(registry.admit(n2, second)).toBe("yes");
   // An older version, which sends no start number.
-  expect(book.admit(n2, first)).toBe("yes");
-  expect(book.admit(n2, { ...first, start: startOf(3, 0) })).toBe("later");
+  expect(registry.admit(n2, first)).toBe("yes");
+  expect(registry.admit(n2, { ...first, start: startOf(3, 0) })).toBe("later");
 });
 
 test("any flipped bit in identity.json or peers.json is detected or harmless", () => {
   const { disk, pump } = openRig();
-  new PeerBook(disk).record(n2, first, () => {});
+  new PeerRegistry(disk).record(n2, first, () => {});
   join(disk, identity, () => {});
   pump.settle();
   const found = must(readIdentity(disk), "the identity is there");
@@ -106,7 +106,7 @@ test("any flipped bit in identity.json or peers.json is detected or harmless", (
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
       disk.corrupt(name, flipped);
       // A flip may turn whitespace into other whitespace, which parses to the same value.
-      const read = () => [readIdentity(disk), new PeerBook(disk).incarnationOf(n2)];
+      const read = () => [readIdentity(disk), new PeerRegistry(disk).incarnationOf(n2)];
       let what: unknown;
       try {
         what = read();

@@ -3,27 +3,27 @@ import { expect, test } from "vitest";
 import { hasRestoredState } from "../../src/node/restart.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { EMPTY_WRITE } from "../../src/storage/wal.ts";
-import { World } from "../repair/world.ts";
+import { RepairCluster } from "../repair/cluster.ts";
 import { ELECTION_MS } from "../sim/options.ts";
 import { coreOf } from "../sim/sim-node.ts";
 
 /** Three nodes that serve clients, and a follower that has applied `k=old`. */
 function serving() {
-  const world = new World("restart");
+  const world = new RepairCluster("restart");
   world.startAll();
   world.write("k", "old");
-  world.mustBecome("whole", () => world.isWhole);
+  world.waitFor("whole", () => world.isConverged);
   for (const { life } of world.nodes) life.node.commitRecorder.start();
   const node = world.nodes.find((each) => each !== world.leader);
   const idle = (ms) => world.runUntil(() => false, ms);
   const write = (value) => {
     world.write("k", value);
-    world.mustBecome("applied", () => world.read(node, "k") === value);
+    world.waitFor("applied", () => world.read(node, "k") === value);
   };
   const shutDown = () => {
     let isDone = false;
     node.life.node.commitRecorder.finish(() => (isDone = true));
-    world.mustBecome("the final record is durable", () => isDone);
+    world.waitFor("the final record is durable", () => isDone);
   };
   const cutPower = () => {
     for (const each of world.nodes) if (each.isRunning) each.stop("power");

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import { type ChunkAnswer, Snapshots } from "../../src/node/snapshots.ts";
+import { type ChunkResponse, Snapshots } from "../../src/node/snapshots.ts";
 import { becomeLeader } from "../../src/raft/leader.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Input } from "../../src/raft/message.ts";
@@ -24,7 +24,7 @@ import { nothingSaved } from "../raft/defaults.ts";
 
 const n1 = "n1" as NodeId;
 const n2 = "n2" as NodeId;
-const LIMITS = { entries: 100, logBytes: 1e6, trailingEntries: 0, besideBytesMax: 1000 };
+const LIMITS = { entries: 100, logBytes: 1e6, trailingEntries: 0, liveLoadBytesMax: 1000 };
 /** The chunk size, small enough that a snapshot takes several chunks. */
 const PART_BYTES = 64;
 
@@ -99,37 +99,37 @@ beforeEach(() => {
     defer: (run) => deferred.push(run),
     wal: rig.storage.wal,
     onEvent: () => {},
-    onNotTaken: () => {},
+    onSendFailed: () => {},
   });
   snapshots.attach((input) => inputs.push(input));
 });
 
 /** A peer's snapshot file at entry 5. */
-function fileOfAnother(): Uint8Array {
+function peerSnapshotFile(): Uint8Array {
   const other = openRig();
   saveNow(other, meta(5, 1), ["the state", "and more of it"]);
   return other.disk.read(snapshotName(meta(5, 1)));
 }
 
 /** Sends the chunk at `offset`. Returns a getter for the response, which is null until it comes. */
-function send(file: Uint8Array, offset: number): () => ChunkAnswer | null {
-  let answer: ChunkAnswer | null = null;
+function send(file: Uint8Array, offset: number): () => ChunkResponse | null {
+  let response: ChunkResponse | null = null;
   const data = file.subarray(offset, offset + PART_BYTES);
   const chunk = { from: n2, term: asTerm(1), name: "s", bytes: file.length, offset, data };
   snapshots.receive(chunk, raft.core, (given) => {
-    expect(answer).toBe(null);
-    answer = given;
+    expect(response).toBe(null);
+    response = given;
   });
-  return () => answer;
+  return () => response;
 }
 
 /** Sends all chunks but the last, and returns the last chunk's offset. */
 function sendAllButLast(file: Uint8Array): number {
   let offset = 0;
   for (; offset + PART_BYTES < file.length; offset += PART_BYTES) {
-    const answer = send(file, offset);
+    const response = send(file, offset);
     rig.pump.settle();
-    expect(answer()).toEqual({ type: "want", offset: offset + PART_BYTES });
+    expect(response()).toEqual({ type: "want", offset: offset + PART_BYTES });
   }
   expect(offset).toBeGreaterThan(0);
   expect(inputs).toEqual([]);
@@ -137,15 +137,15 @@ function sendAllButLast(file: Uint8Array): number {
 }
 
 test("a received snapshot reaches Raft only after its last chunk and rename are durable", () => {
-  const file = fileOfAnother();
-  const answer = send(file, sendAllButLast(file));
+  const file = peerSnapshotFile();
+  const response = send(file, sendAllButLast(file));
   while (rig.pump.waiting.length > 0) {
     expect(inputs).toEqual([]);
-    expect(answer()).toBe(null);
+    expect(response()).toBe(null);
     rig.pump.step();
   }
   expect(rig.pump.began.at(-1)).toMatch(/^rename incoming-/);
-  expect(answer()).toEqual({ type: "want", offset: file.length });
+  expect(response()).toEqual({ type: "want", offset: file.length });
   expect(inputs).toEqual([
     { type: "message", message: expect.objectContaining({ type: "snapshot", from: n2, to: n1 }) },
   ]);
@@ -158,8 +158,8 @@ test("a received snapshot reaches Raft only after its last chunk and rename are 
 });
 
 test("a large state is freed before the received snapshot is loaded from disk", () => {
-  heldBytes = LIMITS.besideBytesMax + 1;
-  const file = fileOfAnother();
+  heldBytes = LIMITS.liveLoadBytesMax + 1;
+  const file = peerSnapshotFile();
   send(file, sendAllButLast(file));
   rig.pump.settle();
   // The first chunk says whether this version can read the state.
@@ -174,40 +174,40 @@ test("a large chunk is decoded over several turns, and duplicates are ignored", 
   const chunks = ["a", "b", "c"].map((letter) => letter.repeat(60_000));
   saveNow(other, meta(5, 1), chunks);
   const data = other.disk.read(snapshotName(meta(5, 1)));
-  const answers: ChunkAnswer[] = [];
+  const responses: ChunkResponse[] = [];
   const receive = (offset: number) => {
     const sender = { from: n2, term: asTerm(1), name: "s" };
     const chunk = { ...sender, bytes: data.length, offset, data: data.subarray(offset) };
-    snapshots.receive(chunk, raft.core, (answer) => answers.push(answer));
+    snapshots.receive(chunk, raft.core, (response) => responses.push(response));
   };
   receive(0);
   let turns = 0;
   for (let turn = deferred.shift(); turn !== undefined; turn = deferred.shift()) {
     receive(0);
-    const [answer] = answers.splice(0);
-    receive(answer?.type === "want" ? answer.offset : 0);
-    expect(answers.splice(0)).toEqual([answer]);
+    const [response] = responses.splice(0);
+    receive(response?.type === "want" ? response.offset : 0);
+    expect(responses.splice(0)).toEqual([response]);
     turn();
     turns += 1;
   }
   expect(turns).toBe(5);
   rig.pump.settle();
-  expect(answers).toEqual([{ type: "want", offset: data.length }]);
+  expect(responses).toEqual([{ type: "want", offset: data.length }]);
   expect(rig.disk.read(snapshotName(meta(5, 1)))).toEqual(data);
 });
 
 test("a damaged snapshot is discarded, and leaves no file", () => {
-  const file = fileOfAnother();
+  const file = peerSnapshotFile();
   for (const at of [0, 20, file.length >> 1, file.length - 1]) {
     const damaged = file.slice();
     damaged[at] = (damaged[at] ?? 0) ^ 1;
     let offset = 0;
     for (; offset < file.length; offset += PART_BYTES) {
-      const answered = send(damaged, offset);
+      const getResponse = send(damaged, offset);
       rig.pump.settle();
-      const answer = answered();
-      if (answer?.type !== "want" || answer.offset !== offset + PART_BYTES) {
-        expect(answer).toEqual({ type: "want", offset: 0 });
+      const response = getResponse();
+      if (response?.type !== "want" || response.offset !== offset + PART_BYTES) {
+        expect(response).toEqual({ type: "want", offset: 0 });
         break;
       }
     }
@@ -273,7 +273,7 @@ test("a repair snapshot does not reset the log after a newer snapshot was instal
   while (!waiting.some(({ what }) => what.startsWith("rename"))) rig.pump.step();
   const [rename] = waiting.splice(0);
 
-  const file = fileOfAnother();
+  const file = peerSnapshotFile();
   send(file, sendAllButLast(file));
   rig.pump.settle();
   const [input] = inputs;

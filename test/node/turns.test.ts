@@ -15,21 +15,21 @@ import { StorageError } from "../../src/storage/storage-error.ts";
 import { put } from "../kv/fixtures.ts";
 import { LIMITS } from "../raft/defaults.ts";
 import { SimDisk } from "../sim/disk.ts";
-import { meta, openRig, Pump, saveNow } from "../storage/fixtures.ts";
+import { meta, openRig, DiskScheduler, saveNow } from "../storage/fixtures.ts";
 
 const COMMANDS = 20;
 /** The simulated duration of each command. */
 const COMMAND_MS = 4;
 
 /** A single-node cluster whose clock advances only by simulated work. */
-class Alone {
+class SingleNode {
   now = 0;
   /** How many commands were applied in each turn. */
   readonly applied: number[] = [0];
   /** The activity labels that the node passed to `runtime.doing`. */
-  readonly named: string[] = [];
+  readonly labels: string[] = [];
   readonly machine = new KvStore();
-  readonly #pump = new Pump();
+  readonly #pump = new DiskScheduler();
   #deferred: (() => void)[] = [];
 
   open(): OpenNode<KvResult> {
@@ -57,7 +57,7 @@ class Alone {
           defer: (run) => void this.#deferred.push(run),
           after: () => () => {},
           every: () => () => {},
-          labelWork: (what) => void this.named.push(what),
+          labelWork: (what) => void this.labels.push(what),
         },
         transport: { send: () => {}, sendSnapshot: () => {} },
         machine,
@@ -98,29 +98,29 @@ class Alone {
 }
 
 test("a turn stops applying at its time limit, and the next turn continues", () => {
-  const alone = new Alone();
-  const node = alone.lead();
+  const single = new SingleNode();
+  const node = single.lead();
   const commands = Array.from({ length: COMMANDS }, (_, i) => encodeCommand(put(`k${i}`, "v")));
-  const told: number[] = [];
+  const keyCounts: number[] = [];
   node.submit(commands, (taken) => {
     if (typeof taken === "string") throw new Error(taken);
     for (let at = 0; at < COMMANDS; at++) {
       const position = { ...taken, index: (taken.index + at) as typeof taken.index };
-      node.whenApplied(position, () => told.push(alone.machine.liveKeys));
+      node.whenApplied(position, () => keyCounts.push(single.machine.liveKeys));
     }
   });
-  for (let turns = 0; turns < 100 && told.length < COMMANDS; turns++) alone.turn();
-  expect(told).toEqual(Array.from({ length: COMMANDS }, (_, i) => i + 1));
-  expect(Math.max(...alone.applied)).toBe(3);
+  for (let turns = 0; turns < 100 && keyCounts.length < COMMANDS; turns++) single.turn();
+  expect(keyCounts).toEqual(Array.from({ length: COMMANDS }, (_, i) => i + 1));
+  expect(Math.max(...single.applied)).toBe(3);
 });
 
 test("postponed work is spread over turns, and finishes before a snapshot starts", () => {
-  const alone = new Alone();
-  const node = alone.lead();
+  const single = new SingleNode();
+  const node = single.lead();
   let left = 0;
   let inTurn = 0;
   const frozenWith: number[] = [];
-  const { machine } = alone;
+  const { machine } = single;
   const [apply, freeze] = [machine.apply.bind(machine), machine.freeze.bind(machine)];
   machine.apply = (command, time) => {
     left = 100;
@@ -128,7 +128,7 @@ test("postponed work is spread over turns, and finishes before a snapshot starts
   };
   machine.settle = () => {
     if (left === 0) return true;
-    alone.now += 1;
+    single.now += 1;
     inTurn += 1;
     left -= 1;
     return left === 0;
@@ -138,12 +138,12 @@ test("postponed work is spread over turns, and finishes before a snapshot starts
     return freeze();
   };
   node.submit([encodeCommand(put("k", "v"))], () => {});
-  for (let turns = 0; turns < 100 && left === 0; turns++) alone.turn();
+  for (let turns = 0; turns < 100 && left === 0; turns++) single.turn();
   expect(left).toBeGreaterThan(0);
   node.saveSnapshot(() => {});
   for (let turns = 0; turns < 100 && frozenWith.length === 0; turns++) {
     inTurn = 0;
-    alone.turn();
+    single.turn();
     expect(inTurn).toBeLessThan(15);
   }
   expect(frozenWith).toEqual([0]);
@@ -161,40 +161,40 @@ function submitted(node: RaftNode<KvResult>, count: number): { taken: number } {
 }
 
 test("requests are batched while a log write is in flight", () => {
-  const alone = new Alone();
-  const node = alone.lead();
+  const single = new SingleNode();
+  const node = single.lead();
   const first = submitted(node, 1);
-  alone.turn();
+  single.turn();
   expect(first.taken).toBe(1);
   const others = submitted(node, 5);
-  alone.turn(false);
+  single.turn(false);
   expect(others.taken).toBe(0);
-  alone.turn();
-  alone.turn();
+  single.turn();
+  single.turn();
   expect(others.taken).toBe(5);
 });
 
 test("batching does not wait for a slow disk", () => {
-  const alone = new Alone();
-  const node = alone.lead();
+  const single = new SingleNode();
+  const node = single.lead();
   submitted(node, 1);
-  alone.turn();
-  alone.now += 6;
+  single.turn();
+  single.now += 6;
   const others = submitted(node, 5);
-  alone.turn(false);
+  single.turn(false);
   expect(others.taken).toBe(5);
 });
 
 test("later turns do not extend the batching delay", () => {
-  const alone = new Alone();
-  const node = alone.lead();
+  const single = new SingleNode();
+  const node = single.lead();
   submitted(node, 1);
-  alone.turn();
-  alone.now += 6;
+  single.turn();
+  single.now += 6;
   node.enqueue({ type: "tick" });
-  alone.turn(false);
+  single.turn(false);
   const late = submitted(node, 1);
-  alone.turn(false);
+  single.turn(false);
   expect(late.taken).toBe(1);
 });
 
@@ -202,30 +202,30 @@ test("each slice of a received snapshot is labeled as its own activity", () => {
   const sender = openRig();
   saveNow(sender, meta(5, 1), ["x".repeat(300_000)]);
   const file = sender.disk.read(snapshotName(meta(5, 1)));
-  const alone = new Alone();
-  const { node } = alone.open();
+  const single = new SingleNode();
+  const { node } = single.open();
   const chunk = { from: "n2" as NodeId, term: asTerm(1), name: "s", bytes: file.length, offset: 0 };
   node.receiveSnapshot({ ...chunk, data: file.subarray(0, 200_000) }, () => {});
   for (let part = 0; part < 3; part++) {
-    alone.turn();
-    expect(alone.named.splice(0)).toContain("a received snapshot");
+    single.turn();
+    expect(single.labels.splice(0)).toContain("a received snapshot");
   }
 });
 
 /** A leader whose guard records fatal and contained errors. */
 function guarded() {
-  const alone = new Alone();
+  const single = new SingleNode();
   const [stops, reports]: [unknown[], string[]] = [[], []];
-  alone.machine.guard = new Guard({
+  single.machine.guard = new Guard({
     failStop: (error) => void stops.push(error) as never,
     report: (_, what) => void reports.push(what),
   });
-  const node = alone.lead();
+  const node = single.lead();
   const turns = () => {
-    for (let at = 0; at < 10 && stops.length === 0; at++) alone.turn();
+    for (let at = 0; at < 10 && stops.length === 0; at++) single.turn();
   };
   turns();
-  return { alone, node, stops, reports, turns };
+  return { single, node, stops, reports, turns };
 }
 
 function fail(): never {
@@ -253,8 +253,8 @@ test("a throwing callback affects neither other callbacks nor the node", () => {
 test.each(["apply", "settle"] as const)(
   "a failure of %s stops the node, and names the entry",
   (step) => {
-    const { alone, node, stops, turns } = guarded();
-    const { machine } = alone;
+    const { single, node, stops, turns } = guarded();
+    const { machine } = single;
     machine[step] = step === "apply" ? fail : () => machine.liveKeys === 0 || fail();
     let position = {};
     node.submit([encodeCommand(put("a", "v"))], (taken) => {

@@ -5,36 +5,36 @@ import { asIndex } from "../../src/raft/types.ts";
 import { position } from "../storage/fixtures.ts";
 
 let waiters: Waiters<string>;
-let told: Record<string, Outcome<string>>;
+let outcomes: Record<string, Outcome<string>>;
 
-const tell = (name: string) => (outcome: Outcome<string>) => {
-  expect(told).not.toHaveProperty(name);
-  told[name] = outcome;
+const record = (name: string) => (outcome: Outcome<string>) => {
+  expect(outcomes).not.toHaveProperty(name);
+  outcomes[name] = outcome;
 };
 
 beforeEach(() => {
   waiters = new Waiters((result) => result.length);
-  told = {};
+  outcomes = {};
 });
 
 test("each proposal gets the result of its own entry", () => {
-  waiters.addProposal(position(4, 1), tell("four"));
-  waiters.addProposal(position(5, 1), tell("five"));
+  waiters.addProposal(position(4, 1), record("four"));
+  waiters.addProposal(position(5, 1), record("five"));
   waiters.applied(position(5, 1), "of five");
   waiters.applied(position(4, 1), "of four");
-  expect(told).toEqual({
+  expect(outcomes).toEqual({
     four: { kind: "applied", result: "of four", index: 4 },
     five: { kind: "applied", result: "of five", index: 5 },
   });
 });
 
 test("a proposal whose entry was replaced is lost, and never gets another entry's result", () => {
-  waiters.addProposal(position(4, 1), tell("old"));
-  waiters.addProposal(position(4, 2), tell("new"));
-  waiters.addProposal(position(5, 1), tell("by an entry that is no command"));
+  waiters.addProposal(position(4, 1), record("old"));
+  waiters.addProposal(position(4, 2), record("new"));
+  waiters.addProposal(position(5, 1), record("by an entry that is no command"));
   waiters.applied(position(4, 2), "of new");
   waiters.applied(position(5, 2), null);
-  expect(told).toEqual({
+  expect(outcomes).toEqual({
     old: { kind: "lost" },
     new: { kind: "applied", result: "of new", index: 4 },
     "by an entry that is no command": { kind: "lost" },
@@ -43,10 +43,10 @@ test("a proposal whose entry was replaced is lost, and never gets another entry'
 
 test("a proposal registered after its entry was applied gets the same outcome", () => {
   for (const index of [3, 4, 5]) waiters.applied(position(index, 2), `of ${index}`);
-  waiters.answerApplied(position(4, 2), tell("mine"));
-  waiters.answerApplied(position(4, 1), tell("replaced"));
-  waiters.answerApplied(position(2, 2), tell("too long ago"));
-  expect(told).toEqual({
+  waiters.resolveApplied(position(4, 2), record("mine"));
+  waiters.resolveApplied(position(4, 1), record("replaced"));
+  waiters.resolveApplied(position(2, 2), record("too long ago"));
+  expect(outcomes).toEqual({
     mine: { kind: "applied", result: "of 4", index: 4 },
     replaced: { kind: "lost" },
     "too long ago": { kind: "unknown" },
@@ -54,12 +54,12 @@ test("a proposal registered after its entry was applied gets the same outcome", 
 });
 
 test("a proposal covered by an installed snapshot has an unknown outcome (X3)", () => {
-  waiters.addProposal(position(4, 1), tell("skipped"));
-  waiters.addProposal(position(6, 1), tell("still to come"));
+  waiters.addProposal(position(4, 1), record("skipped"));
+  waiters.addProposal(position(6, 1), record("still to come"));
   waiters.skipped(asIndex(5));
-  expect(told).toEqual({ skipped: { kind: "unknown" } });
+  expect(outcomes).toEqual({ skipped: { kind: "unknown" } });
   waiters.applied(position(6, 1), "of six");
-  expect(told).toHaveProperty("still to come");
+  expect(outcomes).toHaveProperty("still to come");
 });
 
 test("an index waiter is called only once its index is applied", () => {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { machineBytes } from "../../src/process/heap-limit.ts";
-import { spaceIn } from "../../src/storage/node-files.ts";
+import { diskSpaceOf } from "../../src/storage/node-files.ts";
 import { cleanEnv, PROGRAM } from "../support/node-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { until } from "../support/until.ts";
@@ -37,7 +37,7 @@ test.each([
     const response = await fetch(`http://127.0.0.1:${client}/v1/status`).catch(() => null);
     return response?.ok ? (await response.json()).space.quota : null;
   });
-  const expected = Math.min(memory, spaceIn(folder, null).total) / 4;
+  const expected = Math.min(memory, diskSpaceOf(folder, null).total) / 4;
   expect(Math.abs(quota - expected)).toBeLessThan(40 * MIB);
   child.kill("SIGTERM");
   expect(await once(child, "exit")).toEqual([0, null]);

@@ -20,13 +20,13 @@ const NAMES = ["n1", "n2", "n3", "n4", "n5", "n6", "n7"] as NodeId[];
 const RUNS = 3_000;
 
 function randomChange(random: Prng, id: NodeId): MemberChange {
-  const place = `http://${id}:${random.below(3)}`;
+  const peerUrl = `http://${id}:${random.below(3)}`;
   switch (random.below(5)) {
     case 0:
       return {
         type: "add",
         id,
-        peerUrl: place,
+        peerUrl,
         incarnation: random.chance(50) ? "" : `i${random.below(3)}`,
         isJoining: random.chance(50),
       };
@@ -37,7 +37,7 @@ function randomChange(random: Prng, id: NodeId): MemberChange {
     case 3:
       return { type: "remove", id };
     default:
-      return { type: "move", id, peerUrl: place };
+      return { type: "move", id, peerUrl };
   }
 }
 
@@ -110,14 +110,14 @@ describe("for every pair of old and new voter sets (M1, M7)", () => {
       const between = firstStep(from, to);
       const steps = [from, between, withoutOutgoing(between)];
       for (const [at, config] of steps.slice(1).entries()) {
-        expect(haveCommon(steps[at] as Configuration, config)).toBe(true);
+        expect(quorumsIntersect(steps[at] as Configuration, config)).toBe(true);
       }
     }
   });
 
   test("without the joint step, many quorums would be disjoint", () => {
     const apart = pairs.filter(([old, next]) => {
-      return !haveCommon(configurationOf({ voters: old }), configurationOf({ voters: next }));
+      return !quorumsIntersect(configurationOf({ voters: old }), configurationOf({ voters: next }));
     });
     expect(apart.length).toBeGreaterThan(pairs.length / 3);
   });
@@ -135,7 +135,7 @@ describe("for every pair of old and new voter sets (M1, M7)", () => {
 });
 
 /** Whether every quorum of `a` intersects every quorum of `b`. */
-function haveCommon(a: VoterSets, b: VoterSets): boolean {
+function quorumsIntersect(a: VoterSets, b: VoterSets): boolean {
   const others = quorumsOf(b);
   const meets = (some: ReadonlySet<NodeId>, other: ReadonlySet<NodeId>) =>
     [...some].some((id) => other.has(id));

@@ -172,8 +172,8 @@ describe("an announced member", () => {
 
 // Like etcd's joint_idempotency and simple_idempotency: repeating a change is a no-op.
 describe("isDone detects changes that are already applied", () => {
-  const comers = [added("n5", { incarnation: "x" }), added("n6")];
-  const config = after(cluster("{n1,n2,n3+n4}"), comers);
+  const additions = [added("n5", { incarnation: "x" }), added("n6")];
+  const config = after(cluster("{n1,n2,n3+n4}"), additions);
   const url = (id: string) => ({ peerUrl: `http://${id}` });
 
   test.each<[string, MemberChange, boolean]>([

@@ -11,7 +11,7 @@ import { parseNodes } from "./notation.ts";
 const HEARTBEAT_MS = 20;
 
 /** A single-node cluster. */
-class Alone {
+class SingleNode {
   readonly raft: Raft;
   now = 0;
 
@@ -42,14 +42,14 @@ class Alone {
 }
 
 test("cluster time advances with the leader's clock", () => {
-  const node = new Alone();
+  const node = new SingleNode();
   const before = node.clusterTime;
   for (let i = 0; i < 100; i++) node.tick(TICK_MS);
   expect(node.clusterTime).toBe(before + 100 * TICK_MS);
 });
 
 test("cluster time excludes a pause of the leader's process", () => {
-  const node = new Alone();
+  const node = new SingleNode();
   node.tick(TICK_MS);
   const before = node.clusterTime;
   node.tick(60_000);
@@ -59,7 +59,7 @@ test("cluster time excludes a pause of the leader's process", () => {
 });
 
 test("cluster time never falls behind entries appended before a pause was detected", () => {
-  const node = new Alone();
+  const node = new SingleNode();
   node.tick(TICK_MS);
   const before = node.clusterTime;
   node.now += 60_000;

@@ -1,7 +1,7 @@
 /** Defaults for a Raft core in tests: generous limits and an empty disk. */
 import type { RaftOptions } from "../../src/raft/options.ts";
-import type { Saved } from "../../src/raft/options.ts";
-import { NOWHERE, type Term } from "../../src/raft/types.ts";
+import type { SavedState } from "../../src/raft/options.ts";
+import { ZERO_POSITION, type Term } from "../../src/raft/types.ts";
 
 export const TICK_MS = 10;
 
@@ -19,10 +19,10 @@ export const LIMITS = {
 } as const satisfies Partial<RaftOptions>;
 
 /** The saved state of a node that has never run. */
-export const nothingSaved: Saved = {
+export const nothingSaved: SavedState = {
   hardState: { term: 0 as Term, vote: null },
   snapshot: null,
-  base: NOWHERE,
+  base: ZERO_POSITION,
   entries: [],
   recoveringAs: null,
 };

@@ -8,7 +8,7 @@ import type { RaftOptions } from "../../src/raft/options.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message, Ready } from "../../src/raft/message.ts";
 import { Raft } from "../../src/raft/raft.ts";
-import type { Saved } from "../../src/raft/options.ts";
+import type { SavedState } from "../../src/raft/options.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, asTerm, type NodeId } from "../../src/raft/types.ts";
 import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
@@ -126,7 +126,8 @@ describe("election timeouts (E11)", () => {
 });
 
 describe("cluster time", () => {
-  const saved: Saved = { ...nothingSaved, entries: parseEntries("1@1,2@1") }; // Ends at time 2000.
+  // The time of the last entry is 2000.
+  const saved: SavedState = { ...nothingSaved, entries: parseEntries("1@1,2@1") };
 
   function lead(raft: Raft, from: number): number {
     let now = from;

@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { makeEntry } from "../../src/raft/entry.ts";
-import type { Body, Message } from "../../src/raft/message.ts";
-import { whyImplausible } from "../../src/raft/plausible.ts";
+import type { MessageBody, Message } from "../../src/raft/message.ts";
+import { implausibleReason } from "../../src/raft/plausibility.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
@@ -15,7 +15,7 @@ const [n1, n2, n3] = ["n1" as NodeId, "n2" as NodeId, "n3" as NodeId] as const;
 const ids = [n1, n2, n3];
 
 /** Feeds a node 2,000 random inputs, mostly forged messages. Returns the states it reached. */
-function lieTo(seed: string): ReadonlySet<string> {
+function fuzzNode(seed: string): ReadonlySet<string> {
   const random = new Prng(seed);
   const raft = new Raft(
     {
@@ -32,8 +32,8 @@ function lieTo(seed: string): ReadonlySet<string> {
   const seen = new Set<string>();
   let now = 0;
   const waiting: number[] = [];
-  const hear = (message: Message) => {
-    if (whyImplausible(raft.core, message) === null)
+  const receive = (message: Message) => {
+    if (implausibleReason(raft.core, message) === null)
       raft.step({ type: "message", message }, now as Millis);
   };
   for (let i = 0; i < 2_000; i++) {
@@ -41,7 +41,7 @@ function lieTo(seed: string): ReadonlySet<string> {
     const from = random.pick([n2, n3]);
     const index = random.pick([log.committed, log.lastIndex]);
     if (random.chance(20)) raft.step({ type: "tick" }, (now += 10) as Millis);
-    else hear(forgedMessage(random, { from, to: n1 }, { term, index }));
+    else receive(forgedMessage(random, { from, to: n1 }, { term, index }));
     if (random.chance(5)) raft.propose([new Uint8Array(2)], now as Millis);
     if (random.chance(5)) raft.read(i);
     const { write } = raft.drain();
@@ -58,7 +58,7 @@ function lieTo(seed: string): ReadonlySet<string> {
 
 test("a node survives arbitrary messages from members", () => {
   const seen = new Set<string>();
-  for (let run = 0; run < 150; run++) for (const state of lieTo(`lies ${run}`)) seen.add(state);
+  for (let run = 0; run < 150; run++) for (const state of fuzzNode(`lies ${run}`)) seen.add(state);
   expect([...seen].sort()).toEqual([
     "candidate",
     "follower",
@@ -72,9 +72,9 @@ test("an implausible term, index or time is rejected", () => {
   const options = { bootstrap: configurationOf({ voters: ids }), heartbeatMs: 10, electionMs: 50 };
   const random = new Prng("x");
   const { core } = new Raft({ ...LIMITS, ...options, id: n1, random }, nothingSaved, 0 as Millis);
-  const says = (term: number, body: Body = { type: "higherTerm" }) =>
-    whyImplausible(core, { from: n2, to: n1, term: asTerm(term), ...body });
-  const append = (index: number, time: number): Body => {
+  const reasonFor = (term: number, body: MessageBody = { type: "higherTerm" }) =>
+    implausibleReason(core, { from: n2, to: n1, term: asTerm(term), ...body });
+  const append = (index: number, time: number): MessageBody => {
     const at = { index: asIndex(index + 1), term: asTerm(1), time: time as ClusterTime };
     const entry = makeEntry({ ...at, kind: "noop", data: new Uint8Array() });
     const commit = asIndex(0);
@@ -86,13 +86,15 @@ test("an implausible term, index or time is rejected", () => {
       commit,
     };
   };
-  expect(says(2 ** 32)).toBeNull();
-  expect(says(2 ** 32 + 1)).toMatch(/term that is too far/);
+  expect(reasonFor(2 ** 32)).toBeNull();
+  expect(reasonFor(2 ** 32 + 1)).toMatch(/term that is too far/);
   // A node that was offline for years may legitimately receive such numbers.
-  expect(says(1, append(2 ** 36, 2 ** 36))).toBeNull();
-  expect(says(1, append(2 ** 50, 9))).toMatch(/index that is too far/);
-  expect(says(1, append(9, 2 ** 50))).toMatch(/time that is too far/);
-  expect(says(1, { type: "commit", commit: asIndex(2 ** 50) })).toMatch(/index that is too far/);
+  expect(reasonFor(1, append(2 ** 36, 2 ** 36))).toBeNull();
+  expect(reasonFor(1, append(2 ** 50, 9))).toMatch(/index that is too far/);
+  expect(reasonFor(1, append(9, 2 ** 50))).toMatch(/time that is too far/);
+  expect(reasonFor(1, { type: "commit", commit: asIndex(2 ** 50) })).toMatch(
+    /index that is too far/,
+  );
 });
 
 test("many small increments cannot bypass the plausibility limits", () => {
@@ -117,7 +119,7 @@ test("many small increments cannot bypass the plausibility limits", () => {
         const entries = [makeEntry({ ...at, kind: "noop", data: new Uint8Array() })];
         const before = { prevIndex: lastIndex, prevTerm: lastTerm, commit: asIndex(0) };
         const message: Message = { type: "append", from: n2, to: n1, term, entries, ...before };
-        if (whyImplausible(core, message) === null) raft.step({ type: "message", message }, now);
+        if (implausibleReason(core, message) === null) raft.step({ type: "message", message }, now);
       }
     }
     return { term: core.term, time: core.log.lastTime };

@@ -2,7 +2,7 @@
 import type { Prng } from "../support/prng.ts";
 import { type EntryKind, makeEntry } from "../../src/raft/entry.ts";
 import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
-import type { Body, Message } from "../../src/raft/message.ts";
+import type { MessageBody, Message } from "../../src/raft/message.ts";
 import { encodeRecoveryRequest } from "../../src/raft/entry.ts";
 import type { ClusterTime, Index, NodeId, Term } from "../../src/raft/types.ts";
 import { decodeMessages, type Envelope, encodeMessages } from "../../src/transport/codec.ts";
@@ -16,7 +16,7 @@ export function forgedNumber(random: Prng, near = 0): number {
 }
 
 /** The target node's current term and index. */
-export interface Found {
+export interface TargetState {
   readonly term: number;
   readonly index: number;
 }
@@ -25,29 +25,29 @@ export interface Found {
 export function forgedMessage(
   random: Prng,
   envelope: Envelope,
-  found: Found = { term: 1, index: 1 },
+  target: TargetState = { term: 1, index: 1 },
 ): Message {
-  const term = forgedNumber(random, random.chance(50) ? found.term + 3 : found.term) as Term;
-  const body = forgedBody(random, { ...found, term });
+  const term = forgedNumber(random, random.chance(50) ? target.term + 3 : target.term) as Term;
+  const body = forgedBody(random, { ...target, term });
   const message = { ...envelope, term, ...body };
   if (message.type === "snapshot") return message;
   const [arrived = message] = decodeMessages(encodeMessages([message]), envelope);
   return arrived;
 }
 
-function forgedBody(random: Prng, found: Found): Body {
-  const index = () => forgedNumber(random, found.index) as Index;
-  const term = () => forgedNumber(random, found.term) as Term;
+function forgedBody(random: Prng, target: TargetState): MessageBody {
+  const index = () => forgedNumber(random, target.index) as Index;
+  const term = () => forgedNumber(random, target.term) as Term;
   const round = () => forgedNumber(random, 3);
   const granted = random.chance(70);
   const votes = ["n1", "n2"].map((id) => id as NodeId);
-  const bodies: readonly (() => Body)[] = [
+  const bodies: readonly (() => MessageBody)[] = [
     () => ({ type: "preVote", round: round(), lastIndex: index(), lastTerm: term() }),
     () => ({ type: "preVoteResponse", round: round(), granted }),
     () => ({ type: "vote", lastIndex: index(), lastTerm: term(), isTransfer: granted }),
     () => ({ type: "voteResponse", granted }),
-    () => forgedAppend(random, found),
-    () => forgedAppend(random, found),
+    () => forgedAppend(random, target),
+    () => forgedAppend(random, target),
     () => ({ type: "appended", matchIndex: index() }),
     () => ({ type: "appendedNonVoting", matchIndex: index() }),
     () => ({ type: "appendRejected", prevIndex: index(), hint: index(), hintTerm: term() }),
@@ -67,7 +67,7 @@ function forgedBody(random: Prng, found: Found): Body {
 }
 
 /** The entries are contiguous with non-decreasing terms, because the codec enforces that. */
-function forgedAppend(random: Prng, { term, index }: Found): Body {
+function forgedAppend(random: Prng, { term, index }: TargetState): MessageBody {
   const prevIndex = Math.min(forgedNumber(random, index), 2 ** 52) as Index;
   const prevTerm = Math.min(term, Math.max(0, term - random.below(3))) as Term;
   const entries = Array.from({ length: random.below(4) }, (_, i) => {

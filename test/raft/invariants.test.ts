@@ -245,15 +245,19 @@ describe("checkBasic", () => {
       },
       "must not have",
     ],
-    ["allows leases during a transfer", (core) => handOver(core, "n2", true), "may have a lease"],
+    [
+      "allows leases during a transfer",
+      (core) => startTransfer(core, "n2", true),
+      "may have a lease",
+    ],
     [
       "transfers leadership to a non-member",
-      (core) => handOver(core, "n9", false),
+      (core) => startTransfer(core, "n9", false),
       "n9, which cannot lead",
     ],
     [
       "transfers leadership to itself",
-      (core) => handOver(core, "n1", false),
+      (core) => startTransfer(core, "n1", false),
       "n1, which cannot lead",
     ],
   ])("detects a leader that %s", (_, damage, message) => {
@@ -263,7 +267,7 @@ describe("checkBasic", () => {
   });
   const n9 = "n9" as NodeId;
 
-  function handOver(core: Core, to: string, mayLease: boolean): void {
+  function startTransfer(core: Core, to: string, mayLease: boolean): void {
     const transfer = { target: to as NodeId, until: later(core, 100), askAt: core.now };
     Object.assign(leading(core), { transfer, mayLease });
   }
@@ -357,12 +361,16 @@ describe("checkDelta", () => {
       (core) => (core.recovering = null),
       "without an answer",
     ],
-    ["ends recovery before its entry is committed", (core) => certain(core, 5), "not committed"],
+    [
+      "ends recovery before its entry is committed",
+      (core) => endRecovery(core, 5),
+      "not committed",
+    ],
     [
       "ends recovery before its entry is durable",
       (core) => {
         core.log.durable = asIndex(2);
-        certain(core, 3);
+        endRecovery(core, 3);
       },
       "not on disk",
     ],
@@ -379,11 +387,11 @@ describe("checkDelta", () => {
     raft.core.recovering = new Recovering({ id: raft.core.id, incarnation: "x" });
     raft.core.vote = null;
     const before = captureState(raft);
-    certain(raft.core, 3);
+    endRecovery(raft.core, 3);
     expect(() => checkDelta(before, raft)).toThrow("without a vote");
   });
 
-  function certain(core: Core, index: number): void {
+  function endRecovery(core: Core, index: number): void {
     core.recovering = null;
     core.recoveredIndex = asIndex(index);
   }

@@ -80,7 +80,7 @@ export function checkDelta(before: NodeState, raft: Raft): void {
   }
   assert(after.readSeq >= before.readSeq, "a read round's number is used again");
   checkTermDelta(before, after);
-  checkDoubtDelta(before, raft.core);
+  checkRecoveryDelta(before, raft.core);
   checkLogDelta(before, raft.core);
   const { core } = raft;
   if (before.role !== "leader" || core.role.kind !== "leader" || before.term !== core.term) return;
@@ -104,7 +104,7 @@ function checkChange(before: NodeState, core: Core): void {
 }
 
 /** A recovering node never votes. Recovery ends with a committed, durable entry and a vote. */
-function checkDoubtDelta(before: NodeState, core: Core): void {
+function checkRecoveryDelta(before: NodeState, core: Core): void {
   if (!before.isRecovering) {
     return assert(
       core.recovering === null || before.isRolledBack,
@@ -276,7 +276,7 @@ function checkLeader(core: Core, role: Leader): void {
     );
     assert(progress.readAcked <= core.reads.seq, () => `${id}: confirmed a round never sent`);
     assert(progress.commitSent <= log.committed, () => `${id}: was told of what is not committed`);
-    const streams = progress.mode === "snapshot" && progress.unanswered;
+    const streams = progress.mode === "snapshot" && progress.hasUnacked;
     assert(!streams, () => `${id}: sends entries during a snapshot`);
   }
 }

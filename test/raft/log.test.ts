@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import { RaftLog } from "../../src/raft/log.ts";
-import type { Saved } from "../../src/raft/options.ts";
+import type { SavedState } from "../../src/raft/options.ts";
 import {
   asIndex,
   asTerm,
@@ -27,7 +27,7 @@ function metaAt(position: Position): SnapshotMeta {
   return { ...position, time, configuration: parseConfiguration("{n1}") };
 }
 
-function saved(entries: string, snapshot?: string, base = snapshot): Saved {
+function saved(entries: string, snapshot?: string, base = snapshot): SavedState {
   return {
     ...nothingSaved,
     entries: parseEntries(entries),

@@ -12,7 +12,7 @@ import {
   decodeConfiguration,
   encodeConfiguration,
 } from "../../src/raft/membership.ts";
-import type { Body, Message } from "../../src/raft/message.ts";
+import type { MessageBody, Message } from "../../src/raft/message.ts";
 import type { ChangeRefusal } from "../../src/raft/reconfigure.ts";
 import { decodeRecoveryRequest, encodeRecoveryRequest } from "../../src/raft/entry.ts";
 import {
@@ -98,20 +98,20 @@ export function showPosition(position: Position): string {
 
 export function parseEntry(text: string): Entry {
   const colon = text.indexOf(":");
-  const place = parsePosition(colon < 0 ? text : text.slice(0, colon));
-  const time = (place.index * ENTRY_MS) as ClusterTime;
-  if (colon < 0) return makeEntry({ ...place, time, kind: "noop", data: new Uint8Array(0) });
+  const position = parsePosition(colon < 0 ? text : text.slice(0, colon));
+  const time = (position.index * ENTRY_MS) as ClusterTime;
+  if (colon < 0) return makeEntry({ ...position, time, kind: "noop", data: new Uint8Array(0) });
   const content = text.slice(colon + 1);
   if (content.includes("?")) {
     const [id = "", incarnation = ""] = content.split("?");
     const data = encodeRecoveryRequest({ id: id as NodeId, incarnation });
-    return makeEntry({ ...place, time, kind: "recovery", data });
+    return makeEntry({ ...position, time, kind: "recovery", data });
   }
   if (!content.startsWith("{")) {
-    return makeEntry({ ...place, time, kind: "command", data: bytesOf(content) });
+    return makeEntry({ ...position, time, kind: "command", data: bytesOf(content) });
   }
   const data = encodeConfiguration(parseConfiguration(content));
-  return makeEntry({ ...place, time, kind: "config", data });
+  return makeEntry({ ...position, time, kind: "config", data });
 }
 
 export function parseEntries(text: string): readonly Entry[] {
@@ -142,7 +142,7 @@ export function showMessage(m: Message): string {
   return `${m.from}@${m.term}→${m.to} ${m.type}${showBody(m)}`;
 }
 
-function showBody(m: Body): string {
+function showBody(m: MessageBody): string {
   switch (m.type) {
     case "preVote":
       return ` round=${m.round} last=${m.lastIndex}@${m.lastTerm}`;
@@ -177,7 +177,7 @@ function showBody(m: Body): string {
   }
 }
 
-export const MESSAGE_TYPES: readonly Body["type"][] = [
+export const MESSAGE_TYPES: readonly MessageBody["type"][] = [
   "preVote",
   "preVoteResponse",
   "vote",
@@ -196,7 +196,7 @@ export const MESSAGE_TYPES: readonly Body["type"][] = [
 ];
 
 /** The message of `type` that the fields of a script's line describe. */
-export function parseBody(type: Body["type"], fields: Fields): Body {
+export function parseBody(type: MessageBody["type"], fields: Fields): MessageBody {
   const text = (name: string, otherwise?: string): string => {
     const value = fields.get(name) ?? otherwise;
     if (value === undefined) throw new Error(`${type} needs ${name}=`);

@@ -8,17 +8,17 @@ import {
   foundingConfiguration,
   memberOf,
 } from "../../src/raft/membership.ts";
-import { fittedProfile } from "../../src/raft/profile.ts";
+import { truncatedProfile } from "../../src/raft/profile.ts";
 
 const [urlA, urlB] = ["http://a.test:2380", "http://b.test:2380"];
 const memberId = "00000000000000ab";
 const founded = foundingConfiguration(new Map([["n1", "http://n1.test:2380"]]));
 const announce = (name: string) => {
-  const profile = fittedProfile({ memberId, name, peerUrls: [urlA, urlB] });
+  const profile = truncatedProfile({ memberId, name, peerUrls: [urlA, urlB] });
   const add = { type: "add", id: "a", peerUrl: urlA, incarnation: "", isJoining: false, profile };
   return configurationAfter(founded, [add], 5);
 };
-const own = fittedProfile({ memberId: "f".repeat(16), name: "é 1", clientUrls: ["http://c"] });
+const own = truncatedProfile({ memberId: "f".repeat(16), name: "é 1", clientUrls: ["http://c"] });
 const arrival = { id: "chosen", peerUrl: urlA, incarnation: "first", profile: own };
 const claim = { type: "claim", ...arrival };
 
@@ -29,7 +29,7 @@ test("only a configuration with a profile has the new format", () => {
 });
 
 test.each(["x".repeat(5_000), "€".repeat(500), "\ud800"])("any name can be stored", (name) => {
-  const profile = fittedProfile({ name, clientUrls: ["a b", "http://c", "d".repeat(2_000)] });
+  const profile = truncatedProfile({ name, clientUrls: ["a b", "http://c", "d".repeat(2_000)] });
   const described = configurationAfter(founded, [{ type: "describe", id: "n1", profile }], 5);
   expect(decodeConfiguration(encodeConfiguration(described))).toEqual(described);
   expect(profile.clientUrls).toEqual(["http://c"]);
@@ -72,7 +72,7 @@ test("a node with another name cannot take the peer URLs of a named, announced m
 
 test("a change for an earlier member of the same name is refused", () => {
   const removal = (id: string) => [
-    { type: "remove", id: "a", profile: fittedProfile({ memberId: id }) },
+    { type: "remove", id: "a", profile: truncatedProfile({ memberId: id }) },
   ];
   for (const earlier of ["", "00000000000000aa"]) {
     expect(configurationAfter(announce("a"), removal(earlier), 6).problem).toBe("unknown");

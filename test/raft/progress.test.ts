@@ -34,7 +34,7 @@ describe("probe mode", () => {
     const progress = probing(5);
     expect(progress.mayAppend(WINDOW)).toBe(true);
     progress.sent(asIndex(7), 10);
-    expect([progress.mayAppend(WINDOW), progress.unanswered, shown(progress)]).toEqual([
+    expect([progress.mayAppend(WINDOW), progress.hasUnacked, shown(progress)]).toEqual([
       false,
       true,
       "probe 0→5",
@@ -47,7 +47,7 @@ describe("probe mode", () => {
     const progress = probing(5);
     progress.sent(asIndex(7), 10);
     progress.noteAck(asIndex(7));
-    expect([shown(progress), progress.unanswered]).toEqual(["replicate 7→8", false]);
+    expect([shown(progress), progress.hasUnacked]).toEqual(["replicate 7→8", false]);
   });
 
   test("continues after an acknowledgement below the probed index (L5)", () => {
@@ -94,7 +94,7 @@ describe("replicate mode", () => {
     progress.noteAck(asIndex(5));
     expect([progress.mayAppend(WINDOW), shown(progress)]).toEqual([true, "replicate 5→7"]);
     progress.noteAck(asIndex(6));
-    expect(progress.unanswered).toBe(false);
+    expect(progress.hasUnacked).toBe(false);
   });
 
   test("keeps the highest acknowledgement if they are reordered", () => {
@@ -103,7 +103,7 @@ describe("replicate mode", () => {
     progress.noteAck(asIndex(3));
     progress.noteAck(asIndex(2));
     progress.noteAck(asIndex(3));
-    expect([shown(progress), progress.unanswered]).toEqual(["replicate 3→5", true]);
+    expect([shown(progress), progress.hasUnacked]).toEqual(["replicate 3→5", true]);
   });
 
   test("accepts an acknowledgement beyond the last entry sent", () => {
@@ -115,7 +115,7 @@ describe("replicate mode", () => {
   test("does not count a message without entries", () => {
     const progress = replicating(4);
     progress.sent(asIndex(4), 0);
-    expect([shown(progress), progress.unanswered]).toEqual(["replicate 4→5", false]);
+    expect([shown(progress), progress.hasUnacked]).toEqual(["replicate 4→5", false]);
   });
 });
 
@@ -147,7 +147,7 @@ describe("snapshot mode", () => {
     const progress = replicating(1);
     progress.sent(asIndex(4), 50);
     progress.startSnapshot(1, asIndex(3));
-    expect([progress.mayAppend(WINDOW), progress.unanswered]).toEqual([false, false]);
+    expect([progress.mayAppend(WINDOW), progress.hasUnacked]).toEqual([false, false]);
     expect(() => progress.sent(asIndex(5), 1)).toThrow("appending during a snapshot");
     progress.probeFrom(9);
     expect([shown(progress), progress.mayAppend(WINDOW)]).toEqual(["probe 1→9", true]);
@@ -157,7 +157,7 @@ describe("snapshot mode", () => {
 describe("keepsUp (M9)", () => {
   const LIMIT = 100;
   const note = (progress: Progress, last: number, now: number) => {
-    progress.noteRound(asIndex(last), now as Millis, LIMIT);
+    progress.measureCatchUp(asIndex(last), now as Millis, LIMIT);
     return progress.keepsUp;
   };
 
@@ -232,7 +232,7 @@ test("ackedIndex <= matchIndex < nextIndex holds under random operations", () =>
       expect(progress.ackedIndex).toBeLessThanOrEqual(progress.matchIndex);
       expect(progress.matchIndex).toBeLessThan(progress.nextIndex);
       expect(progress.matchIndex).toBeGreaterThanOrEqual(before);
-      if (progress.mode === "snapshot") expect(progress.unanswered).toBe(false);
+      if (progress.mode === "snapshot") expect(progress.hasUnacked).toBe(false);
     }
   }
   expect(replicated).toBeGreaterThan(1_000);

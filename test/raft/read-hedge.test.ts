@@ -1,27 +1,27 @@
 /** Hedged read rounds: sent to the last round's quorum first, and to the others after a delay. */
 import { expect, test } from "vitest";
 import type { Ready } from "../../src/raft/message.ts";
-import { Lead } from "./lead.ts";
+import { TestLeader } from "./test-leader.ts";
 
 const HEDGE_MS = 5;
 
-const askedIn = ({ messages }: Ready) =>
+const recipientsIn = ({ messages }: Ready) =>
   messages.flatMap(({ type, to }) => (type === "heartbeat" ? [to] : []));
 
-function read(lead: Lead): Ready {
+function read(lead: TestLeader): Ready {
   lead.raft.read(1);
   return lead.drain();
 }
 
-function respond(lead: Lead, from: string): Ready {
-  return lead.hear(from, { type: "heartbeatResponse", readSeq: lead.raft.core.reads.seq });
+function respond(lead: TestLeader, from: string): Ready {
+  return lead.receive(from, { type: "heartbeatResponse", readSeq: lead.raft.core.reads.seq });
 }
 
 /** A leader whose first round of reads the `quick` followers have confirmed. */
-function leaderAfterRound(nodes: string, ...quick: string[]): Lead {
-  const lead = new Lead(nodes, { readHedgeMs: HEDGE_MS });
+function leaderAfterRound(nodes: string, ...quick: string[]): TestLeader {
+  const lead = new TestLeader(nodes, { readHedgeMs: HEDGE_MS });
   lead.tick();
-  expect(askedIn(read(lead))).toEqual(nodes.split(",").slice(1));
+  expect(recipientsIn(read(lead))).toEqual(nodes.split(",").slice(1));
   expect(quick.flatMap((id) => respond(lead, id).reads)).toHaveLength(1);
   return lead;
 }
@@ -30,27 +30,27 @@ test("a read round goes only to the fastest quorum, and waits for its responses"
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   respond(lead, "n2");
   const asked = read(lead);
-  expect([askedIn(asked), asked.reads]).toEqual([["n3"], []]);
+  expect([recipientsIn(asked), asked.reads]).toEqual([["n3"], []]);
   const confirmed = respond(lead, "n3");
   expect([confirmed.reads.length, confirmed.tickAt]).toEqual([1, null]);
-  expect(askedIn(lead.tick())).toEqual([]);
+  expect(recipientsIn(lead.tick())).toEqual([]);
 });
 
 test("if the fastest follower is silent, the round goes to all, and another replaces it", () => {
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   expect(read(lead).tickAt).toBe(lead.now + HEDGE_MS);
   const hedged = lead.tick();
-  expect([askedIn(hedged), hedged.reads]).toEqual([["n2", "n3"], []]);
+  expect([recipientsIn(hedged), hedged.reads]).toEqual([["n2", "n3"], []]);
   expect(respond(lead, "n2").reads).toHaveLength(1);
-  expect(askedIn(read(lead))).toEqual(["n2"]);
+  expect(recipientsIn(read(lead))).toEqual(["n2"]);
 });
 
 test("a read round also goes to a follower that lacks the commit index", () => {
   const lead = leaderAfterRound("n1,n2,n3", "n3");
   const matchIndex = lead.propose();
   lead.drain();
-  for (const id of ["n2", "n3"]) lead.hear(id, { type: "appended", matchIndex });
-  expect(askedIn(read(lead))).toEqual(["n2", "n3"]);
+  for (const id of ["n2", "n3"]) lead.receive(id, { type: "appended", matchIndex });
+  expect(recipientsIn(read(lead))).toEqual(["n2", "n3"]);
 });
 
 test("all followers still get heartbeats under continuous reads", () => {
@@ -58,7 +58,7 @@ test("all followers still get heartbeats under continuous reads", () => {
   const asked: string[] = [];
   const end = lead.now + lead.raft.core.options.heartbeatMs;
   while (lead.now <= end) {
-    asked.push(...askedIn(lead.tick()), ...askedIn(read(lead)));
+    asked.push(...recipientsIn(lead.tick()), ...recipientsIn(read(lead)));
     respond(lead, "n3");
   }
   expect(asked.filter((id) => id === "n2")).toHaveLength(1);

@@ -1,7 +1,7 @@
 /** A node's disk in a script: the state that would survive a crash. */
 import type { Entry } from "../../src/raft/entry.ts";
 import type { Write } from "../../src/raft/message.ts";
-import type { Saved } from "../../src/raft/options.ts";
+import type { SavedState } from "../../src/raft/options.ts";
 import type { HardState, Index, Position, SnapshotMeta, Term } from "../../src/raft/types.ts";
 import { nothingSaved } from "./defaults.ts";
 
@@ -12,7 +12,7 @@ export class ScriptDisk {
   private base: Position;
   private entries: readonly Entry[];
 
-  constructor(saved: Saved = nothingSaved) {
+  constructor(saved: SavedState = nothingSaved) {
     this.hardState = saved.hardState;
     this.snapshot = saved.snapshot;
     this.base = saved.base;
@@ -21,7 +21,7 @@ export class ScriptDisk {
   }
 
   /** Rolls the disk back to an earlier copy. */
-  putBack({ hardState, snapshot, base, entries }: Saved): void {
+  rollBack({ hardState, snapshot, base, entries }: SavedState): void {
     this.hardState = hardState;
     this.snapshot = snapshot;
     this.base = base;
@@ -29,18 +29,18 @@ export class ScriptDisk {
   }
 
   /** Marks the node as recovering, with a new incarnation. */
-  distrust(incarnation: string): void {
+  startRecovery(incarnation: string): void {
     this.recoveringAs = incarnation;
   }
 
   /** Erases the disk, and marks the node as recovering. */
   lose(incarnation: string): void {
-    this.putBack(nothingSaved);
-    this.distrust(incarnation);
+    this.rollBack(nothingSaved);
+    this.startRecovery(incarnation);
   }
 
   /** Marks the recovery as complete and durable. */
-  trust(): void {
+  endRecovery(): void {
     this.recoveringAs = null;
   }
 
@@ -74,7 +74,7 @@ export class ScriptDisk {
     this.base = base;
   }
 
-  recover(): Saved {
+  recover(): SavedState {
     const { hardState, snapshot, base, entries, recoveringAs } = this;
     return { hardState, snapshot, base, entries, recoveringAs };
   }

@@ -6,17 +6,17 @@
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/message.ts";
-import type { Saved } from "../../src/raft/options.ts";
+import type { SavedState } from "../../src/raft/options.ts";
 import {
   asIndex,
   asTerm,
   type ClusterTime,
   type Configuration,
   type NodeId,
-  NOWHERE,
+  ZERO_POSITION,
 } from "../../src/raft/types.ts";
 import { LIMITS, TICK_MS, nothingSaved } from "./defaults.ts";
-import { Machine, type SharedOptions, type World } from "./machine.ts";
+import { ScriptNode, type SharedOptions, type ScriptContext } from "./script-node.ts";
 import { Network, parseLink, parsePattern } from "./network.ts";
 import {
   type Fields,
@@ -67,7 +67,7 @@ function runBlock(script: Script, block: string): string {
   return [...input, "----", ...(output.length > 0 ? output : ["ok"])].join("\n");
 }
 
-class Script implements World {
+class Script implements ScriptContext {
   options: SharedOptions = {
     heartbeatMs: 20,
     electionMs: 100,
@@ -75,9 +75,9 @@ class Script implements World {
     unappliedEntriesMax: 1000,
   };
   bootstrap: Configuration = configurationOf({ voters: parseNodes("n1,n2,n3") });
-  private readonly machines = new Map<NodeId, Machine>();
+  private readonly machines = new Map<NodeId, ScriptNode>();
   private readonly disks = new Map<NodeId, ScriptDisk>();
-  private readonly copies = new Map<NodeId, Saved>();
+  private readonly copies = new Map<NodeId, SavedState>();
   private readonly network = new Network(this.machines);
   readonly oracle = new Oracle(this.disks);
   private readonly reads: string[] = [];
@@ -93,7 +93,7 @@ class Script implements World {
     elect: ({ words: [who] }) => this.elect(this.node(who)),
     propose: ({ words: [who, ...data] }) => this.propose(this.node(who), data),
     read: ({ words: [who, ...names] }) => this.read(this.node(who), names),
-    change: ({ words: [who, ...wishes] }) => this.change(this.node(who), wishes),
+    change: ({ words: [who, ...changes] }) => this.change(this.node(who), changes),
     transfer: ({ words: [who, target] }) => this.transfer(this.node(who), target),
     deliver: ({ words }) => this.deliver(words),
     drop: ({ words }) => this.drop(words),
@@ -110,11 +110,11 @@ class Script implements World {
       this.disks.get(who as NodeId)?.lose(fields.get("as") ?? "new"),
     copy: (line) => this.each(line, ({ id, disk }) => void this.copies.set(id, disk.recover())),
     putback: (line) =>
-      this.each(line, ({ id, disk }) => disk.putBack(this.copies.get(id) ?? nothingSaved)),
+      this.each(line, ({ id, disk }) => disk.rollBack(this.copies.get(id) ?? nothingSaved)),
     recover: ({ words: [who], fields }) => {
       const incarnation = fields.get("as") ?? "new";
       const machine = this.node(who);
-      machine.disk.distrust(incarnation);
+      machine.disk.startRecovery(incarnation);
       machine.step({ type: "recover", incarnation });
     },
     restart: (line) => this.each(line, (machine) => machine.start()),
@@ -213,7 +213,7 @@ class Script implements World {
     this.out.length = before;
   }
 
-  private savedFrom(fields: Fields): Saved {
+  private savedFrom(fields: Fields): SavedState {
     const at = fields.get("snapshot");
     const position = at === undefined ? null : parsePosition(at);
     const configuration = parseConfiguration(
@@ -228,15 +228,15 @@ class Script implements World {
         vote: (fields.get("vote") ?? null) as NodeId | null,
       },
       snapshot: position === null ? null : { ...position, time, configuration },
-      base: base === undefined ? (position ?? NOWHERE) : parsePosition(base),
+      base: base === undefined ? (position ?? ZERO_POSITION) : parsePosition(base),
       entries: parseEntries(fields.get("log") ?? ""),
       recoveringAs: fields.get("recovering") ?? null,
     };
   }
 
-  private start(id: NodeId, disk: ScriptDisk): Machine {
+  private start(id: NodeId, disk: ScriptDisk): ScriptNode {
     const jitterMs = this.machines.get(id)?.jitterMs ?? this.machines.size * JITTER_STEP_MS;
-    const machine = new Machine(this, { id, disk, jitterMs });
+    const machine = new ScriptNode(this, { id, disk, jitterMs });
     this.machines.set(id, machine);
     this.disks.set(id, disk);
     const before = this.out.length;
@@ -246,23 +246,23 @@ class Script implements World {
     return machine;
   }
 
-  private node(name: string | undefined): Machine {
+  private node(name: string | undefined): ScriptNode {
     const found = this.machines.get(name as NodeId);
     if (found === undefined) throw new Error(`no node ${name}`);
     return found;
   }
 
-  private each({ words: [names] }: Line, action: (machine: Machine) => void): void {
+  private each({ words: [names] }: Line, action: (machine: ScriptNode) => void): void {
     const ids = names === undefined ? [...this.machines.keys()] : parseNodes(names);
     for (const id of ids) action(this.node(id));
   }
 
-  private status(machine: Machine): void {
+  private status(machine: ScriptNode): void {
     this.print(machine.state());
     for (const line of machine.progress()) this.print(line);
   }
 
-  private showLog(machine: Machine): void {
+  private showLog(machine: ScriptNode): void {
     const log = machine.raft?.core.log;
     if (log === undefined) throw new Error(`${machine.id} is down`);
     const from = asIndex(log.base.index + 1);
@@ -270,7 +270,7 @@ class Script implements World {
     this.print(`${machine.id} ${entries.length > 0 ? showEntries(entries) : "-"}`);
   }
 
-  private endAsync(machine: Machine): void {
+  private endAsync(machine: ScriptNode): void {
     machine.persist(Infinity);
     machine.async = false;
   }
@@ -284,14 +284,14 @@ class Script implements World {
     }
   }
 
-  private campaign(machine: Machine): void {
+  private campaign(machine: ScriptNode): void {
     const round = () => machine.raft?.core.round;
     const before = round();
     for (let i = 0; i < CAMPAIGN_TICKS_MAX && round() === before; i++) machine.tick(TICK_MS);
     if (round() === before) throw new Error(`${machine.id} does not campaign`);
   }
 
-  private elect(machine: Machine): void {
+  private elect(machine: ScriptNode): void {
     this.campaign(machine);
     this.stabilize();
     const role = machine.raft?.core.role.kind;
@@ -322,21 +322,21 @@ class Script implements World {
 
   // ---- requests
 
-  private propose(machine: Machine, data: readonly string[]): void {
+  private propose(machine: ScriptNode, data: readonly string[]): void {
     machine.act((raft) => {
       const taken = raft.propose(data.map(bytesOf), machine.now);
       if (typeof taken === "string") this.print(`${machine.id} refuses: ${taken}`);
     });
   }
 
-  private change(machine: Machine, wishes: readonly string[]): void {
+  private change(machine: ScriptNode, changes: readonly string[]): void {
     machine.act((raft) => {
-      const taken = raft.change(wishes.map(parseChange), machine.now);
+      const taken = raft.change(changes.map(parseChange), machine.now);
       if ("refused" in taken) this.print(`${machine.id} refuses: ${showRefusal(taken)}`);
     });
   }
 
-  private transfer(machine: Machine, target: string | undefined): void {
+  private transfer(machine: ScriptNode, target: string | undefined): void {
     machine.act((raft) => {
       const begun = raft.transfer((target ?? null) as NodeId | null, machine.now);
       const what =
@@ -345,7 +345,7 @@ class Script implements World {
     });
   }
 
-  private read(machine: Machine, names: readonly string[]): void {
+  private read(machine: ScriptNode, names: readonly string[]): void {
     machine.act((raft) => {
       for (const name of names) {
         const lease = this.options.leaseMs > 0 ? { now: machine.now } : null;

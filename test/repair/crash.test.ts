@@ -16,15 +16,15 @@ import type { NodeId } from "../../src/raft/types.ts";
 import { StorageError } from "../../src/storage/storage-error.ts";
 import { SimDisk } from "../sim/disk.ts";
 import { everyPath } from "../sim/exhaustive.ts";
-import { Pump } from "../storage/fixtures.ts";
-import { type Files, usualCluster } from "./world.ts";
+import { DiskScheduler } from "../storage/fixtures.ts";
+import { type Files, populatedCluster } from "./cluster.ts";
 
 const VOTERS = ["n1", "n2", "n3"] as NodeId[];
 const loseAll: Random = { below: (bound) => bound - 1 };
 
-const whole: Files = must(usualCluster().disks[0] ?? null, "three");
-const original = must(readIdentity(diskOf(whole)), "it has run");
-const segments = [...whole.keys()].filter((name) => name.startsWith("wal-"));
+const intact: Files = must(populatedCluster().disks[0] ?? null, "three");
+const original = must(readIdentity(diskOf(intact)), "it has run");
+const segments = [...intact.keys()].filter((name) => name.startsWith("wal-"));
 const middle = new RegExp(must(segments[segments.length >> 1] ?? null, "some"));
 let names = 0;
 
@@ -36,7 +36,7 @@ function diskOf(files: Files): SimDisk {
 
 /** One node startup on a copy of the disk, which the test advances operation by operation. */
 class Start {
-  readonly pump = new Pump();
+  readonly pump = new DiskScheduler();
   readonly disk: SimDisk;
   result: Repaired<KvResult> | StorageError | null = null;
 
@@ -101,8 +101,8 @@ function optionsOf(disk: SimDisk, voters: readonly NodeId[]) {
 
 /** Flips a bit in the middle of each matching file, or deletes it. */
 function damaged(pattern: RegExp, how: "flip" | "lose"): Files {
-  const files = new Map(whole);
-  for (const [name, bytes] of whole) {
+  const files = new Map(intact);
+  for (const [name, bytes] of intact) {
     if (!pattern.test(name)) continue;
     const changed = bytes.slice();
     const at = changed.length >> 1;
@@ -162,10 +162,10 @@ function afterCrash(disk: SimDisk): void {
 }
 
 test("an intact directory is unchanged at startup, except for a new segment", () => {
-  const start = new Start(diskOf(whole));
+  const start = new Start(diskOf(intact));
   expect(start.finish()).toEqual(original);
-  const isNew = (name: string) => !whole.has(name);
-  expect(start.disk.list().filter((name) => !isNew(name))).toEqual([...whole.keys()]);
+  const isNew = (name: string) => !intact.has(name);
+  expect(start.disk.list().filter((name) => !isNew(name))).toEqual([...intact.keys()]);
   expect(start.disk.list().filter(isNew)).toEqual([expect.stringMatching(/^wal-\d+\.log$/)]);
 });
 
@@ -190,14 +190,14 @@ test("only the latest set of damaged files is kept", () => {
 
 test("a recovering node that loses its log again takes a new incarnation", () => {
   const first = new Start(diskOf(damaged(/^wal-/, "flip")));
-  const inDoubt = first.finish();
+  const recovering = first.finish();
   // The node may have completed recovery meanwhile without recording that.
   for (const name of first.disk.list()) {
     if (name.startsWith("wal-")) first.disk.corrupt(name, null);
   }
   const again = new Start(first.disk).finish();
   expect(again.since).toBe(null);
-  expect(again.incarnation).not.toBe(inDoubt.incarnation);
+  expect(again.incarnation).not.toBe(recovering.incarnation);
 });
 
 test.each([1, 2])("a cluster of %i cannot recover, so startup fails without changes", (count) => {

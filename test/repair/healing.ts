@@ -2,34 +2,34 @@
 import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { Prng } from "../support/prng.ts";
-import { nothingIsDamaged } from "./verify.ts";
-import { type Acknowledged, type Files, usualCluster, World } from "./world.ts";
+import { expectNoDamage } from "./verify.ts";
+import { type Acknowledged, type Files, populatedCluster, RepairCluster } from "./cluster.ts";
 
-const usual = usualCluster();
+const usual = populatedCluster();
 const [first, ...others] = usual.disks;
 /** The undamaged files of n1. */
-export const whole = must(first ?? null, "three");
+export const intactFiles = must(first ?? null, "three");
 
 /** Starts the cluster with a damaged disk for n1, and checks that n1 fully recovers. */
-export function heals(seed: string, damaged: Files): void {
-  const world = new World(seed, [damaged, ...others]);
+export function expectRecovery(seed: string, damaged: Files): void {
+  const world = new RepairCluster(seed, [damaged, ...others]);
   world.startAll();
-  world.mustBecome("all are whole", () => world.isWhole);
+  world.waitFor("all are whole", () => world.isConverged);
   expectAll(world, usual.acknowledged);
   // Stop n3, so that the next write needs the recovered node.
   world.node("n3").stop("power");
   const more = new Map([...usual.acknowledged, ["key1", "one more"]]);
   expect(world.write("key1", "one more"), world.lines.join("\n")).toBe(true);
   world.node("n3").start();
-  world.mustBecome("all are whole again", () => world.isWhole);
+  world.waitFor("all are whole again", () => world.isConverged);
   expectAll(world, more);
   const n1 = world.node("n1");
   const { scrub } = must(n1.life, "it runs");
-  world.mustBecome("all of it was read", () => scrub.counters().rounds > 0);
-  nothingIsDamaged(n1);
+  world.waitFor("all of it was read", () => scrub.counters().rounds > 0);
+  expectNoDamage(n1);
 }
 
-function expectAll(world: World, acknowledged: Acknowledged): void {
+function expectAll(world: RepairCluster, acknowledged: Acknowledged): void {
   for (const node of world.nodes) {
     for (const [key, value] of acknowledged) {
       const found = world.read(node, key);
@@ -39,14 +39,14 @@ function expectAll(world: World, acknowledged: Acknowledged): void {
 }
 
 function flipped(name: string, at: number, bit: number): Files {
-  const bytes = must(whole.get(name) ?? null, "a file").slice();
+  const bytes = must(intactFiles.get(name) ?? null, "a file").slice();
   bytes[at] = (bytes[at] ?? 0) ^ (1 << bit);
-  return new Map([...whole, [name, bytes]]);
+  return new Map([...intactFiles, [name, bytes]]);
 }
 
 /** Flips a bit in each of `count` bytes, chosen by a fixed seed. Returns how many were tried. */
-export function flippedBitsHeal(count: number): number {
-  const places = [...whole].flatMap(([name, bytes]) =>
+export function testBitFlips(count: number): number {
+  const places = [...intactFiles].flatMap(([name, bytes]) =>
     Array.from({ length: bytes.length }, (_, at) => ({ name, at })),
   );
   const random = new Prng("every byte");
@@ -55,7 +55,7 @@ export function flippedBitsHeal(count: number): number {
   for (const { name, at } of chosen) {
     const bit = random.below(8);
     try {
-      heals(`${name}/${at}`, flipped(name, at, bit));
+      expectRecovery(`${name}/${at}`, flipped(name, at, bit));
     } catch (cause) {
       throw new Error(`bit ${bit} of byte ${at} of ${name}`, { cause });
     }

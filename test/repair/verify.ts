@@ -5,7 +5,7 @@ import { openRig } from "../storage/fixtures.ts";
 import type { SimNode } from "../sim/sim-node.ts";
 
 /** Throws if startup or a full scrub would find a problem. */
-export function nothingIsDamaged(node: SimNode): void {
+export function expectNoDamage(node: SimNode): void {
   const { disk, pump, storage } = openRig(node.disk);
   pump.settle();
   if (storage.notes.length > 0) throw new Error(storage.notes.join("; "));

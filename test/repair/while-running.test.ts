@@ -10,8 +10,8 @@ import { DamageError } from "../../src/storage/storage-error.ts";
 import { openRig } from "../storage/fixtures.ts";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { sized } from "../support/sized.ts";
-import { nothingIsDamaged } from "./verify.ts";
-import { filesOf, World } from "./world.ts";
+import { expectNoDamage } from "./verify.ts";
+import { filesOf, RepairCluster } from "./cluster.ts";
 
 const BYTES = sized(6, 24);
 const loseAll: Random = { below: (bound) => bound - 1 };
@@ -21,13 +21,13 @@ const loseNothing: Random = { below: () => 0 };
 const PAUSE_MS = 59_500;
 
 /** A cluster with some writes, in which every node is about to start a scrub round. */
-function running(seed: string): World {
-  const world = new World(seed);
+function running(seed: string): RepairCluster {
+  const world = new RepairCluster(seed);
   world.startAll();
   for (let i = 0; i < 20; i++) world.write(`key${i % 4}`, `value ${i}`);
-  world.mustBecome("all have the same", () => world.isWhole);
+  world.waitFor("all have the same", () => world.isConverged);
   const isOnce = ({ life }: SimNode) => life?.scrub.counters().rounds === 1;
-  world.mustBecome("each has looked once", () => world.nodes.every(isOnce));
+  world.waitFor("each has looked once", () => world.nodes.every(isOnce));
   const { now } = world.events;
   world.runUntil(() => world.events.now > now + PAUSE_MS, PAUSE_MS);
   for (const node of world.nodes) node.hasFlipped = true;
@@ -45,14 +45,14 @@ function damagesOf(node: SimNode): number {
 }
 
 /** Runs until the damage is found and repaired, and another scrub round has completed. */
-function healed(world: World, node: SimNode): void {
-  world.mustBecome("the damage is found", () => damagesOf(node) > 0);
+function awaitRepair(world: RepairCluster, node: SimNode): void {
+  world.waitFor("the damage is found", () => damagesOf(node) > 0);
   const { scrub } = must(node.life, "it never stopped");
   const { rounds } = scrub.counters();
-  world.mustBecome("everything was read again", () => scrub.counters().rounds > rounds);
+  world.waitFor("everything was read again", () => scrub.counters().rounds > rounds);
   expect(scrub.counters().damages).toBe(1);
   expect(world.lines.filter((line) => line.includes('"type":"healed"')).length).toBe(1);
-  nothingIsDamaged(node);
+  expectNoDamage(node);
 }
 
 test(`a running leader or follower repairs a random damaged byte, ${BYTES} times`, () => {
@@ -66,12 +66,12 @@ test(`a running leader or follower repairs a random damaged byte, ${BYTES} times
     flip(node, name, at);
     try {
       expect(world.write("key1", "written meanwhile")).toBe(true);
-      healed(world, node);
-      world.mustBecome("all have the same", () => world.isWhole);
+      awaitRepair(world, node);
+      world.waitFor("all have the same", () => world.isConverged);
       expect(world.nodes.map((each) => world.read(each, "key1"))).toEqual(
         world.nodes.map(() => "written meanwhile"),
       );
-      restartsWhole(world, node);
+      expectCleanRestart(world, node);
     } catch (cause) {
       throw new Error(`byte ${at} of ${name} of ${node.id}, ${tried}`, { cause });
     }
@@ -79,14 +79,14 @@ test(`a running leader or follower repairs a random damaged byte, ${BYTES} times
 });
 
 /** Checks that the node restarts with its full log, without recovering from peers. */
-function restartsWhole(world: World, node: SimNode): void {
+function expectCleanRestart(world: RepairCluster, node: SimNode): void {
   const { lastIndex } = coreOf(node).log;
   node.stop("power");
   node.start();
-  world.mustBecome("it is up", () => node.isUp);
+  world.waitFor("it is up", () => node.isUp);
   expect(coreOf(node).recovering).toBe(null);
   expect(coreOf(node).log.lastIndex).toBeGreaterThanOrEqual(lastIndex);
-  world.mustBecome("all are whole", () => world.isWhole);
+  world.waitFor("all are whole", () => world.isConverged);
 }
 
 describe("a crash during repair leaves either detectable damage or all acknowledged data", () => {
@@ -99,7 +99,7 @@ describe("a crash during repair leaves either detectable damage or all acknowled
       const names = node.disk.list().filter((name) => new RegExp(`^${kind}-.*[gp]$`).test(name));
       const name = must((/^(older|oldest)/.test(what) ? names[0] : names.at(-1)) ?? null, "some");
       flip(node, name, node.disk.read(name).length - 30);
-      world.mustBecome("the damage is found", () => damagesOf(node) > 0);
+      world.waitFor("the damage is found", () => damagesOf(node) > 0);
       const outcomes = { damaged: 0, whole: 0 };
       let writes = 0;
       let submittedAt = 0;
@@ -109,7 +109,7 @@ describe("a crash during repair leaves either detectable damage or all acknowled
         submittedAt = world.events.now;
         return world.lines.some((line) => line.includes('"type":"healed"'));
       };
-      world.mustBecome("it is healed", isOver);
+      world.waitFor("it is healed", isOver);
       // The repair must hold, whichever removals a crash undoes.
       for (let i = 0; i < 200; i++) {
         if (i % 7 === 0) world.submit("key3", `afterwards ${i}`);
@@ -119,7 +119,7 @@ describe("a crash during repair leaves either detectable damage or all acknowled
       expect(outcomes.whole).toBeGreaterThan(0);
       if (kind === "wal") expect(outcomes.damaged).toBeGreaterThan(0);
       expect(writes).toBeGreaterThan(1);
-      nothingIsDamaged(node);
+      expectNoDamage(node);
     },
   );
 });

@@ -15,7 +15,7 @@ import { keyOf } from "../../src/kv/mvcc/key.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import type { Outcome } from "../../src/node/waiters.ts";
 import type { Entry } from "../../src/raft/entry.ts";
-import type { Refusal } from "../../src/raft/message.ts";
+import type { ProposalRefusal } from "../../src/raft/message.ts";
 import type { Index, NodeId, Position } from "../../src/raft/types.ts";
 import { Checker } from "../sim/checker.ts";
 import { EventQueue } from "../sim/events.ts";
@@ -176,8 +176,8 @@ export class Cluster {
   }
 
   /** Submits the command to this node. Returns null if the node does not respond. */
-  submit(node: SimNode, text: string): Position | Refusal | null {
-    let result: Position | Refusal | null = null;
+  submit(node: SimNode, text: string): Position | ProposalRefusal | null {
+    let result: Position | ProposalRefusal | null = null;
     node.run(node.generation, () =>
       node.life?.node.submit([put(text)], (taken) => {
         result = taken;

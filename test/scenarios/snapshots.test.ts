@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { must } from "../../src/lib/assert.ts";
-import type { ChunkAnswer } from "../../src/node/snapshots.ts";
+import type { ChunkResponse } from "../../src/node/snapshots.ts";
 import { sized } from "../support/sized.ts";
 import { Cluster } from "./harness.ts";
 
@@ -108,7 +108,7 @@ test("a follower that already has a snapshot acknowledges all of it when it is s
   const data = leader.disk.read(name);
   const { term } = coreOf(leader);
   const chunk = { from: leader.id, term, name, bytes: data.length, offset: 0, data };
-  const responses: ChunkAnswer[] = [];
+  const responses: ChunkResponse[] = [];
   must(follower.life, "it runs").node.receiveSnapshot(chunk, (response) =>
     responses.push(response),
   );

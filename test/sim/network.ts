@@ -3,8 +3,8 @@
  * in either direction.
  */
 import type { Transport } from "../../src/node/ports.ts";
-import type { SnapshotChunk } from "../../src/node/incoming.ts";
-import type { ChunkAnswer } from "../../src/node/snapshots.ts";
+import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
+import type { ChunkResponse } from "../../src/node/snapshots.ts";
 import type { Message } from "../../src/raft/message.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
 import type { Sender } from "../../src/transport/identity.ts";
@@ -24,7 +24,7 @@ export interface Receiver {
   receiveSnapshot(
     chunk: SnapshotChunk,
     sender: Sender,
-    answer: (answer: ChunkAnswer) => void,
+    answer: (answer: ChunkResponse) => void,
   ): void;
 }
 
@@ -191,7 +191,7 @@ export class SimNetwork {
     const length = Math.min(this.options.snapshotChunkBytes, bytes - at.offset);
     source.readAt(name, { offset: at.offset, length }, (data) => {
       let answered = false;
-      const onAnswer = (answer: ChunkAnswer) => {
+      const onAnswer = (answer: ChunkResponse) => {
         if (answered) return;
         answered = true;
         if (answer.type === "refused") return transfer.end(false);

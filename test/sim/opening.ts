@@ -1,7 +1,7 @@
 /** Opens the data directory of a simulated machine, as a program does before it takes part. */
 import { assert } from "../../src/lib/assert.ts";
 import type { KvResult } from "../../src/kv/store.ts";
-import { join, PeerBook } from "../../src/node/identity.ts";
+import { join, PeerRegistry } from "../../src/node/identity.ts";
 import {
   openOrRepair,
   recoveringIdentity,
@@ -34,7 +34,7 @@ export interface Starting {
 export function openData(
   machine: Starting,
   options: Omit<RepairOptions<KvResult>, "identity" | "newIncarnation">,
-  done: (repaired: Repaired<KvResult>, book: PeerBook) => void,
+  done: (repaired: Repaired<KvResult>, book: PeerRegistry) => void,
 ): void {
   const { disk, id, incarnation, epoch: since } = machine;
   const newIncarnation = () => `${id}.${machine.generation}`;
@@ -60,12 +60,12 @@ export function openData(
   });
 }
 
-function openBook({ disk, hasFlipped }: Starting, done: (book: PeerBook) => void): void {
+function openBook({ disk, hasFlipped }: Starting, done: (book: PeerRegistry) => void): void {
   try {
-    done(new PeerBook(disk));
+    done(new PeerRegistry(disk));
   } catch (error) {
     if (!(error instanceof DamageError)) throw error;
     assert(hasFlipped, "a whole file is taken for damaged");
-    PeerBook.setAside(disk, () => done(new PeerBook(disk)));
+    PeerRegistry.setAside(disk, () => done(new PeerRegistry(disk)));
   }
 }

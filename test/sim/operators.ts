@@ -3,7 +3,7 @@
  * once and at bad moments. What comes of it is looked at elsewhere; here is only who asks for what.
  */
 import { configurationAfter, type MemberChange } from "../../src/raft/change.ts";
-import type { ChangeRefusal, ChangeTaken } from "../../src/raft/reconfigure.ts";
+import type { ChangeRefusal, ChangeAccepted } from "../../src/raft/reconfigure.ts";
 import type { Configuration, Index, NodeId, Term } from "../../src/raft/types.ts";
 import type { Checker } from "./checker.ts";
 import { couldGoOn } from "./configurations.ts";
@@ -155,7 +155,7 @@ export class Operators {
     }
   }
 
-  private note(result: ChangeTaken | ChangeRefusal, term: Term): void {
+  private note(result: ChangeAccepted | ChangeRefusal, term: Term): void {
     const { network, sometimes } = this.deps;
     if ("index" in result) {
       this.begun.push({ index: result.index, term, isCut: network.isCut });

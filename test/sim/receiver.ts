@@ -1,6 +1,6 @@
 /** Passes messages on to a simulated node, but for those of removed or replaced ones (M8, M13). */
 import type { RaftNode } from "../../src/node/node.ts";
-import type { PeerBook } from "../../src/node/identity.ts";
+import type { PeerRegistry } from "../../src/node/identity.ts";
 import type { KvResult } from "../../src/kv/store.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { admission } from "../../src/cluster/admission.ts";
@@ -11,7 +11,7 @@ import type { Receiver, SimNetwork } from "./network.ts";
 export interface Hearing {
   readonly id: NodeId;
   readonly node: RaftNode<KvResult>;
-  readonly book: PeerBook;
+  readonly book: PeerRegistry;
   readonly network: SimNetwork;
   readonly copies: Copies;
   /** Runs now, or after a pause, unless the process has ended by then. */

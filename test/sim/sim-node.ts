@@ -15,7 +15,7 @@ import type { Message } from "../../src/raft/message.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import { configurationOf, isJoint, isVoter, memberOf } from "../../src/raft/membership.ts";
 import { asIndex, type Configuration, type Index, type NodeId } from "../../src/raft/types.ts";
-import { HEADROOM_STEP_MS } from "../../src/storage/headroom.ts";
+import { HEADROOM_CHECK_INTERVAL_MS } from "../../src/storage/headroom.ts";
 import { type Scrub, SCRUB_STEP_MS } from "../../src/storage/scrub.ts";
 import type { Wal } from "../../src/storage/wal.ts";
 import type { Sender } from "../../src/transport/identity.ts";
@@ -214,7 +214,7 @@ export class SimNode {
       deps.onStart?.(this, this.life);
       node.start();
       options.runtime.every(SCRUB_STEP_MS, () => scrub.step());
-      options.runtime.every(HEADROOM_STEP_MS, () => headroom.look());
+      options.runtime.every(HEADROOM_CHECK_INTERVAL_MS, () => headroom.check());
       const { id, copies } = this;
       const { network } = deps;
       const run = (action: () => void) => this.run(generation, action);

@@ -20,7 +20,7 @@ import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import { type OpenStorage, openStorage } from "../../src/storage/open.ts";
 import { readSnapshotChunks, snapshotName } from "../../src/storage/snapshot-files.ts";
 import { SimDisk } from "../sim/disk.ts";
-import { entries, entry, hardState, meta, places, position, text, write } from "./fixtures.ts";
+import { entries, entry, hardState, meta, positionsOf, position, text, write } from "./fixtures.ts";
 import { nothingSaved } from "../raft/defaults.ts";
 
 const SEGMENT_BYTES_MAX = 512;
@@ -126,7 +126,7 @@ describe.each([
       await save(meta(4, 2), "state");
       const saved = await reopen();
       expect(saved.hardState).toEqual(hardState(3, "n2"));
-      expect(places(saved.entries)).toBe("1@2 2@2 3@2 4@2 5@3 6@3");
+      expect(positionsOf(saved.entries)).toBe("1@2 2@2 3@2 4@2 5@3 6@3");
       expect(saved.snapshot).toEqual(meta(4, 2));
       expect(await readSnapshot(must(storage.snapshotName, "one"))).toEqual(["state"]);
     });
@@ -147,7 +147,7 @@ describe.each([
       expect([log.lastIndex, log.lastTerm]).toEqual([5, 2]);
       // The log continues from the snapshot, also after another restart.
       await put({ entries: [entry(6, 2)] });
-      expect(places((await reopen()).entries)).toBe("6@2");
+      expect(positionsOf((await reopen()).entries)).toBe("6@2");
     });
 
     test("get_initial_state_log_conflicts_with_sm: the snapshot wins", async () => {
@@ -236,7 +236,7 @@ describe.each([
       await put({ hardState: hardState(1), entries: entries(1, 10, 1) });
       const log = new RaftLog(await reopen());
       const batch = (from: number, limits: object) =>
-        places(log.batchFrom(from as Index, { ...UNLIMITED, ...limits }));
+        positionsOf(log.batchFrom(from as Index, { ...UNLIMITED, ...limits }));
       expect(batch(5, {})).toBe("5@1 6@1 7@1 8@1 9@1 10@1");
       expect(batch(5, { entries: 2 })).toBe("5@1 6@1");
       expect(batch(5, { bytes: 1 })).toBe("5@1");
@@ -259,7 +259,7 @@ describe.each([
       await putAll(entries(1, 10, 1));
       await put({ entries: [entry(from, 2)] });
       const kept = entries(1, from - 1, 1);
-      expect(places((await reopen()).entries)).toBe(places([...kept, entry(from, 2)]));
+      expect(positionsOf((await reopen()).entries)).toBe(positionsOf([...kept, entry(from, 2)]));
     });
 
     test.each([0, 5, 20])("purge_logs_upto_%i: keeps all later entries", async (upTo) => {

@@ -9,8 +9,8 @@ import {
   hardState,
   meta,
   openRig,
-  Pump,
-  places,
+  DiskScheduler,
+  positionsOf,
   type Rig,
   SEGMENT_BYTES_MAX,
   saveNow,
@@ -32,13 +32,13 @@ const segmentsOf = (rig: Rig) => rig.disk.list().filter((name) => name.startsWit
 
 test("covered segments are not read, and stay until they are released", () => {
   const before = written(3);
-  const disk = before.disk.fork(new Pump().schedule);
+  const disk = before.disk.fork(new DiskScheduler().schedule);
   vi.spyOn(disk, "size").mockImplementation((name) => before.disk.size(name));
   const read = vi.spyOn(disk, "read");
   const { saved, wal } = openStorage(disk, { segmentBytesMax: SEGMENT_BYTES_MAX });
   const whole = read.mock.calls.filter(([, range]) => range === undefined).map(([name]) => name);
   expect(whole).toEqual([4, 5].map(segmentName));
-  expect([places([saved.base]), places(saved.entries)]).toEqual(["3@1", "4@1 5@1"]);
+  expect([positionsOf([saved.base]), positionsOf(saved.entries)]).toEqual(["3@1", "4@1 5@1"]);
   expect(saved.hardState).toEqual(hardState(1, "n1"));
   expect(wal.counters().bytesOnDisk).toBe(before.storage.wal.counters().bytesOnDisk);
 
@@ -57,7 +57,7 @@ test("covered segments can replace a snapshot that is damaged later", () => {
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.disk.append(snapshotName(meta(3, 1)), [new Uint8Array(1)], () => {});
   rig.pump.settle();
-  expect(places(openRig(rig.disk).storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1");
+  expect(positionsOf(openRig(rig.disk).storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1");
 });
 
 test("startup does not skip to a segment whose first append may be torn", () => {
@@ -65,6 +65,6 @@ test("startup does not skip to a segment whose first append may be torn", () => 
   rig.disk.replaceEnd(segmentName(5), { offset: 512, bytes: new Uint8Array() }, () => {});
   rig.pump.settle();
   const { saved, notes } = openRig(rig.disk).storage;
-  expect(places(saved.entries)).toBe("4@1");
+  expect(positionsOf(saved.entries)).toBe("4@1");
   expect(notes).toEqual([expect.stringContaining("an incomplete append")]);
 });

@@ -12,7 +12,7 @@ import type { Random } from "../../src/lib/random.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import { everyPath } from "../sim/exhaustive.ts";
 import { entries, entry, hardState, meta, openRig, type Rig, write } from "./fixtures.ts";
-import { Machine, summary } from "./machine.ts";
+import { StorageModel, summary } from "./storage-model.ts";
 
 /** Makes a power cut lose all unsynced data. `loseNothing` keeps all of it. */
 const loseAll: Random = { below: (bound) => bound - 1 };
@@ -22,7 +22,7 @@ const big = (index: number, term: number) => entry(index, term, new Uint8Array(1
 const zeros = (index: number, term: number) => entry(index, term, new Uint8Array(1100));
 
 /** A step of the script: an operation to issue, or a number of pending operations to complete. */
-type Step = number | ((machine: Machine) => void);
+type Step = number | ((machine: StorageModel) => void);
 
 const put =
   (from: number, to: number, term: number): Step =>
@@ -78,7 +78,7 @@ const script: readonly (readonly Step[])[] = [
 /** Runs the first `rows` of the script, and counts what was tried. */
 export function crashEverywhere(rows: number) {
   const steps = script.slice(0, rows).flat();
-  const machine = new Machine();
+  const machine = new StorageModel();
   let states = 0;
   let points = 0;
   const here = () => {
@@ -104,7 +104,7 @@ export function crashEverywhere(rows: number) {
 }
 
 function afterCrash(
-  machine: Machine,
+  machine: StorageModel,
   crash: "powerCut" | "kill" | "failSync",
   random: Random,
 ): void {
@@ -139,11 +139,11 @@ function afterCrash(
   rig.disk.powerCut(loseAll);
   const again = openRig(rig.disk);
   expect(summary(again.storage.saved)).toBe(summary(saved));
-  goesOn(again);
+  expectWritable(again);
 }
 
 /** Checks that the storage accepts a new write, and reads it back after a power cut. */
-function goesOn(rig: Rig): void {
+function expectWritable(rig: Rig): void {
   const { saved, wal } = rig.storage;
   const term = saved.hardState.term + 1;
   const next = (saved.entries.at(-1) ?? saved.base).index + 1;

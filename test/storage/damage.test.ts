@@ -5,7 +5,7 @@
  */
 import { beforeAll, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
-import type { Saved } from "../../src/raft/options.ts";
+import type { SavedState } from "../../src/raft/options.ts";
 import { openStorage } from "../../src/storage/open.ts";
 import { recoverLog } from "../../src/storage/recovery.ts";
 import { SECTOR_BYTES } from "../../src/storage/sector.ts";
@@ -22,7 +22,7 @@ import {
   saveNow,
   writeNow,
 } from "./fixtures.ts";
-import { summary } from "./machine.ts";
+import { summary } from "./storage-model.ts";
 
 /** The log's files, by name. */
 type Files = ReadonlyMap<string, Uint8Array>;
@@ -57,18 +57,18 @@ beforeAll(() => {
 });
 
 /** Recovers the files. Returns a summary of the log, or an error that starts with a file name. */
-function found(changed: Files): string {
+function recoverSummary(changed: Files): string {
   const segments = [...changed.values()].map((bytes, at) => ({
     sequence: at + 1,
     read: () => bytes,
   }));
   const log = recoverLog(segments);
   if (log.kind === "problem") return log.line;
-  const saved: Saved = { ...log, snapshot: null, recoveringAs: null };
+  const saved: SavedState = { ...log, snapshot: null, recoveringAs: null };
   return summary(saved);
 }
 
-const with_ = (name: string, bytes: Uint8Array): Files => new Map([...files, [name, bytes]]);
+const withFile = (name: string, bytes: Uint8Array): Files => new Map([...files, [name, bytes]]);
 /** Matches the error message of a damaged log. */
 const refusal = /^wal-\d{16}\.log, byte \d+: \w+/;
 /** Whether the error message names the damaged file. */
@@ -77,7 +77,7 @@ const lastName = segmentName(3);
 const contentOf = (name: string) => must(files.get(name), "a segment");
 
 test("an undamaged log is recovered in full", () => {
-  expect(found(files)).toBe(prefixes[0]);
+  expect(recoverSummary(files)).toBe(prefixes[0]);
 });
 
 test("any flipped bit is detected, and never mistaken for a torn append", () => {
@@ -88,7 +88,7 @@ test("any flipped bit is detected, and never mistaken for a torn append", () => 
     for (let bit = 0; bit < bytes.length * 8; bit += step) {
       const damaged = bytes.slice();
       damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      const line = found(with_(name, damaged));
+      const line = recoverSummary(withFile(name, damaged));
       if (!refuses(line, name)) expect.fail(`${name}, bit ${bit}: ${line}`);
       flips++;
     }
@@ -102,7 +102,7 @@ test("any zeroed byte is detected", () => {
       if (bytes[at] === 0) continue;
       const damaged = bytes.slice();
       damaged[at] = 0;
-      const line = found(with_(name, damaged));
+      const line = recoverSummary(withFile(name, damaged));
       if (!refuses(line, name)) expect.fail(`${name}, byte ${at}: ${line}`);
     }
   }
@@ -120,7 +120,7 @@ test("a sector copied over any other sector is detected", () => {
       if (from === to) continue;
       const damaged = contentOf(to.name).slice();
       damaged.set(sector, to.offset);
-      expect(found(with_(to.name, damaged))).toMatch(refusal);
+      expect(recoverSummary(withFile(to.name, damaged))).toMatch(refusal);
     }
   }
 });
@@ -130,7 +130,7 @@ test("a zeroed sector is detected, except in the last append", () => {
     for (let offset = 0; offset < bytes.length; offset += SECTOR_BYTES) {
       const damaged = bytes.slice();
       damaged.fill(0, offset, offset + SECTOR_BYTES);
-      const line = found(with_(name, damaged));
+      const line = recoverSummary(withFile(name, damaged));
       // Documented: zeros in the last append look as if it had never finished.
       const isInLastAppend = name === lastName && offset >= lastAppend;
       if (isInLastAppend) expect(line).toBe(prefixes[1]);
@@ -145,7 +145,7 @@ describe("a truncated file", () => {
       if (name === lastName) continue;
       for (let length = 0; length < bytes.length; length++) {
         // A truncation at a batch boundary is detected in the next segment.
-        expect(found(with_(name, bytes.slice(0, length)))).toMatch(refusal);
+        expect(recoverSummary(withFile(name, bytes.slice(0, length)))).toMatch(refusal);
       }
     }
   });
@@ -153,7 +153,7 @@ describe("a truncated file", () => {
   test("in the last segment is detected, or leaves a prefix of complete writes", () => {
     const bytes = contentOf(lastName);
     for (let length = 0; length <= bytes.length; length++) {
-      const line = found(with_(lastName, bytes.slice(0, length)));
+      const line = recoverSummary(withFile(lastName, bytes.slice(0, length)));
       // A torn append always ends at a sector boundary, so this must be damage.
       if (length % SECTOR_BYTES !== 0) expect(line).toMatch(refusal);
       else expect(prefixes).toContain(line);
@@ -178,7 +178,7 @@ test("swapped or duplicated segments are detected", () => {
     const exchanged = new Map(
       [one, two, three].map((bytes, at) => [segmentName(at + 1), must(bytes, "a segment")]),
     );
-    expect(found(exchanged)).toMatch(refusal);
+    expect(recoverSummary(exchanged)).toMatch(refusal);
   }
 });
 

@@ -54,7 +54,7 @@ export function write(fields: Partial<Omit<Write, "number">>): Write {
 }
 
 /** Holds simulated disk operations until the test completes them. */
-export class Pump {
+export class DiskScheduler {
   readonly waiting: { readonly what: string; readonly complete: Done }[] = [];
   /** Every operation that began, as `append wal-….log`. */
   readonly began: string[] = [];
@@ -78,7 +78,7 @@ export class Pump {
 /** A disk, its pump, and the storage opened on it. */
 export interface Rig {
   readonly disk: SimDisk;
-  readonly pump: Pump;
+  readonly pump: DiskScheduler;
   readonly storage: OpenStorage;
 }
 
@@ -86,7 +86,7 @@ export const SEGMENT_BYTES_MAX = 2048;
 
 /** Opens the storage on a copy of `disk`, or on an empty disk. Its operations are still pending. */
 export function openRig(disk: SimDisk = new SimDisk(() => {})): Rig {
-  const pump = new Pump();
+  const pump = new DiskScheduler();
   const copy = disk.fork(pump.schedule);
   return { disk: copy, pump, storage: openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX }) };
 }
@@ -109,7 +109,7 @@ export function saveNow(rig: Rig, at: SnapshotMeta, chunks: readonly string[]): 
 
 /** The chunks of a snapshot file as text, or an error message. */
 export function chunksOf(disk: SimDisk, name: string): string[] | string {
-  const pump = new Pump();
+  const pump = new DiskScheduler();
   const chunks: string[] = [];
   let problem: string | null = null;
   readSnapshotChunks(disk.fork(pump.schedule), name, {
@@ -123,6 +123,6 @@ export function chunksOf(disk: SimDisk, name: string): string[] | string {
 }
 
 /** Formats positions as `index@term`. */
-export function places(list: readonly Position[]): string {
+export function positionsOf(list: readonly Position[]): string {
   return list.map(({ index, term }) => `${index}@${term}`).join(" ");
 }

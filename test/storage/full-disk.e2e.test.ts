@@ -54,10 +54,10 @@ describe.skipIf(!canMount())("a full 1 MiB disk (needs root)", () => {
   });
 
   test("tryAppend fails without using the reserve", async () => {
-    const isThere = await new Promise((resolve) => {
+    const isWritten = await new Promise((resolve) => {
       disk.tryAppend("snapshot", [bytes(40 * KIB)], resolve);
     });
-    expect(isThere).toBe(false);
+    expect(isWritten).toBe(false);
     expect(disk.list()).toContain(RESERVE);
   });
 });

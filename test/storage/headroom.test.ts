@@ -25,13 +25,13 @@ beforeEach(() => {
   headroom = new Headroom(deps);
 });
 
-function look(): void {
-  headroom.look();
+function check(): void {
+  headroom.check();
   rig.pump.settle();
 }
 
 /** Fills the disk with a foreign file, leaving `free` bytes. */
-function leave(free: number): void {
+function leaveFree(free: number): void {
   occupy(rig.disk, rig.disk.space().free - free);
 }
 
@@ -41,25 +41,25 @@ function occupy(disk: SimDisk, bytes: number): void {
 }
 
 test("the reserve is created at the first check, and again after it was used", () => {
-  look();
+  check();
   expect(rig.disk.read(RESERVE).length).toBe(RESERVE_BYTES);
-  leave(100);
+  leaveFree(100);
   writeNow(rig, { entries: entries(1, 1, 1) });
   expect(rig.disk.list()).not.toContain(RESERVE);
-  look();
+  check();
   expect(headroom.isLow).toBe(true);
   expect(rig.disk.list()).not.toContain(RESERVE);
-  leave(CAPACITY / 2);
-  look();
+  leaveFree(CAPACITY / 2);
+  check();
   expect(headroom.isLow).toBe(false);
-  look();
+  check();
   expect(rig.disk.list()).toContain(RESERVE);
 });
 
 test("the reserve file resists compression and block deduplication", () => {
   const [bytes, blockBytes] = [3 * 1024 * 1024, 4096];
   rig.disk.resize(32 * bytes);
-  look();
+  check();
   const reserve = Buffer.from(rig.disk.read(RESERVE));
   const blocks = Array.from({ length: bytes / blockBytes }, (_, at) =>
     reserve.toString("hex", at * blockBytes, (at + 1) * blockBytes),
@@ -69,18 +69,18 @@ test("the reserve file resists compression and block deduplication", () => {
 });
 
 test("the reserve shrinks when the quota is lowered", () => {
-  look();
+  check();
   const smaller = CAPACITY / 8;
   rig.disk.resize(smaller);
-  headroom.fitReserve(look);
+  headroom.shrinkReserve(check);
   rig.pump.settle();
   expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
-  headroom.fitReserve(look);
+  headroom.shrinkReserve(check);
   expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
 });
 
 test("a write to a full disk without a reserve resumes once space is freed", () => {
-  leave(100);
+  leaveFree(100);
   let isDone = false;
   const { wal } = rig.storage;
   wal.write({ number: 1, hardState: null, reset: null, entries: entries(1, 9, 1) }, () => {
@@ -88,7 +88,7 @@ test("a write to a full disk without a reserve resumes once space is freed", () 
   });
   rig.pump.settle();
   expect([isDone, rig.disk.isStuck]).toEqual([false, true]);
-  leave(100_000);
+  leaveFree(100_000);
   rig.disk.resize(CAPACITY);
   rig.pump.settle();
   expect(isDone).toBe(true);
@@ -98,36 +98,36 @@ test("a write to a full disk without a reserve resumes once space is freed", () 
 describe("isLow", () => {
   test("is set when there is no space for a new snapshot plus the log", () => {
     saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
-    look();
-    leave(STATE_BYTES + LOG_BYTES_MAX);
-    look();
+    check();
+    leaveFree(STATE_BYTES + LOG_BYTES_MAX);
+    check();
     expect(headroom.isLow).toBe(false);
-    leave(STATE_BYTES + LOG_BYTES_MAX - 1);
-    look();
+    leaveFree(STATE_BYTES + LOG_BYTES_MAX - 1);
+    check();
     expect(headroom.isLow).toBe(true);
   });
 
   test("clears after a large delete, before the next change frees its bytes", () => {
     saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
-    look();
+    check();
     state.heldBytes = 30_000;
-    leave(LOG_BYTES_MAX * 1.5);
-    look();
+    leaveFree(LOG_BYTES_MAX * 1.5);
+    check();
     expect(headroom.isLow).toBe(true);
     state.lastDeletedBytes = 30_000;
-    look();
+    check();
     expect(headroom.isLow).toBe(false);
   });
 
   test("clears only with 25% more space than required", () => {
-    look();
-    leave(LOG_BYTES_MAX - 1);
-    look();
-    leave(LOG_BYTES_MAX + 100);
-    look();
+    check();
+    leaveFree(LOG_BYTES_MAX - 1);
+    check();
+    leaveFree(LOG_BYTES_MAX + 100);
+    check();
     expect(headroom.isLow).toBe(true);
-    leave(LOG_BYTES_MAX * 1.25 + 100);
-    look();
+    leaveFree(LOG_BYTES_MAX * 1.25 + 100);
+    check();
     expect(headroom.isLow).toBe(false);
   });
 });
@@ -136,20 +136,20 @@ test("a filling disk keeps one snapshot, and takes a new one if that frees much 
   saveNow(rig, meta(1, 1), ["x".repeat(30_000)]);
   saveNow(rig, meta(2, 1), ["x".repeat(30_000)]);
   const snapshots = () => rig.disk.list().filter((name) => name.endsWith(".snap"));
-  look();
+  check();
   expect([snapshots().length, headroom.shouldSave]).toEqual([2, false]);
   state.heldBytes = 15_000;
-  leave(59_000);
-  look();
+  leaveFree(59_000);
+  check();
   expect([snapshots().length, headroom.shouldSave]).toEqual([1, false]);
   state.heldBytes = STATE_BYTES;
-  leave(50_000);
-  look();
+  leaveFree(50_000);
+  check();
   expect(headroom.shouldSave).toBe(true);
 });
 
 test("a snapshot that does not fit is abandoned, and leaves no file", () => {
-  leave(1_000);
+  leaveFree(1_000);
   let saved: unknown = "not asked";
   const source = { meta: meta(1, 1), chunks: [text("y".repeat(5_000))].values() };
   rig.storage.snapshots.save(source, (file) => {

@@ -68,11 +68,11 @@ describe("files", () => {
     const small = await openNodeDisk({ path, fail: failed });
     vi.spyOn(small, "space").mockReturnValue({ free: 0, freeOnDisk: 0, total: 1 });
     let hasReturned = false;
-    const told = new Promise((resolve) => {
+    const reported = new Promise((resolve) => {
       small.tryAppend("a", [text("too much")], (isThere) => resolve({ isThere, hasReturned }));
     });
     hasReturned = true;
-    expect(await told).toEqual({ isThere: false, hasReturned: true });
+    expect(await reported).toEqual({ isThere: false, hasReturned: true });
     await small.close();
   });
 
@@ -160,20 +160,20 @@ test("the latency of each fsync is reported", async () => {
 });
 
 test("the first error is reported once, and stops all operations", async () => {
-  const told: string[] = [];
-  const disk = await openNodeDisk({ path, fail: (_error, what) => told.push(what) });
+  const reported: string[] = [];
+  const disk = await openNodeDisk({ path, fail: (_error, what) => reported.push(what) });
   let calls = 0;
   const neverDone = () => calls++;
   // Both are in flight at once, and each would fail on its own.
   disk.rename("missing", "other", neverDone);
   disk.readAt("missing too", { offset: 0, length: 1 }, neverDone);
   disk.append("after", [text("x")], neverDone);
-  await expect.poll(() => told.length).toBe(1);
+  await expect.poll(() => reported.length).toBe(1);
   disk.append("later", [text("x")], neverDone);
   await new Promise((resolve) => setImmediate(resolve));
   await disk.close();
-  expect(told.length).toBe(1);
-  expect(told[0]).toMatch(/^cannot (rename|read) missing.*ENOENT/);
+  expect(reported.length).toBe(1);
+  expect(reported[0]).toMatch(/^cannot (rename|read) missing.*ENOENT/);
   expect(calls).toBe(0);
   expect(existsSync(join(path, "later"))).toBe(false);
 });
@@ -185,11 +185,11 @@ describe("external changes to an open data directory", () => {
     renameSync(place, away());
     cpSync(away(), made, { recursive: true, filter: (name) => !name.endsWith(".sock") });
   };
-  const told: string[] = [];
+  const reported: string[] = [];
   let disk: NodeDisk;
   beforeEach(async () => {
-    told.length = 0;
-    disk = await openNodeDisk({ path, fail: (_error, what) => told.push(what) });
+    reported.length = 0;
+    disk = await openNodeDisk({ path, fail: (_error, what) => reported.push(what) });
     await durable((done) => disk.append("log", [text("kept")], done));
   });
   afterEach(() => disk.close());
@@ -206,16 +206,18 @@ describe("external changes to an open data directory", () => {
     change();
     let calls = 0;
     disk.append("log", [text("lost")], () => calls++);
-    await expect.poll(() => told.length + calls).toBe(1);
-    expect(told).toEqual([expect.stringMatching(/^cannot append to log: .* while in use: check /)]);
+    await expect.poll(() => reported.length + calls).toBe(1);
+    expect(reported).toEqual([
+      expect.stringMatching(/^cannot append to log: .* while in use: check /),
+    ]);
   });
 
   test("an append to a new file fails after the directory is replaced", async () => {
     replace(path, path);
     let calls = 0;
     disk.append("next", [text("lost")], () => calls++);
-    await expect.poll(() => told.length + calls).toBe(1);
-    expect(told).toEqual([expect.stringContaining(`${path} was replaced while in use`)]);
+    await expect.poll(() => reported.length + calls).toBe(1);
+    expect(reported).toEqual([expect.stringContaining(`${path} was replaced while in use`)]);
   });
 
   test.each<[string, () => void]>([
@@ -223,15 +225,15 @@ describe("external changes to an open data directory", () => {
     ["the lock file", () => rmSync(join(path, lockIn(path)))],
   ])("an idle disk detects that %s is gone", async (_what, remove) => {
     remove();
-    await expect.poll(() => told).toHaveLength(1);
-    expect(told[0]).toMatch(/^cannot continue in .*\.sock was removed or moved while in use/);
+    await expect.poll(() => reported).toHaveLength(1);
+    expect(reported[0]).toMatch(/^cannot continue in .*\.sock was removed or moved while in use/);
   });
 
   test("a directory that is moved away and back keeps working", async () => {
     renameSync(path, away());
     renameSync(away(), path);
     await durable((done) => disk.append("log", [text(" too")], done));
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
   });
 });
 

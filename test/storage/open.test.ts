@@ -7,7 +7,7 @@ import {
   hardState,
   meta,
   openRig,
-  places,
+  positionsOf,
   position,
   type Rig,
   saveNow,
@@ -16,7 +16,7 @@ import {
 } from "./fixtures.ts";
 
 /** Eight entries in two segments, and snapshots at 3 and 6. */
-function usual(): Rig {
+function populated(): Rig {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1, "n1") });
   for (const [from, to] of [
@@ -40,17 +40,17 @@ function damage({ disk }: Rig, name: string): void {
 }
 
 test("entries before the snapshot are kept", () => {
-  const { storage } = openRig(usual().disk);
+  const { storage } = openRig(populated().disk);
   expect(storage.snapshotName).toBe(snapshotName(meta(6, 1)));
   expect(storage.saved.snapshot).toEqual(meta(6, 1));
   expect(storage.saved.base).toEqual(position(0, 0));
-  expect(places(storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1 7@1 8@1");
+  expect(positionsOf(storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1 7@1 8@1");
   expect(storage.notes).toEqual([]);
 });
 
 describe("a damaged newest snapshot", () => {
   test("is set aside if an older snapshot and the log can replace it", () => {
-    const rig = usual();
+    const rig = populated();
     rig.storage.wal.release(rig.storage.snapshots.releasable);
     damage(rig, snapshotName(meta(6, 1)));
     const next = openRig(rig.disk);
@@ -74,7 +74,7 @@ describe("a damaged newest snapshot", () => {
     damage(rig, snapshotName(meta(3, 1)));
     const { saved } = openRig(rig.disk).storage;
     expect(saved.snapshot).toBeNull();
-    expect(places(saved.entries)).toBe("1@1 2@1 3@1 4@1");
+    expect(positionsOf(saved.entries)).toBe("1@1 2@1 3@1 4@1");
   });
 
   test("is fatal if the log does not reach back to an older snapshot", () => {
@@ -92,7 +92,7 @@ describe("a damaged newest snapshot", () => {
 });
 
 test("a gap between snapshot and log is fatal", () => {
-  const rig = usual();
+  const rig = populated();
   saveNow(rig, meta(8, 1), ["state at 8"]);
   rig.storage.wal.release(rig.storage.snapshots.releasable);
   expect(openRig(rig.disk).storage.saved.base.index).toBeGreaterThan(0);
@@ -105,7 +105,7 @@ test("a gap between snapshot and log is fatal", () => {
 
 test("a snapshot without a log is fatal, because the term and vote are lost", () => {
   for (const isDamaged of [false, true]) {
-    const rig = usual();
+    const rig = populated();
     for (const name of rig.disk.list()) {
       if (name.startsWith("wal-")) rig.disk.corrupt(name, null);
       else if (isDamaged) damage(rig, name);
@@ -119,7 +119,7 @@ test("a snapshot without a log is fatal, because the term and vote are lost", ()
 
 describe("a snapshot newer than the log", () => {
   test("replaces the log durably before any new append", () => {
-    const rig = usual();
+    const rig = populated();
     saveNow(rig, meta(20, 2), ["from another node"]);
     const next = openRig(rig.disk);
     const { saved, notes } = next.storage;
@@ -132,12 +132,12 @@ describe("a snapshot newer than the log", () => {
     writeNow(next, { entries: entries(22, 22, 2) });
     const again = openRig(next.disk).storage;
     expect(again.saved.base).toEqual(position(20, 2));
-    expect(places(again.saved.entries)).toBe("21@2 22@2");
+    expect(positionsOf(again.saved.entries)).toBe("21@2 22@2");
     expect(again.notes).toEqual([]);
   });
 
   test("replaces entries that were never committed and conflict with it", () => {
-    const rig = usual();
+    const rig = populated();
     saveNow(rig, meta(8, 2), ["from another node"]);
     const { saved } = openRig(rig.disk).storage;
     expect(saved.base).toEqual(position(8, 2));
@@ -145,7 +145,7 @@ describe("a snapshot newer than the log", () => {
   });
 
   test("raises the term to its own, without a vote", () => {
-    const rig = usual();
+    const rig = populated();
     saveNow(rig, meta(20, 7), ["from another node"]);
     const next = openRig(rig.disk);
     expect(next.storage.saved.hardState).toEqual(hardState(7));
@@ -155,7 +155,7 @@ describe("a snapshot newer than the log", () => {
 });
 
 test("a snapshot whose content does not match its file name counts as damaged", () => {
-  const rig = usual();
+  const rig = populated();
   rig.disk.corrupt(snapshotName(meta(7, 1)), rig.disk.read(snapshotName(meta(6, 1))));
   const { saved, notes } = openRig(rig.disk).storage;
   expect(saved.snapshot).toEqual(meta(6, 1));
@@ -163,7 +163,7 @@ test("a snapshot whose content does not match its file name counts as damaged", 
 });
 
 test("snapshots whose removal a crash has undone are removed again", () => {
-  const rig = usual();
+  const rig = populated();
   const oldest = rig.disk.read(snapshotName(meta(3, 1)));
   saveNow(rig, meta(8, 1), ["state at 8"]);
   rig.disk.corrupt(snapshotName(meta(3, 1)), oldest);
@@ -174,7 +174,7 @@ test("snapshots whose removal a crash has undone are removed again", () => {
 });
 
 test("temporary files are removed, others are left alone", () => {
-  const rig = usual();
+  const rig = populated();
   for (const name of ["snapshot-0000000000000009-1.snap.tmp", "incoming-n2", "notes.txt"]) {
     rig.disk.corrupt(name, text("x"));
   }
@@ -188,7 +188,7 @@ test("temporary files are removed, others are left alone", () => {
 });
 
 test("segments whose removal a crash has undone are removed again", () => {
-  const rig = usual();
+  const rig = populated();
   const first = rig.disk.read(segmentName(1));
   for (let index = 9; index <= 20; index++) writeNow(rig, { entries: entries(index, index, 1) });
   saveNow(rig, meta(18, 1), ["state at 18"]);
@@ -205,7 +205,7 @@ test("segments whose removal a crash has undone are removed again", () => {
 
 describe("an incomplete append", () => {
   test("is truncated, and the log continues in a new segment", () => {
-    const rig = usual();
+    const rig = populated();
     const whole = rig.disk.read(segmentName(2));
     const torn = new Uint8Array(whole.length + 1024);
     torn.set(whole);
@@ -224,7 +224,7 @@ describe("an incomplete append", () => {
   });
 
   test.each([0, 512, 1536])("at the start of a segment (%i bytes) reuses the segment", (length) => {
-    const rig = usual();
+    const rig = populated();
     rig.disk.corrupt(segmentName(3), new Uint8Array(length));
     const next = openRig(rig.disk);
     writeNow(next, { entries: entries(9, 9, 1) });

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { type Batch, encodeBatch } from "../../src/storage/batch.ts";
 import { recoverLog } from "../../src/storage/recovery.ts";
-import { entries, hardState, places, position } from "./fixtures.ts";
+import { entries, hardState, positionsOf, position } from "./fixtures.ts";
 
 const NOTHING: Batch = { hardState: null, position: null, reset: null, entries: [] };
 const FIRST: Batch = { ...NOTHING, hardState: hardState(3, "n1"), position: position(0, 0) };
@@ -95,6 +95,6 @@ test("the oldest segment may have any sequence number and start position", () =>
   const log = recover([segment], 17);
   if (typeof log === "string") expect.fail(log);
   expect(log.base).toEqual(position(40, 2));
-  expect(places(log.entries)).toBe("41@2 42@2");
+  expect(positionsOf(log.entries)).toBe("41@2 42@2");
   expect(log.next.sequence).toBe(18);
 });

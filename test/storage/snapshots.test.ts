@@ -9,7 +9,7 @@ import {
 import { SnapshotEncoder, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { SnapshotStore, SnapshotWriter } from "../../src/storage/snapshots.ts";
 import { SimDisk } from "../sim/disk.ts";
-import { chunksOf, meta, openRig, Pump, saveNow, text } from "./fixtures.ts";
+import { chunksOf, meta, openRig, DiskScheduler, saveNow, text } from "./fixtures.ts";
 
 const MIB = 1024 * 1024;
 
@@ -57,15 +57,15 @@ describe("the format", () => {
     for (let bit = 0; bit < bytes.length * 8; bit++) {
       const damaged = bytes.slice();
       damaged[bit >> 3] = (damaged[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      const told: string[] = [];
+      const emitted: string[] = [];
       const scanner = new SnapshotScanner({
-        onChunk: (chunk) => told.push(new TextDecoder().decode(chunk)),
+        onChunk: (chunk) => emitted.push(new TextDecoder().decode(chunk)),
       });
       expect(() => {
         scanner.push(damaged);
         scanner.finish();
       }).toThrow(expect.objectContaining({ name: "MalformedError" }));
-      expect(["first", "second", "third chunk"].slice(0, told.length)).toEqual(told);
+      expect(["first", "second", "third chunk"].slice(0, emitted.length)).toEqual(emitted);
     }
   });
 
@@ -119,7 +119,7 @@ describe("writing a snapshot", () => {
   }
 
   test("encodes the next slice only when the previous one is durable", () => {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const disk = new SimDisk(pump.schedule);
     const made = { count: 0 };
     const writer = new SnapshotWriter(disk, "x.tmp", {
@@ -144,7 +144,7 @@ describe("writing a snapshot", () => {
     ["even if they are small", text("small"), 26],
     ["doubling the limit after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
   ])("limits the chunks per slice, %s", (_how, chunk, slices) => {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const disk = new SimDisk(pump.schedule);
     const chunks = Array.from({ length: 100 }, () => chunk).values();
     new SnapshotWriter(disk, "x.tmp", { meta: meta(1, 1), chunks }).start(() => {});
@@ -156,7 +156,7 @@ describe("writing a snapshot", () => {
     ["up to 4 MiB if encoding is instant", 0, 16 + 2],
     ["up to the time limit", 1, 16 + 25],
   ])("grows slices when given a clock, %s", (_how, msPerChunk, slices) => {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const chunk = new Uint8Array(32 * 1024);
     let time = 0;
     function* chunks() {
@@ -170,7 +170,7 @@ describe("writing a snapshot", () => {
   });
 
   test("can be aborted, and leaves no file", () => {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
     const source = { meta: meta(1, 1), chunks: chunksMade(10, { count: 0 }) };
@@ -184,7 +184,7 @@ describe("writing a snapshot", () => {
   });
 
   test("can be retried right after an abort", () => {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
     const source = () => ({ meta: meta(1, 1), chunks: chunksMade(10, { count: 0 }) });
@@ -197,7 +197,7 @@ describe("writing a snapshot", () => {
   });
 
   test("uses the final file name only when complete", () => {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
     let saved = 0;
@@ -215,7 +215,7 @@ describe("writing a snapshot", () => {
 
 describe("the store", () => {
   function storeWith(...indexes: number[]) {
-    const pump = new Pump();
+    const pump = new DiskScheduler();
     const disk = new SimDisk(pump.schedule);
     const store = new SnapshotStore(disk, null, []);
     const save = (index: number) => {
@@ -263,7 +263,7 @@ describe("the store", () => {
 });
 
 test("reading a damaged snapshot reports the bad chunk", () => {
-  const pump = new Pump();
+  const pump = new DiskScheduler();
   const disk = new SimDisk(pump.schedule);
   const bytes = encode(meta(1, 1), ["one", "two"]);
   bytes[bytes.length - 14] = 0;

@@ -2,7 +2,7 @@
 import fs, { type StatsFs } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { spaceIn } from "../../src/storage/node-files.ts";
+import { diskSpaceOf } from "../../src/storage/node-files.ts";
 
 test.for([
   ["fragments, as on virtiofs", { bsize: 1_048_576, frsize: 4_096 }],
@@ -15,5 +15,5 @@ test.for([
     statfs.mockRestore();
     syncBuiltinESMExports();
   });
-  expect(spaceIn(".", null)).toEqual({ free: 8_192, freeOnDisk: 8_192, total: 40_960 });
+  expect(diskSpaceOf(".", null)).toEqual({ free: 8_192, freeOnDisk: 8_192, total: 40_960 });
 });

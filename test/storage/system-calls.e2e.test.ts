@@ -26,19 +26,19 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 test("a failed fsync is reported, and no later write is acknowledged", async () => {
-  const told: string[] = [];
-  const disk = await openNodeDisk({ path: data, fail: (_error, what) => told.push(what) });
+  const reported: string[] = [];
+  const disk = await openNodeDisk({ path: data, fail: (_error, what) => reported.push(what) });
   // A FIFO accepts writes, but fsync on it fails.
   execFileSync("mkfifo", [join(data, "pipe")]);
   const reader = openSync(join(data, "pipe"), constants.O_RDWR | constants.O_NONBLOCK);
   let calls = 0;
   disk.append("pipe", [text("x")], () => calls++);
-  await expect.poll(() => told.length + calls).toBeGreaterThan(0);
+  await expect.poll(() => reported.length + calls).toBeGreaterThan(0);
   disk.append("later", [text("x")], () => calls++);
   await disk.close();
   closeSync(reader);
   expect(calls).toBe(0);
-  expect(told).toEqual([expect.stringMatching(/^cannot append to pipe: /)]);
+  expect(reported).toEqual([expect.stringMatching(/^cannot append to pipe: /)]);
 });
 
 /** One finished system call on a data file, or on the directory. */

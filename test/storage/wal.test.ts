@@ -8,7 +8,7 @@ import {
   hardState,
   meta,
   openRig,
-  places,
+  positionsOf,
   position,
   type Rig,
   SEGMENT_BYTES_MAX,
@@ -47,7 +47,7 @@ test("an entry replaces the one at its index and all after it", () => {
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 5, 1) });
   writeNow(rig, { hardState: hardState(2), entries: entries(3, 4, 2) });
-  expect(places(reopened(rig).entries)).toBe("1@1 2@1 3@2 4@2");
+  expect(positionsOf(reopened(rig).entries)).toBe("1@1 2@1 3@2 4@2");
 });
 
 test("the last hard state in a batch wins", () => {
@@ -127,7 +127,7 @@ test("a reset drops earlier entries in the same batch", () => {
   expect(wal.counters().batches).toBe(2);
   const saved = reopened(rig);
   expect(saved.base).toEqual(position(10, 2));
-  expect(places(saved.entries)).toBe("11@2 12@2");
+  expect(positionsOf(saved.entries)).toBe("11@2 12@2");
 });
 
 test("full segments are rotated, and each new one repeats the hard state", () => {
@@ -161,7 +161,7 @@ test("release removes fully covered segments, but never the last", () => {
   const saved = reopened(rig);
   expect(saved.hardState).toEqual(hardState(1, "n1"));
   expect(saved.base).toEqual(position(7, 1));
-  expect(places(saved.entries)).toBe("8@1 9@1 10@1 11@1");
+  expect(positionsOf(saved.entries)).toBe("8@1 9@1 10@1 11@1");
 });
 
 test("a released last segment is removed once the next one is durable", () => {
@@ -176,7 +176,7 @@ test("a released last segment is removed once the next one is durable", () => {
   expect(segmentsOf(next)).toEqual([1, 2].map(segmentName));
   next.pump.settle();
   expect(segmentsOf(next)).toEqual([segmentName(2)]);
-  expect(places(reopened(next).entries)).toBe("5@1");
+  expect(positionsOf(reopened(next).entries)).toBe("5@1");
 });
 
 test("overwriting entries from before the oldest segment moves the base", () => {
@@ -190,7 +190,7 @@ test("overwriting entries from before the oldest segment moves the base", () => 
   expect(segmentsOf(next)).toEqual([segmentName(2)]);
   const saved = reopened(next);
   expect(saved.base).toEqual(position(6, 2));
-  expect(places(saved.entries)).toBe("7@2 8@2 9@2");
+  expect(positionsOf(saved.entries)).toBe("7@2 8@2 9@2");
 });
 
 test("a reset begins a segment and removes all before it", () => {
@@ -202,7 +202,7 @@ test("a reset begins a segment and removes all before it", () => {
   writeNow(rig, { entries: entries(21, 21, 3) });
   const saved = reopened(rig);
   expect(saved.base).toEqual(position(20, 3));
-  expect(places(saved.entries)).toBe("21@3");
+  expect(positionsOf(saved.entries)).toBe("21@3");
 });
 
 test("an empty write creates the first segment", () => {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { PEER_URL_CHARS_MAX } from "../../src/lib/node-url.ts";
 import { foundingConfiguration, MEMBERS_MAX } from "../../src/raft/membership.ts";
-import { fittedProfile } from "../../src/raft/profile.ts";
+import { truncatedProfile } from "../../src/raft/profile.ts";
 import { asIndex, asTerm, type ClusterTime, type NodeId } from "../../src/raft/types.ts";
 import { snapshotBytes, SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
@@ -15,7 +15,7 @@ const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({
   incarnation: "i".repeat(64),
   epoch: asIndex(2 ** 50),
   isJoining: false,
-  profile: fittedProfile({
+  profile: truncatedProfile({
     memberId: "f".repeat(16),
     name: "n".repeat(1024),
     peerUrls: ["p".repeat(1024), "too much"],

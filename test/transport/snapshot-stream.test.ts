@@ -3,7 +3,7 @@ import { connect } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
 import type { ChunkReply } from "../../src/transport/call-schemas.ts";
-import type { SnapshotChunk } from "../../src/node/incoming.ts";
+import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
 import { PeerLink } from "../../src/transport/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
 import { Lab, PATIENT_MS, type RawServer, type RunningServer, until } from "./peers.ts";

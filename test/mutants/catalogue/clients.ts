@@ -248,9 +248,9 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: node,
-        from: 'for (const token of ready.readsLost) this.answerRead(token, null, "quorum");',
+        from: 'for (const token of ready.readsLost) this.completeRead(token, null, "quorum");',
         to: `const { committed } = this.deps.raft.core.log;
-    for (const token of ready.readsLost) this.answerRead(token, committed, "quorum");`,
+    for (const token of ready.readsLost) this.completeRead(token, committed, "quorum");`,
       },
     ],
   },

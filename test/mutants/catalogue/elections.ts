@@ -97,8 +97,8 @@ export const elections: readonly Mutation[] = [
     edits: [
       {
         file: raft,
-        from: "if (m.term < core.term) return this.onOldMessage(m);",
-        to: 'if (m.term < core.term && m.type !== "voteResponse") return this.onOldMessage(m);',
+        from: "if (m.term < core.term) return this.onStaleMessage(m);",
+        to: 'if (m.term < core.term && m.type !== "voteResponse") return this.onStaleMessage(m);',
       },
     ],
   },

@@ -42,7 +42,7 @@ export const leadership: readonly Mutation[] = [
     edits: [
       {
         file: "src/node/node.ts",
-        from: " && !this.sleep.mayHaveSlept(now) ?",
+        from: " && !this.suspend.mayHaveSuspended(now) ?",
         to: " ?",
       },
     ],

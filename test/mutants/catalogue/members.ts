@@ -167,8 +167,8 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: quorum,
-        from: "Math.min(reachedBy(config.voters, value), reachedBy(config.outgoing, value))",
-        to: "reachedBy(config.voters, value)",
+        from: "majorityValue(config.outgoing, value))",
+        to: "Infinity)",
       },
       {
         file: quorum,
@@ -278,7 +278,7 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: reconfigure,
-        from: "keepsUp(leader, id) && isPresent(core, leader, id);\n  const behind",
+        from: "keepsUp(leader, id) && isActive(core, leader, id);\n  const behind",
         to: "keepsUp(leader, id);\n  const behind",
       },
     ],
@@ -330,8 +330,8 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: change,
-        from: "const most = firstStep(config, next).members.length;",
-        to: "const most = next.members.length;",
+        from: "const memberCount = firstStep(config, next).members.length;",
+        to: "const memberCount = next.members.length;",
       },
     ],
   },

@@ -1,4 +1,4 @@
-/** Planted bugs: a node that has lost its log, and what it may promise until it is certain. */
+/** Planted bugs: a node that has lost its log, and must not count until it has recovered. */
 import type { Mutation } from "../mutation.ts";
 
 const core = "src/raft/core.ts";

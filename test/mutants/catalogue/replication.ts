@@ -103,8 +103,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: progress,
-        from: 'if (this.mode === "probe" && isProbeAnswered) this.replicate();',
-        to: 'void isProbeAnswered;\n    if (this.mode === "probe") this.replicate();',
+        from: 'if (this.mode === "probe" && isProbeAcked) this.replicate();',
+        to: 'void isProbeAcked;\n    if (this.mode === "probe") this.replicate();',
       },
     ],
   },
@@ -254,8 +254,8 @@ export const replication: readonly Mutation[] = [
     edits: [
       {
         file: leader,
-        from: "if (core.reads.hasWaiting && hasCommittedInTerm(core)) readNow",
-        to: "if (core.reads.hasWaiting) readNow",
+        from: "if (core.reads.hasWaiting && hasCommittedInTerm(core)) startReads",
+        to: "if (core.reads.hasWaiting) startReads",
       },
     ],
   },
@@ -281,8 +281,8 @@ export const replication: readonly Mutation[] = [
       },
       {
         file: raft,
-        from: "if (m.term < core.term) return this.onOldMessage(m);",
-        to: 'if (m.term < core.term && m.type !== "heard") return this.onOldMessage(m);',
+        from: "if (m.term < core.term) return this.onStaleMessage(m);",
+        to: 'if (m.term < core.term && m.type !== "heard") return this.onStaleMessage(m);',
       },
       {
         file: leader,

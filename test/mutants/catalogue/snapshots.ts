@@ -193,7 +193,7 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: "src/node/snapshots.ts",
-        from: "    if (this.isHeld(core)) return false;\n    const compactTo",
+        from: "    if (this.isRetainedForFollower(core)) return false;\n    const compactTo",
         to: "    const compactTo",
       },
     ],
@@ -238,8 +238,8 @@ export const snapshots: readonly Mutation[] = [
     edits: [
       {
         file: identity,
-        from: "if ([...answers.values()].some(({ knowsAnother }) => knowsAnother)) return",
-        to: "if ([...answers.values()].every(({ knowsAnother }) => knowsAnother)) return",
+        from: "if ([...responses.values()].some(({ knowsAnother }) => knowsAnother)) return",
+        to: "if ([...responses.values()].every(({ knowsAnother }) => knowsAnother)) return",
       },
     ],
     tests: [...identityTests, "test/integration/data.full.test.ts"],

@@ -271,7 +271,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: openFiles,
-        from: "return elsewhere ?? replaced(path, inode);",
+        from: "return elsewhere ?? checkSameInode(path, inode);",
         to: "void path;\n    void inode;\n    return elsewhere;",
       },
     ],
@@ -282,7 +282,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: openFiles,
-        from: "isEntryDurable ? null : replaced(this.#path, this.#directory);",
+        from: "isEntryDurable ? null : checkSameInode(this.#path, this.#directory);",
         to: "isEntryDurable ? null : null;",
       },
     ],
@@ -304,8 +304,8 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
     edits: [
       {
         file: nodeLock,
-        from: "lost: () => replaced(join(path, own), inode)",
-        to: "lost: () => (inode.ino < 0 ? replaced(path, inode) : null)",
+        from: "lost: () => checkSameInode(join(path, own), inode)",
+        to: "lost: () => (inode.ino < 0 ? checkSameInode(path, inode) : null)",
       },
     ],
   },
@@ -328,7 +328,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   {
     id: "W14-two-appends-at-once",
     breaks: "An append begins while another is under way.",
-    edits: [{ file: wal, from: "if (!this.busy) this.work();", to: "this.work();" }],
+    edits: [{ file: wal, from: "if (!this.busy) this.flush();", to: "this.flush();" }],
   },
   {
     id: "U3-ops-change-places",
@@ -364,7 +364,7 @@ const NO_STATE = { term: 0 as HardState["term"], vote: null };`,
   {
     id: "W4-two-snapshots-on-a-full-disk",
     breaks: "The older snapshot is kept where its room is needed.",
-    edits: [{ file: headroom, from: "keep(fills ? 1 : 2)", to: "keep(2)" }],
+    edits: [{ file: headroom, from: "keep(isFilling ? 1 : 2)", to: "keep(2)" }],
   },
   {
     id: "W4-half-a-write-twice",

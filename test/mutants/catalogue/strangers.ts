@@ -1,7 +1,7 @@
 /** Planted bugs: what a stranger at the peer port can do, and a leader whose disk is slow. */
 import type { Mutation } from "../mutation.ts";
 
-const plausible = "src/raft/plausible.ts";
+const plausible = "src/raft/plausibility.ts";
 const transfer = "src/raft/transfer.ts";
 const admission = "src/cluster/admission.ts";
 const proofs = "src/cluster/proofs.ts";
@@ -17,15 +17,19 @@ export const strangers: readonly Mutation[] = [
     id: "E15-absurd-term-is-believed",
     breaks: "A term that nobody can have come to is believed, and no later one is left.",
     edits: [
-      { file: plausible, from: "m.term > core.past.term + TERMS_AHEAD_MAX", to: "m.term < 0" },
+      { file: plausible, from: "m.term > core.baseline.term + TERMS_AHEAD_MAX", to: "m.term < 0" },
     ],
   },
   {
     id: "E15-absurd-in-many-steps",
     breaks: "Many messages, each a little further ahead, lead to a time that none can follow.",
     edits: [
-      { file: plausible, from: "isLate({ past }: Core", to: "isLate({ log }: Core" },
-      { file: plausible, from: "past.time + MS", to: "log.lastTime + MS" },
+      {
+        file: plausible,
+        from: "isTimeTooHigh({ baseline }: Core",
+        to: "isTimeTooHigh({ log }: Core",
+      },
+      { file: plausible, from: "baseline.time + MS", to: "log.lastTime + MS" },
     ],
     tests: ["test/raft/forged.test.ts"],
   },

@@ -23,7 +23,7 @@ import { ScriptDisk } from "./script-disk.ts";
 /** The options that a script may set before its nodes start: all that the nodes share. */
 export type SharedOptions = Omit<RaftOptions, "id" | "random" | "bootstrap">;
 
-export interface World {
+export interface ScriptContext {
   readonly options: SharedOptions;
   readonly bootstrap: Configuration;
   readonly oracle: Oracle;
@@ -41,9 +41,9 @@ interface QueuedWrite {
 }
 
 /** Each restart starts its campaign rounds this much higher. */
-const ROUNDS_A_LIFE = 100;
+const ROUNDS_PER_START = 100;
 
-export class Machine {
+export class ScriptNode {
   readonly id: NodeId;
   readonly disk: ScriptDisk;
   /** Null while the node is down. */
@@ -57,12 +57,12 @@ export class Machine {
   paused = false;
   /** The ids of all snapshot transfers to each peer. */
   readonly transfers = new Map<NodeId, number[]>();
-  private lives = 0;
+  private starts = 0;
   private queue: QueuedWrite[] = [];
   private shown = "";
-  private readonly world: World;
+  private readonly world: ScriptContext;
 
-  constructor(world: World, place: { id: NodeId; disk: ScriptDisk; jitterMs: number }) {
+  constructor(world: ScriptContext, place: { id: NodeId; disk: ScriptDisk; jitterMs: number }) {
     this.world = world;
     this.id = place.id;
     this.disk = place.disk;
@@ -85,13 +85,13 @@ export class Machine {
     const random: Random = {
       below: (bound) => {
         const forElection = bound === this.world.options.electionMs;
-        return forElection ? Math.min(this.jitterMs, bound - 1) : this.lives * ROUNDS_A_LIFE;
+        return forElection ? Math.min(this.jitterMs, bound - 1) : this.starts * ROUNDS_PER_START;
       },
     };
     const { options, bootstrap } = this.world;
     const saved = this.disk.recover();
     this.raft = new Raft({ ...options, id: this.id, bootstrap, random }, saved, this.now);
-    this.lives += 1;
+    this.starts += 1;
     checkBasic(this.raft);
     this.settle();
   }
@@ -167,13 +167,13 @@ export class Machine {
     const durable = log.durable < log.lastIndex ? ` disk=${log.durable}` : "";
     const applied = log.applied < log.committed ? ` applied=${log.applied}` : "";
     const { isRolledBack } = this.raft.core;
-    const doubt = isRolledBack
+    const flag = isRolledBack
       ? " rolled-back"
       : this.raft.core.recovering === null
         ? ""
         : " recovering";
     const last = `last=${log.lastIndex}@${log.lastTerm} commit=${log.committed}`;
-    return `${this.id}@${term} ${role.kind}${leader}${doubt}${first} ${last}${applied}${durable}`;
+    return `${this.id}@${term} ${role.kind}${leader}${flag}${first} ${last}${applied}${durable}`;
   }
 
   /** The leader's progress per follower, such as `n2 replicate 5→6` (match and next index). */
@@ -181,9 +181,9 @@ export class Machine {
     const role = this.raft?.core.role;
     if (role?.kind !== "leader") return [];
     return [...role.progress].map(
-      ([id, { mode, matchIndex, nextIndex, unanswered, recoveringAs }]) => {
-        const trust = recoveringAs === null ? "" : " recovering";
-        return `  ${id} ${mode} ${matchIndex}→${nextIndex}${unanswered ? " waiting" : ""}${trust}`;
+      ([id, { mode, matchIndex, nextIndex, hasUnacked, recoveringAs }]) => {
+        const flag = recoveringAs === null ? "" : " recovering";
+        return `  ${id} ${mode} ${matchIndex}→${nextIndex}${hasUnacked ? " waiting" : ""}${flag}`;
       },
     );
   }
@@ -201,16 +201,16 @@ export class Machine {
   /** Drains until there is nothing to do but wait. */
   private settle(): void {
     const effects: string[] = [];
-    const tell = (line: string) => effects.push(`  ${line}`);
+    const report = (line: string) => effects.push(`  ${line}`);
     for (let more = true; more; ) {
-      more = this.drain(tell);
+      more = this.drain(report);
       if (!this.async && this.isWriting) {
-        this.complete(tell);
+        this.complete(report);
         more = true;
       }
     }
     if (this.raft?.core.recovering === null && !this.raft.core.isRolledBack && !this.isWriting)
-      this.disk.trust();
+      this.disk.endRecovery();
     const state = this.state();
     if (state !== this.shown || effects.length > 0) this.world.print(state);
     this.shown = state;
@@ -221,54 +221,54 @@ export class Machine {
   /** Output of a completed write, printed with the next drain. */
   private readonly late: string[] = [];
 
-  private complete(tell: (line: string) => void = (line) => this.late.push(`  ${line}`)): void {
+  private complete(report: (line: string) => void = (line) => this.late.push(`  ${line}`)): void {
     const done = this.queue.shift();
     if (done === undefined) return;
     this.disk.write(done.write);
-    for (const message of done.after) this.release(message, (line) => tell(`then ${line}`));
+    for (const message of done.after) this.release(message, (line) => report(`then ${line}`));
     this.check((raft) => raft.step({ type: "persisted", write: done.write.number }, this.now));
   }
 
   /** Handles one `Ready`. Returns whether another drain is needed. */
-  private drain(tell: (line: string) => void): boolean {
+  private drain(report: (line: string) => void): boolean {
     const readies: Ready[] = [];
     this.check((raft) => readies.push(raft.drain()));
     const [ready] = readies;
     if (ready === undefined || this.raft === null) return false;
     const { core } = this.raft;
-    for (const message of ready.messages) this.release(message, tell);
+    for (const message of ready.messages) this.release(message, report);
     if (ready.write !== null) {
       this.queue.push({ write: ready.write, after: [] });
-      tell(this.showWrite(ready.write));
+      report(this.showWrite(ready.write));
     }
     const newest = this.queue.at(-1);
     for (const message of ready.messagesAfterPersist) {
-      if (newest === undefined) this.release(message, (line) => tell(`then ${line}`));
+      if (newest === undefined) this.release(message, (line) => report(`then ${line}`));
       else newest.after.push(message);
     }
-    if (ready.restore !== null) tell(`restore ${showPosition(ready.restore)}`);
+    if (ready.restore !== null) report(`restore ${showPosition(ready.restore)}`);
     for (const entry of ready.committed) {
       this.world.oracle.sawApplied(entry, core.configurations.at(entry.index).configuration);
     }
     if (ready.committed.length > 0) {
-      tell(`apply ${ready.committed.map((entry) => entry.index + showContent(entry)).join()}`);
+      report(`apply ${ready.committed.map((entry) => entry.index + showContent(entry)).join()}`);
     }
     for (const { token, index } of ready.reads) {
-      tell(`read ${this.world.readName(token)} at ${index}`);
+      report(`read ${this.world.readName(token)} at ${index}`);
     }
-    for (const token of ready.readsLost) tell(`lost ${this.world.readName(token)}`);
+    for (const token of ready.readsLost) report(`lost ${this.world.readName(token)}`);
     for (const { peer: to, transfer } of ready.snapshotsTo) {
       this.transfers.set(to, [...(this.transfers.get(to) ?? []), transfer]);
       const meta = core.snapshot;
       if (meta === null) throw new Error("a snapshot is wanted where there is none");
-      this.release({ from: this.id, to, term: core.term, type: "snapshot", meta }, tell);
+      this.release({ from: this.id, to, term: core.term, type: "snapshot", meta }, report);
     }
     return ready.moreCommitted;
   }
 
-  private release(message: Message, tell: (line: string) => void): void {
+  private release(message: Message, report: (line: string) => void): void {
     this.world.oracle.sawSent(message);
-    tell(showMessage(message) + this.world.send(message));
+    report(showMessage(message) + this.world.send(message));
   }
 
   private showWrite({ number, hardState, reset, entries }: Write): string {

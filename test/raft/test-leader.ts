@@ -10,7 +10,7 @@ import { parseNodes } from "./notation.ts";
 
 export const ELECTION_MS = 1_000;
 
-export class Lead {
+export class TestLeader {
   readonly raft: Raft;
   now = 0;
 
@@ -28,9 +28,9 @@ export class Lead {
     };
     this.raft = new Raft(options, nothingSaved, 0 as Millis);
     while (this.raft.core.role.kind === "follower") this.tick();
-    this.hear("n2", { type: "preVoteResponse", round: this.raft.core.round, granted: true });
-    this.hear("n2", { type: "voteResponse", granted: true });
-    for (const id of voters.slice(1)) this.hear(id, { type: "appended", matchIndex: 1 });
+    this.receive("n2", { type: "preVoteResponse", round: this.raft.core.round, granted: true });
+    this.receive("n2", { type: "voteResponse", granted: true });
+    for (const id of voters.slice(1)) this.receive(id, { type: "appended", matchIndex: 1 });
     this.tick();
   }
 
@@ -41,7 +41,7 @@ export class Lead {
     return ready;
   }
 
-  hear(from: string, body: object): Ready {
+  receive(from: string, body: object): Ready {
     const message = { from, to: "n1", term: this.raft.core.term, ...body } as Message;
     this.raft.step({ type: "message", message }, this.now as Millis);
     return this.drain();

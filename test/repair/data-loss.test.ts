@@ -3,18 +3,18 @@
  */
 import { describe, expect, test } from "vitest";
 import { coreOf, type SimNode } from "../sim/sim-node.ts";
-import { World } from "./world.ts";
+import { RepairCluster } from "./cluster.ts";
 
 /** Three healthy nodes with a few writes. */
-function cluster(seed: string): World {
-  const world = new World(seed);
+function cluster(seed: string): RepairCluster {
+  const world = new RepairCluster(seed);
   world.startAll();
   for (let i = 0; i < 5; i++) world.write("key", `value ${i}`);
-  world.mustBecome("all have the same", () => world.isWhole);
+  world.waitFor("all have the same", () => world.isConverged);
   return world;
 }
 
-function linksOf(world: World, node: SimNode): string[] {
+function linksOf(world: RepairCluster, node: SimNode): string[] {
   const others = world.nodes.filter((other) => other !== node);
   return others.flatMap(({ id }) => [`${id}>${node.id}`, `${node.id}>${id}`]);
 }
@@ -29,16 +29,16 @@ const parts = IDS.flatMap((wiped) =>
 );
 
 /** Commits a write on two nodes, then stops one of them and damages the other's disk. */
-function lostButForOne(
+function clusterAfterLoss(
   { wiped, stopped, absent }: (typeof parts)[number],
   how: "disk" | "bit",
-): World {
+): RepairCluster {
   const world = cluster(`${wiped}${stopped}${how}`);
   const [lost, holder, away] = [wiped, stopped, absent].map((id) => world.node(id));
   if (!lost || !holder || !away) throw new Error("three nodes");
   world.network.partition(linksOf(world, away));
   const isFollowed = () => world.leader !== null && world.leader !== away;
-  world.mustBecome("one of the two leads", isFollowed);
+  world.waitFor("one of the two leads", isFollowed);
   expect(world.write("key", "acknowledged by two")).toBe(true);
   lost.stop("power");
   holder.stop("power");
@@ -46,7 +46,7 @@ function lostButForOne(
   else damageLog(lost);
   world.network.partition([]);
   lost.start();
-  world.mustBecome("it is up", () => lost.isUp);
+  world.waitFor("it is up", () => lost.isUp);
   return world;
 }
 
@@ -64,7 +64,7 @@ describe.each(["one node has %s damage while another is stopped", "bit"] as cons
     test.each(parts)(
       "%o: the cluster is unavailable until the stopped node returns, and loses nothing",
       (part) => {
-        const world = lostButForOne(part, how);
+        const world = clusterAfterLoss(part, how);
         const absent = world.node(part.absent);
         // The remaining node lacks the write, so the wiped node must not vote for it.
         expect(world.write("key", "too early", 10_000)).toBe(false);
@@ -72,7 +72,7 @@ describe.each(["one node has %s damage while another is stopped", "bit"] as cons
         expect(world.read(absent, "key")).toBe("value 4");
 
         world.node(part.stopped).start();
-        world.mustBecome("all are whole", () => world.isWhole);
+        world.waitFor("all are whole", () => world.isConverged);
         for (const node of world.nodes) {
           expect(["acknowledged by two", "too early"]).toContain(world.read(node, "key"));
         }
@@ -96,7 +96,7 @@ describe("two of three nodes lose data", () => {
         else damageLog(node);
       }
       world.startAll();
-      world.mustBecome("all are up", () => world.nodes.every(({ isUp }) => isUp));
+      world.waitFor("all are up", () => world.nodes.every(({ isUp }) => isUp));
       expect(world.write("key", "never", 20_000)).toBe(false);
       expect([first, second].map((node) => coreOf(node).recovering !== null)).toEqual([true, true]);
       expect(coreOf(third).recovering).toBe(null);
@@ -114,38 +114,38 @@ test("nodes that lose their disks one after another each recover", () => {
     node.lose("disk");
     expect(world.write("key", `while ${node.id} was away`)).toBe(true);
     node.start();
-    world.mustBecome("all are whole", () => world.isWhole);
+    world.waitFor("all are whole", () => world.isConverged);
     expect(world.read(node, "key")).toBe(`while ${node.id} was away`);
   }
 });
 
 /** Rolls the node's disk back to the copy from before its last start. */
-function putBack(node: SimNode): void {
+function rollBack(node: SimNode): void {
   node.stop("power");
   node.lose("copy");
 }
 
 /** A cluster in which one node's disk was copied, before it restarted and acknowledged a write. */
-function clusterWithCopy(seed: string, id: string): { world: World; node: SimNode } {
+function clusterWithCopy(seed: string, id: string): { world: RepairCluster; node: SimNode } {
   const world = cluster(seed);
   const node = world.node(id);
   node.stop("power");
   node.copies.make(node.disk);
   node.start();
-  world.mustBecome("all have the same again", () => world.isWhole);
+  world.waitFor("all have the same again", () => world.isConverged);
   expect(world.write("key", "acknowledged by all")).toBe(true);
-  world.mustBecome("all have that", () => world.isWhole);
+  world.waitFor("all have that", () => world.isConverged);
   return { world, node };
 }
 
 describe("a disk is rolled back to an older copy (M13)", () => {
   test.each(IDS)("%s recovers the lost entries, and counts toward quorums again", (id) => {
     const { world, node } = clusterWithCopy(`copy/${id}`, id);
-    putBack(node);
+    rollBack(node);
     expect(world.write("key", "while it was away")).toBe(true);
     node.start();
-    world.mustBecome("it is in doubt", () => node.isUp && coreOf(node).recovering !== null);
-    world.mustBecome("all are whole", () => world.isWhole);
+    world.waitFor("it is in doubt", () => node.isUp && coreOf(node).recovering !== null);
+    world.waitFor("all are whole", () => world.isConverged);
     expect(world.read(node, "key")).toBe("while it was away");
   });
 
@@ -156,10 +156,10 @@ describe("a disk is rolled back to an older copy (M13)", () => {
       const [holder, behind] = [world.node(part.stopped), world.node(part.absent)];
       world.network.partition(linksOf(world, behind));
       const isFollowed = () => world.leader !== null && world.leader !== behind;
-      world.mustBecome("one of the two leads", isFollowed);
+      world.waitFor("one of the two leads", isFollowed);
       expect(world.write("key", "acknowledged by two")).toBe(true);
       for (const each of world.nodes) if (each !== node) each.stop("power");
-      putBack(node);
+      rollBack(node);
       world.network.partition([]);
       node.start();
       behind.start();
@@ -167,7 +167,7 @@ describe("a disk is rolled back to an older copy (M13)", () => {
       expect(coreOf(node).recovering).not.toBe(null);
 
       holder.start();
-      world.mustBecome("all are whole", () => world.isWhole);
+      world.waitFor("all are whole", () => world.isConverged);
       for (const each of world.nodes) {
         expect(["acknowledged by two", "too early"]).toContain(world.read(each, "key"));
       }

@@ -3,46 +3,46 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { beforeEach, expect, test } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
 import { nodeClock } from "../../src/lib/node-clock.ts";
-import { SleepWatch } from "../../src/node/sleep-watch.ts";
+import { SuspendDetector } from "../../src/node/suspend-detector.ts";
 
 const LEASE_MS = 500;
 let now = 0;
 let sleptMs = 0;
-let watch: SleepWatch;
+let watch: SuspendDetector;
 
 beforeEach(() => {
   [now, sleptMs] = [1_000, 77_000];
   const runtime = { now: () => now as Millis, nowWithSuspend: () => now + sleptMs };
-  watch = new SleepWatch(runtime, LEASE_MS);
+  watch = new SuspendDetector(runtime, LEASE_MS);
 });
 
-function mayHaveSlept(): boolean {
-  return watch.mayHaveSlept(now as Millis);
+function mayHaveSuspended(): boolean {
+  return watch.mayHaveSuspended(now as Millis);
 }
 
 test("jitter between the two clocks is not mistaken for a suspend", () => {
   for (const more of [0, 9, -9, 0]) {
     now += 10_000;
     sleptMs += more;
-    expect(mayHaveSlept()).toBe(false);
+    expect(mayHaveSuspended()).toBe(false);
   }
 });
 
 test("leases are distrusted for one lease duration after a suspend", () => {
   sleptMs += 60_000;
-  expect(mayHaveSlept()).toBe(true);
+  expect(mayHaveSuspended()).toBe(true);
   now += LEASE_MS - 1;
-  expect(mayHaveSlept()).toBe(true);
+  expect(mayHaveSuspended()).toBe(true);
   now += 1;
-  expect(mayHaveSlept()).toBe(false);
+  expect(mayHaveSuspended()).toBe(false);
   sleptMs += 100;
-  expect(mayHaveSlept()).toBe(true);
+  expect(mayHaveSuspended()).toBe(true);
 });
 
 test("the real clocks report no suspend on a running machine", async () => {
-  const real = new SleepWatch(nodeClock, LEASE_MS);
+  const real = new SuspendDetector(nodeClock, LEASE_MS);
   for (let round = 0; round < 40; round++) {
-    expect(real.mayHaveSlept(nodeClock.now())).toBe(false);
+    expect(real.mayHaveSuspended(nodeClock.now())).toBe(false);
     await sleep(5);
   }
 });

@@ -35,7 +35,7 @@ function settle(): void {
   settle();
 }
 
-function hear(from: string, body: object, term: number = raft.core.term): void {
+function receive(from: string, body: object, term: number = raft.core.term): void {
   const message = { from, to: "n1", term, ...body } as Message;
   raft.step({ type: "message", message }, now as Millis);
   settle();
@@ -56,8 +56,8 @@ function tickUntil(role: string): void {
 
 function lead(): void {
   tickUntil("precandidate");
-  hear("n2", { type: "preVoteResponse", round: raft.core.round, granted: true });
-  hear("n2", { type: "voteResponse", granted: true });
+  receive("n2", { type: "preVoteResponse", round: raft.core.round, granted: true });
+  receive("n2", { type: "voteResponse", granted: true });
   expect(raft.core.role.kind).toBe("leader");
 }
 
@@ -72,7 +72,7 @@ test("lastContactMs is null before any contact", () => {
 test("a leader that lost its quorum reports its last contact with a quorum", () => {
   lead();
   tick(30);
-  hear("n3", { type: "appended", matchIndex: 1 as Index });
+  receive("n3", { type: "appended", matchIndex: 1 as Index });
   const heardAt = now;
   tickUntil("follower");
   expect(contactMs()).toBe(now - heardAt);
@@ -86,28 +86,28 @@ test("a deposed leader reports its last quorum contact until it hears from the n
   lead();
   const heardAt = now;
   now += 50;
-  hear("n2", { type: "vote", lastIndex: 9, lastTerm: 9 }, raft.core.term + 1);
+  receive("n2", { type: "vote", lastIndex: 9, lastTerm: 9 }, raft.core.term + 1);
   // A leader ignores vote requests, even from a higher term.
   expect(raft.core.role.kind).toBe("leader");
-  hear("n2", { type: "higherTerm" }, raft.core.term + 1);
+  receive("n2", { type: "higherTerm" }, raft.core.term + 1);
   expect(raft.core.role.kind).toBe("follower");
   expect(contactMs()).toBe(now - heardAt);
   now += 20;
-  hear("n2", { type: "heartbeat", commit: 0, readSeq: 0 });
+  receive("n2", { type: "heartbeat", commit: 0, readSeq: 0 });
   expect(contactMs()).toBe(0);
 });
 
 test("a campaigning follower still reports its last contact with a leader", () => {
-  hear("n2", { type: "heartbeat", commit: 0, readSeq: 0 }, 1);
+  receive("n2", { type: "heartbeat", commit: 0, readSeq: 0 }, 1);
   tickUntil("precandidate");
-  hear("n3", { type: "preVoteResponse", round: raft.core.round, granted: true });
+  receive("n3", { type: "preVoteResponse", round: raft.core.round, granted: true });
   expect(raft.core.role.kind).toBe("candidate");
   expect(contactMs()).toBe(now);
   // The contact time also survives a pre-vote request from that leader, which has stepped down.
-  hear("n3", { type: "heartbeat", commit: 0, readSeq: 0 }, 5);
+  receive("n3", { type: "heartbeat", commit: 0, readSeq: 0 }, 5);
   const heardAt = now;
   now += 30;
-  hear("n3", { type: "preVote", round: 1, lastIndex: 0, lastTerm: 0 });
+  receive("n3", { type: "preVote", round: 1, lastIndex: 0, lastTerm: 0 });
   expect(raft.core.heardLeaderAt).toBeNull();
   expect(contactMs()).toBe(now - heardAt);
 });

@@ -7,9 +7,9 @@ import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { configurationOf, encodeConfiguration } from "../../src/raft/membership.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
-import type { Body, Message } from "../../src/raft/message.ts";
+import type { MessageBody, Message } from "../../src/raft/message.ts";
 import { Raft } from "../../src/raft/raft.ts";
-import type { Saved } from "../../src/raft/options.ts";
+import type { SavedState } from "../../src/raft/options.ts";
 import type { Millis } from "../../src/lib/clock.ts";
 import {
   asIndex,
@@ -17,7 +17,7 @@ import {
   type ClusterTime,
   type Configuration,
   type NodeId,
-  NOWHERE,
+  ZERO_POSITION,
 } from "../../src/raft/types.ts";
 import { LIMITS, nothingSaved } from "./defaults.ts";
 import { parseConfiguration, parseEntries, parseNodes } from "./notation.ts";
@@ -27,7 +27,7 @@ const n4 = "n4" as NodeId;
 const SINCE = asIndex(4);
 
 /** The configuration of entry 4, which adds n4 again as a learner. */
-function back(): Configuration {
+function rejoined(): Configuration {
   const config = parseConfiguration("{n1,n2,n3+n4}");
   const members = config.members.map((member) =>
     member.id === n4 ? { ...member, epoch: SINCE } : member,
@@ -36,11 +36,11 @@ function back(): Configuration {
 }
 
 /** A joining n4, which knows the members but has no log yet. */
-function joining(saved: Saved = nothingSaved): Raft {
+function joining(saved: SavedState = nothingSaved): Raft {
   return new Raft(
     {
       id: n4,
-      bootstrap: back(),
+      bootstrap: rejoined(),
       heartbeatMs: 20,
       electionMs: 100,
       ...LIMITS,
@@ -53,7 +53,7 @@ function joining(saved: Saved = nothingSaved): Raft {
 }
 
 /** Delivers a message from n1 in term 2, and returns n4's responses after its writes complete. */
-function ask(raft: Raft, body: Body, now: number): readonly Message[] {
+function deliver(raft: Raft, body: MessageBody, now: number): readonly Message[] {
   const message = { from: n1, to: n4, term: asTerm(2), ...body };
   raft.step({ type: "message", message }, now as Millis);
   const { messages, messagesAfterPersist, write } = raft.drain();
@@ -70,47 +70,53 @@ const entries: readonly Entry[] = [
     term: asTerm(2),
     time: 4_000 as ClusterTime,
     kind: "config",
-    data: encodeConfiguration(back()),
+    data: encodeConfiguration(rejoined()),
   }),
 ];
 
-function append(from: number, to: number): Body {
-  const prev = entries[from - 2] ?? NOWHERE;
+function append(from: number, to: number): MessageBody {
+  const prev = entries[from - 2] ?? ZERO_POSITION;
   const sent = entries.slice(from - 1, to);
   const position = { prevIndex: prev.index, prevTerm: prev.term };
   return { type: "append", ...position, entries: sent, commit: asIndex(0) };
 }
 
-const heartbeat: Body = { type: "heartbeat", commit: asIndex(0), readSeq: 7 };
+const heartbeat: MessageBody = { type: "heartbeat", commit: asIndex(0), readSeq: 7 };
 
 test("a joining node acknowledges nothing before its log reaches the entry that added it", () => {
   const raft = joining();
-  expect(ask(raft, heartbeat, 10)).toMatchObject([{ type: "appendedNonVoting", matchIndex: 0 }]);
-  expect(ask(raft, append(1, 2), 20)).toMatchObject([{ type: "appendedNonVoting", matchIndex: 2 }]);
-  expect(ask(raft, append(3, 3), 30)).toMatchObject([{ type: "appendedNonVoting", matchIndex: 3 }]);
-  expect(ask(raft, heartbeat, 40)).toMatchObject([{ type: "appendedNonVoting" }]);
-  expect(ask(raft, append(4, 4), 50)).toMatchObject([{ type: "appended", matchIndex: 4 }]);
-  expect(ask(raft, heartbeat, 60)).toMatchObject([{ type: "heartbeatResponse", readSeq: 7 }]);
+  expect(deliver(raft, heartbeat, 10)).toMatchObject([
+    { type: "appendedNonVoting", matchIndex: 0 },
+  ]);
+  expect(deliver(raft, append(1, 2), 20)).toMatchObject([
+    { type: "appendedNonVoting", matchIndex: 2 },
+  ]);
+  expect(deliver(raft, append(3, 3), 30)).toMatchObject([
+    { type: "appendedNonVoting", matchIndex: 3 },
+  ]);
+  expect(deliver(raft, heartbeat, 40)).toMatchObject([{ type: "appendedNonVoting" }]);
+  expect(deliver(raft, append(4, 4), 50)).toMatchObject([{ type: "appended", matchIndex: 4 }]);
+  expect(deliver(raft, heartbeat, 60)).toMatchObject([{ type: "heartbeatResponse", readSeq: 7 }]);
 });
 
 test("a joining node neither votes nor campaigns as an earlier voter of the same name", () => {
   const raft = joining();
-  ask(raft, append(1, 2), 10);
+  deliver(raft, append(1, 2), 10);
   expect(raft.core.configuration.voters).toContain(n4);
   raft.step({ type: "tick" }, 1_000 as Millis);
   expect(raft.core.role.kind).toBe("follower");
   const last = { lastIndex: asIndex(9), lastTerm: asTerm(2) };
-  const response = ask(raft, { type: "preVote", round: 1, ...last }, 2_000);
+  const response = deliver(raft, { type: "preVote", round: 1, ...last }, 2_000);
   expect(response).toMatchObject([{ type: "preVoteResponse", granted: false }]);
-  ask(raft, { type: "timeoutNow" }, 2_010);
+  deliver(raft, { type: "timeoutNow" }, 2_010);
   expect(raft.core.role.kind).toBe("follower");
 });
 
 test("a snapshot that covers its entry completes the join", () => {
   const meta = { index: asIndex(9), term: asTerm(2), time: 9_000 as ClusterTime };
-  const snapshot = { ...meta, configuration: back() };
+  const snapshot = { ...meta, configuration: rejoined() };
   const raft = joining({ ...nothingSaved, snapshot, base: meta });
-  expect(ask(raft, heartbeat, 10)).toMatchObject([{ type: "heartbeatResponse" }]);
+  expect(deliver(raft, heartbeat, 10)).toMatchObject([{ type: "heartbeatResponse" }]);
 });
 
 test("a founding member counts as joined from the start", () => {
@@ -120,5 +126,5 @@ test("a founding member counts as joined from the start", () => {
     nothingSaved,
     0 as Millis,
   );
-  expect(ask(raft, append(1, 1), 10)).toMatchObject([{ type: "appended", matchIndex: 1 }]);
+  expect(deliver(raft, append(1, 1), 10)).toMatchObject([{ type: "appended", matchIndex: 1 }]);
 });

@@ -7,7 +7,7 @@ import type { Millis, Runtime } from "../lib/clock.ts";
 /** The two clocks are read at different moments, and the suspend-aware one has 10 ms resolution. */
 const TOLERANCE_MS = 50;
 
-export class SleepWatch {
+export class SuspendDetector {
   private readonly runtime: Pick<Runtime, "now" | "nowWithSuspend">;
   private readonly holdMs: number;
   /** How far the clock that includes sleep is ahead of the monotonic one. */
@@ -22,7 +22,7 @@ export class SleepWatch {
   }
 
   /** Whether a lease that is valid now may have begun before the machine slept. */
-  mayHaveSlept(now: Millis): boolean {
+  mayHaveSuspended(now: Millis): boolean {
     const aheadMs = this.read(now);
     if (aheadMs > this.aheadMs + TOLERANCE_MS) this.distrustUntil = now + this.holdMs;
     this.aheadMs = Math.max(this.aheadMs, aheadMs);

@@ -5,10 +5,11 @@
 import { describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { sized } from "../support/sized.ts";
-import { flippedBitsHeal, heals, whole } from "./healing.ts";
+import { testBitFlips, expectRecovery, intactFiles } from "./healing.ts";
 
 test("the fixture has several segments, two snapshots and an identity file", () => {
-  const count = (pattern: RegExp) => [...whole.keys()].filter((name) => pattern.test(name)).length;
+  const count = (pattern: RegExp) =>
+    [...intactFiles.keys()].filter((name) => pattern.test(name)).length;
   expect(count(/^wal-/)).toBeGreaterThan(1);
   expect(count(/^snapshot-/)).toBe(2);
   expect(count(/^identity/)).toBe(1);
@@ -18,30 +19,36 @@ test("the fixture has several segments, two snapshots and an identity file", () 
 const BYTES = Number(process.env["REPAIR_BYTES"] ?? sized(60, 2_200));
 
 test(`a node recovers from a flipped bit in any of ${BYTES} bytes`, { timeout: 3_600_000 }, () => {
-  const total = [...whole.values()].reduce((sum, { length }) => sum + length, 0);
-  expect(flippedBitsHeal(BYTES)).toBe(Math.min(BYTES, total));
+  const total = [...intactFiles.values()].reduce((sum, { length }) => sum + length, 0);
+  expect(testBitFlips(BYTES)).toBe(Math.min(BYTES, total));
 });
 
 describe("a node recovers from missing or truncated files", () => {
-  const names = [...whole.keys()].filter((name) => name !== "identity.json");
+  const names = [...intactFiles.keys()].filter((name) => name !== "identity.json");
 
   test.each(names)("%s is missing", (name) => {
-    const rest = new Map(whole);
+    const rest = new Map(intactFiles);
     rest.delete(name);
-    heals(`gone/${name}`, rest);
+    expectRecovery(`gone/${name}`, rest);
   });
 
-  test.each([...whole.keys()])("%s is truncated at various lengths", (name) => {
-    const bytes = must(whole.get(name) ?? null, "a file");
+  test.each([...intactFiles.keys()])("%s is truncated at various lengths", (name) => {
+    const bytes = must(intactFiles.get(name) ?? null, "a file");
     for (let length = 0; length < bytes.length; length += 307) {
       // A last append that is entirely missing is undetectable: it looks like it never happened.
-      heals(`cut/${name}/${length}`, new Map([...whole, [name, bytes.slice(0, length)]]));
+      expectRecovery(
+        `cut/${name}/${length}`,
+        new Map([...intactFiles, [name, bytes.slice(0, length)]]),
+      );
     }
   });
 
   test("all segments, or all snapshots, are missing", () => {
     for (const pattern of [/^wal-/, /^snapshot-/]) {
-      heals(String(pattern), new Map([...whole].filter(([name]) => !pattern.test(name))));
+      expectRecovery(
+        String(pattern),
+        new Map([...intactFiles].filter(([name]) => !pattern.test(name))),
+      );
     }
   });
 });

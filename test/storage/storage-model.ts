@@ -3,8 +3,13 @@ import { expect } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import type { Entry } from "../../src/raft/entry.ts";
 import type { Write } from "../../src/raft/message.ts";
-import type { Saved } from "../../src/raft/options.ts";
-import { type HardState, NOWHERE, type Position, type SnapshotMeta } from "../../src/raft/types.ts";
+import type { SavedState } from "../../src/raft/options.ts";
+import {
+  type HardState,
+  ZERO_POSITION,
+  type Position,
+  type SnapshotMeta,
+} from "../../src/raft/types.ts";
 import { snapshotName } from "../../src/storage/snapshot-files.ts";
 import { SnapshotEncoder } from "../../src/storage/snapshot-format.ts";
 import type { SimDisk } from "../sim/disk.ts";
@@ -17,7 +22,11 @@ interface State {
   readonly entries: readonly Entry[];
 }
 
-const EMPTY: State = { hardState: { term: NOWHERE.term, vote: null }, base: NOWHERE, entries: [] };
+const EMPTY: State = {
+  hardState: { term: ZERO_POSITION.term, vote: null },
+  base: ZERO_POSITION,
+  entries: [],
+};
 
 /** The test content of the snapshot at a position. */
 function chunksAt(at: Position): string[] {
@@ -25,7 +34,7 @@ function chunksAt(at: Position): string[] {
 }
 
 /** Runs one process: issues operations, and records which were acknowledged. */
-export class Machine {
+export class StorageModel {
   private readonly rig = openRig();
   readonly pump = this.rig.pump;
   /** States after 0, 1, 2… writes. */
@@ -83,13 +92,15 @@ export class Machine {
   /**
    * Fails unless `saved`, recovered from `disk`, has all acknowledged data and only written data.
    */
-  check(saved: Saved, disk: SimDisk): void {
+  check(saved: SavedState, disk: SimDisk): void {
     this.checkSnapshot(saved, disk);
-    const possible = this.states.slice(this.durableWrites).map((state) => found(state, saved));
+    const possible = this.states
+      .slice(this.durableWrites)
+      .map((state) => expectedSummary(state, saved));
     expect(possible).toContain(summary(saved));
   }
 
-  private checkSnapshot({ snapshot }: Saved, disk: SimDisk): void {
+  private checkSnapshot({ snapshot }: SavedState, disk: SimDisk): void {
     expect(snapshot?.index ?? 0).toBeGreaterThanOrEqual(this.durableSnapshot);
     if (snapshot === null) return;
     expect(snapshot).toEqual(this.snapshots.get(snapshot.index));
@@ -98,13 +109,13 @@ export class Machine {
 }
 
 /** A one-line summary of a recovered state, with entries as index@term#checksum. */
-export function summary({ hardState, snapshot, base, entries }: Saved): string {
+export function summary({ hardState, snapshot, base, entries }: SavedState): string {
   const { term, vote } = hardState;
   const log = entries.map(
-    (entry) => `${placeOf(entry)}#${Buffer.from(entry.bytes).readUInt32BE()}`,
+    (entry) => `${showPosition(entry)}#${Buffer.from(entry.bytes).readUInt32BE()}`,
   );
-  const at = snapshot === null ? "-" : placeOf(snapshot);
-  return `term=${term} vote=${vote} snapshot=${at} base=${placeOf(base)} ${log.join(" ")}`;
+  const at = snapshot === null ? "-" : showPosition(snapshot);
+  return `term=${term} vote=${vote} snapshot=${at} base=${showPosition(base)} ${log.join(" ")}`;
 }
 
 function stateAfter(state: State, { hardState, reset, entries }: Write): State {
@@ -122,7 +133,7 @@ function stateAfter(state: State, { hardState, reset, entries }: Write): State {
 }
 
 /** The expected summary after a crash in `state`, given the recovered snapshot and base. */
-function found(state: State, { snapshot, base }: Saved): string {
+function expectedSummary(state: State, { snapshot, base }: SavedState): string {
   // The recovered term is at least the snapshot's term.
   const isBehind = snapshot !== null && snapshot.term > state.hardState.term;
   const hardState = isBehind ? { term: snapshot.term, vote: null } : state.hardState;
@@ -141,6 +152,6 @@ function termAt({ base, entries }: State, index: number): number | undefined {
   return entries.find((entry) => entry.index === index)?.term;
 }
 
-function placeOf({ index, term }: Position): string {
+function showPosition({ index, term }: Position): string {
   return `${index}@${term}`;
 }

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Ready } from "../../src/raft/message.ts";
 import type { NodeId } from "../../src/raft/types.ts";
-import { Lead } from "./lead.ts";
+import { TestLeader } from "./test-leader.ts";
 
 const PEER = "n2" as NodeId;
 
@@ -10,10 +10,10 @@ const commitsIn = ({ messages }: Ready) =>
   messages.flatMap((message) => (message.type === "commit" ? [message.commit] : []));
 
 test("a commit that no client waits for is sent once, a tick later", () => {
-  const lead = new Lead("n1,n2");
+  const lead = new TestLeader("n1,n2");
   const index = lead.propose();
   lead.drain();
-  const ready = lead.hear(PEER, { type: "appended", matchIndex: index });
+  const ready = lead.receive(PEER, { type: "appended", matchIndex: index });
   expect(ready.committed).toHaveLength(1);
   expect(commitsIn(ready)).toEqual([]);
   expect(commitsIn(lead.tick())).toEqual([index]);
@@ -21,20 +21,20 @@ test("a commit that no client waits for is sent once, a tick later", () => {
 });
 
 test("the next append carries the commit index instead of a separate message", () => {
-  const lead = new Lead("n1,n2");
+  const lead = new TestLeader("n1,n2");
   const index = lead.propose();
   lead.drain();
-  lead.hear(PEER, { type: "appended", matchIndex: index });
+  lead.receive(PEER, { type: "appended", matchIndex: index });
   lead.propose();
   expect(lead.drain().messages).toMatchObject([{ type: "append", commit: index }]);
   expect(commitsIn(lead.tick())).toEqual([]);
 });
 
 test("a follower with waiting clients is sent the commit index at once", () => {
-  const lead = new Lead("n1,n2");
+  const lead = new TestLeader("n1,n2");
   const index = lead.propose();
   lead.raft.awaitCommit(PEER, index);
   lead.drain();
-  expect(commitsIn(lead.hear(PEER, { type: "appended", matchIndex: index }))).toEqual([index]);
+  expect(commitsIn(lead.receive(PEER, { type: "appended", matchIndex: index }))).toEqual([index]);
   expect(commitsIn(lead.tick())).toEqual([]);
 });

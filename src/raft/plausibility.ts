@@ -15,20 +15,21 @@ const ENTRIES_AHEAD_MAX = 2 ** 40;
 const MS_AHEAD_MAX = 2 ** 40;
 
 /** Returns why a message is implausible, or null if it is plausible. */
-export function whyImplausible(core: Core, m: Message): string | null {
-  if (m.term > core.past.term + TERMS_AHEAD_MAX) return "a term that is too far ahead";
+export function implausibleReason(core: Core, m: Message): string | null {
+  if (m.term > core.baseline.term + TERMS_AHEAD_MAX) return "a term that is too far ahead";
   switch (m.type) {
     case "append":
       if (m.prevTerm > m.term) return "an entry of a later term than its leader's";
-      if (isFar(core, m.prevIndex) || isFar(core, m.commit)) return FAR_INDEX;
-      return m.entries.some(({ time }) => isLate(core, time)) ? LATE : null;
+      if (isIndexTooHigh(core, m.prevIndex) || isIndexTooHigh(core, m.commit))
+        return INDEX_TOO_HIGH;
+      return m.entries.some(({ time }) => isTimeTooHigh(core, time)) ? TIME_TOO_HIGH : null;
     case "snapshot":
       if (m.meta.term > m.term) return "a snapshot of a later term than its leader's";
-      if (isFar(core, m.meta.index)) return FAR_INDEX;
-      return isLate(core, m.meta.time) ? LATE : null;
+      if (isIndexTooHigh(core, m.meta.index)) return INDEX_TOO_HIGH;
+      return isTimeTooHigh(core, m.meta.time) ? TIME_TOO_HIGH : null;
     case "heartbeat":
     case "commit":
-      return isFar(core, m.commit) ? FAR_INDEX : null;
+      return isIndexTooHigh(core, m.commit) ? INDEX_TOO_HIGH : null;
     case "vote":
     case "preVote":
       return m.lastTerm > m.term ? "an entry of a later term than its candidate's" : null;
@@ -47,13 +48,13 @@ export function whyImplausible(core: Core, m: Message): string | null {
   }
 }
 
-const FAR_INDEX = "an index that is too far ahead";
-const LATE = "a time that is too far ahead";
+const INDEX_TOO_HIGH = "an index that is too far ahead";
+const TIME_TOO_HIGH = "a time that is too far ahead";
 
-function isFar({ past }: Core, index: number): boolean {
-  return index > past.index + ENTRIES_AHEAD_MAX;
+function isIndexTooHigh({ baseline }: Core, index: number): boolean {
+  return index > baseline.index + ENTRIES_AHEAD_MAX;
 }
 
-function isLate({ past }: Core, time: ClusterTime): boolean {
-  return time > past.time + MS_AHEAD_MAX;
+function isTimeTooHigh({ baseline }: Core, time: ClusterTime): boolean {
+  return time > baseline.time + MS_AHEAD_MAX;
 }

@@ -15,7 +15,7 @@ export type Files = ReadonlyMap<string, Uint8Array>;
 
 const IDS = ["n1", "n2", "n3"] as NodeId[];
 /** Long enough for many elections. */
-const PATIENCE_MS = 30_000;
+const TIMEOUT_MS = 30_000;
 
 /** Small enough that a log of some dozens of entries has several segments and two snapshots. */
 const OPTIONS: SimOptions = {
@@ -36,7 +36,7 @@ const OPTIONS: SimOptions = {
 };
 
 /** Checks after every event that nodes with the same applied index have the same state. */
-export class World {
+export class RepairCluster {
   readonly events = new EventQueue();
   readonly nodes: readonly SimNode[];
   readonly network: SimNetwork;
@@ -71,17 +71,17 @@ export class World {
   }
 
   /** Runs the simulation until `condition` holds. Returns false if it does not within `ms`. */
-  runUntil(isSo: () => boolean, ms = PATIENCE_MS): boolean {
+  runUntil(condition: () => boolean, ms = TIMEOUT_MS): boolean {
     const end = this.events.now + ms;
-    while (!isSo()) {
+    while (!condition()) {
       if (this.events.now > end || !this.events.step()) return false;
     }
     return true;
   }
 
   /** Like `runUntil`, but throws with the recent trace on a timeout. */
-  mustBecome(what: string, isSo: () => boolean): void {
-    assert(this.runUntil(isSo), () => `never: ${what}\n${this.lines.slice(-60).join("\n")}`);
+  waitFor(what: string, condition: () => boolean): void {
+    assert(this.runUntil(condition), () => `never: ${what}\n${this.lines.slice(-60).join("\n")}`);
   }
 
   /** The leader with the highest term, if any. */
@@ -92,21 +92,21 @@ export class World {
   }
 
   /** Writes through the leader. Returns whether the write was acknowledged within `ms`. */
-  write(key: string, value: string, ms = PATIENCE_MS): boolean {
+  write(key: string, value: string, ms = TIMEOUT_MS): boolean {
     const data = putCommand(key, value);
     let isDone = false;
-    let isAsked = false;
+    let isSubmitted = false;
     return this.runUntil(() => {
       const { leader } = this;
-      if (isAsked || leader === null) return isDone;
-      isAsked = true;
+      if (isSubmitted || leader === null) return isDone;
+      isSubmitted = true;
       const life = must(leader.life, "it leads");
       life.node.submit([data], (taken) => {
-        if (typeof taken === "string") isAsked = false;
+        if (typeof taken === "string") isSubmitted = false;
         else {
           life.node.whenApplied(taken, (outcome) => {
             if (outcome.kind === "applied") isDone = true;
-            else isAsked = false;
+            else isSubmitted = false;
           });
         }
       });
@@ -126,7 +126,7 @@ export class World {
   }
 
   /** Whether all nodes are up, not recovering, and have applied the leader's whole log. */
-  get isWhole(): boolean {
+  get isConverged(): boolean {
     const { leader } = this;
     if (leader === null) return false;
     const { log, term } = coreOf(leader);
@@ -167,8 +167,11 @@ export function filesOf(disk: SimNode["disk"]): Files {
 export type Acknowledged = ReadonlyMap<string, string>;
 
 /** A cluster that has written, taken snapshots and stopped. */
-export function usualCluster(): { readonly disks: Files[]; readonly acknowledged: Acknowledged } {
-  const world = new World("usual");
+export function populatedCluster(): {
+  readonly disks: Files[];
+  readonly acknowledged: Acknowledged;
+} {
+  const world = new RepairCluster("usual");
   world.startAll();
   const acknowledged = new Map<string, string>();
   for (let i = 0; i < 20; i++) {
@@ -176,6 +179,6 @@ export function usualCluster(): { readonly disks: Files[]; readonly acknowledged
     assert(world.write(key, value), () => world.lines.join("\n"));
     acknowledged.set(key, value);
   }
-  world.mustBecome("all have the same", () => world.isWhole);
+  world.waitFor("all have the same", () => world.isConverged);
   return { disks: world.shutDown(), acknowledged };
 }
