@@ -65,7 +65,7 @@ export async function sendKeyRequest(
 
 /** A response that violates the API's contract. */
 export class UnexpectedResponse extends Error {
-  override readonly name = "UnexpectedAnswer";
+  override readonly name = "UnexpectedResponse";
 }
 
 function done(
