@@ -1,4 +1,4 @@
-/** Which nodes this one listens to: members, and nodes that may have become members lately. */
+/** Decides which peers this node accepts requests from: members, and possible new members. */
 import type { PeerRegistry } from "../node/identity.ts";
 import type { RaftNode } from "../node/node.ts";
 import { memberOf } from "../raft/membership.ts";
@@ -9,17 +9,17 @@ import type { Admission, Sender } from "../transport/identity.ts";
 export interface AdmissionDeps {
   readonly node: Pick<RaftNode<unknown>, "currentMembers" | "committedMembers">;
   readonly book: Pick<PeerRegistry, "admit">;
-  /** Whether the incarnation proves who the sender is. */
+  /** Whether the sender's incarnation proves its identity. */
   isProven(sender: Sender): boolean;
-  /** Notes the address of the sender. */
+  /** Records the sender's address. */
   meet(sender: Sender): void;
-  /** The request was accepted. */
+  /** Records that a request from the sender was accepted. */
   note(sender: Sender): void;
-  /** Whether another process of the same name has spoken lately. */
+  /** Whether another process with the same name has sent a request recently. */
   isInUse(sender: Sender): boolean;
-  /** Whether this node's own state is known to be wrong, or the sender shows that it is. */
+  /** Whether this node's own state is known to be corrupt, or the sender proves that it is. */
   isOwnStateWrong(sender: Sender): boolean;
-  /** Whether the sender is known to be unable to read the cluster's format. Left out: never. */
+  /** Whether the sender is known to be too old for the cluster's format. Defaults to false. */
   isOutdated?(sender: Sender): boolean;
 }
 
@@ -28,7 +28,7 @@ export function admission(deps: AdmissionDeps): Admission {
     admit(sender) {
       const isWrong = deps.isOwnStateWrong(sender);
       const answer = judge(deps, sender);
-      // A healthy member would believe that it was removed, and stop serving.
+      // This node's state is unreliable, and "removed" would make a healthy member stop serving.
       if (isWrong && answer === "removed") return "later";
       if (answer !== "yes") return answer;
       // Nothing from an unproven sender may be recorded, not even its address.
@@ -46,9 +46,9 @@ export function admission(deps: AdmissionDeps): Admission {
 }
 
 /**
- * A member that was added lately may lead already, before this node knows it as a member. It learns
- * that only if it listens (section 6 of the Raft paper). So it refuses only nodes that certainly
- * were removed, or never were members.
+ * A new member may become leader before this node has the entry that added it. This node can only
+ * get that entry by accepting its requests (section 6 of the Raft paper). So it rejects only nodes
+ * that were certainly removed, or never were members.
  */
 function judge({ node }: AdmissionDeps, { from, incarnation, since, epoch }: Sender) {
   const committed = node.committedMembers();
@@ -57,7 +57,7 @@ function judge({ node }: AdmissionDeps, { from, incarnation, since, epoch }: Sen
     memberOf(node.currentMembers().configuration, from) ?? memberOf(committed.configuration, from);
   if (wasRemoved(committed, { id: from, epoch: asIndex(epoch) })) return "removed";
   if (member === undefined) return epoch > committed.index ? "yes" : "stranger";
-  // The incarnation that was added, unless the node has lost data since then.
+  // Require the incarnation that was added, unless the node has lost data since then.
   const isFirst = since === member.epoch && member.incarnation !== "";
   return isFirst && incarnation !== member.incarnation ? "no" : "yes";
 }

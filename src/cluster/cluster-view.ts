@@ -1,4 +1,4 @@
-/** The members of the cluster and their progress, as one node knows them. */
+/** One node's view of the cluster's members and their replication progress. */
 import type { CurrentConfiguration } from "../node/node.ts";
 import type { FollowerStatus, RaftStatus } from "../raft/status.ts";
 import { isJoint } from "../raft/membership.ts";
@@ -6,7 +6,7 @@ import type { Configuration, Member, NodeId } from "../raft/types.ts";
 
 export interface MemberView {
   readonly name: NodeId;
-  /** `leaving`: a voter that is removed when the present change is complete. */
+  /** `leaving`: a voter that is removed when the current change completes. */
   readonly role: "voter" | "learner" | "leaving";
   /** The member votes in the old half of a joint configuration. */
   readonly outgoing: boolean;
@@ -14,13 +14,13 @@ export interface MemberView {
   readonly joining: boolean;
   /** The URL that this node uses, which may be newer than the one in the configuration. */
   readonly peerUrl: string;
-  /** Null: this node does not know it. */
+  /** Null if unknown to this node. */
   readonly clientUrl: string | null;
-  /** Names its data directory. Empty: a founder, or a member that has not joined yet. */
+  /** The id of its data directory. Empty for an initial member, or one that has not joined yet. */
   readonly incarnation: string;
-  /** The index of the entry that added the member; 0: a founder. */
+  /** The index of the entry that added the member; 0 for an initial member. */
   readonly since: number;
-  /** Null: this node does not lead. */
+  /** Null unless this node is the leader. */
   readonly progress: MemberProgress | null;
 }
 
@@ -40,11 +40,11 @@ export interface MemberProgress {
 export interface ClusterView {
   readonly leader: NodeId | null;
   readonly term: number;
-  /** The index of the entry that last changed the members. */
+  /** The index of the latest configuration entry. */
   readonly configurationIndex: number;
   /** The commit index. */
   readonly committed: number;
-  /** A change of the members is in progress. */
+  /** A membership change is in progress. */
   readonly changing: boolean;
   /** Sorted by name. */
   readonly members: readonly MemberView[];
@@ -58,7 +58,7 @@ export interface ViewSources extends Addresses {
 export interface Addresses {
   /** The URL for clients; null: unknown. */
   readonly clientUrlOf: (id: NodeId) => string | null;
-  /** The URL for other nodes; null: the one in the configuration. */
+  /** The peer URL; null if the URL in the configuration applies. */
   readonly peerUrlOf: (id: NodeId) => string | null;
 }
 

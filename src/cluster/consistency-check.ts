@@ -1,6 +1,7 @@
 /**
- * Each node's part in the consistency check: it sends the leader digests of its own state. The next
- * question tells it the digests of the majority. If these differ, its own state is corrupt.
+ * Each node's part in the consistency check: it sends the leader digests of its own state. The
+ * leader's next request contains the majority's digests. If they differ, this node's state is
+ * corrupt.
  */
 import { byteString } from "../lib/bytes.ts";
 import { digestOfPage } from "../kv/digest.ts";
@@ -38,7 +39,7 @@ interface Answered {
   readonly answer: Answer;
 }
 
-/** A page takes a few milliseconds of the event loop, and one is read in a second. */
+/** Hashing a page blocks the event loop for a few milliseconds, about once per second. */
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES_MAX = 256 * 1024;
 
@@ -55,12 +56,12 @@ export class ConsistencyCheck {
     this.#deps = deps;
   }
 
-  /** The last number of commands at which this node agreed with a majority; null: none yet. */
+  /** The latest command count at which this node agreed with a majority; null if none yet. */
   get agreed(): number | null {
     return this.#agreed;
   }
 
-  /** The state of this node is corrupt. */
+  /** Whether this node's state is known to be corrupt. */
   get isWrong(): boolean {
     return this.#isWrong;
   }
@@ -69,19 +70,17 @@ export class ConsistencyCheck {
     return this.#deps.capacity();
   }
 
-  /**
-   * Calls `run` once, if this node's state is corrupt. `where` is a clause such as "in the keys".
-   */
+  /** Calls `run` once if corruption is detected. `where` is a clause such as "in the keys". */
   whenWrong(run: (where: string) => void): void {
     this.#onWrong = run;
   }
 
-  /** The state is corrupt, so from now on this node sends no digests. */
+  /** Marks the state as corrupt. This node then sends no more digests. */
   retire(): void {
     this.#isWrong = true;
   }
 
-  /** Answers the leader. A former leader gets no digests. */
+  /** Responds to the leader's request. A leader of an older term gets no digests. */
   async answer(question: DigestQuestion): Promise<Answer> {
     if (question.term < this.#deps.term()) return NOTHING;
     if (question.majority !== null) this.#compare(question, question.majority);
@@ -98,7 +97,7 @@ export class ConsistencyCheck {
     return answer;
   }
 
-  /** The majority's digests can be compared only if this node has answered the same question. */
+  /** The majority's digests are comparable only if this node responded in the same round. */
   #compare({ term }: DigestQuestion, majority: MajorityDigests): void {
     if (this.#last === null || this.#isWrong) return;
     const { question, answer } = this.#last;
@@ -117,7 +116,7 @@ export class ConsistencyCheck {
     this.#onWrong(where);
   }
 
-  /** Null: this node does not have the revision yet, has compacted it, or is too busy. */
+  /** Null if this node does not have the revision yet, has compacted it, or is overloaded. */
   async #page({ start, revision }: DigestQuestion): Promise<Page | null> {
     const { store, scheduler } = this.#deps;
     const call = callWithin(this.#deps.timeouts.peerMs, scheduler.clock);
@@ -131,7 +130,7 @@ export class ConsistencyCheck {
   }
 }
 
-/** Checks the revision when the first slice runs, as it may be compacted until then. */
+/** Checks the revision in the first slice, because it may be compacted while the read is queued. */
 function* slicesOf(
   store: Pick<KvStore, "problemAt" | "readPage">,
   start: Key,
@@ -142,7 +141,7 @@ function* slicesOf(
   return yield* store.readPage(query, revision, PAGE_BYTES_MAX);
 }
 
-/** A missing digest contradicts nothing. */
+/** A missing digest does not count as a mismatch. */
 function areOpposed(own: string | null, others: string | null): boolean {
   return own !== null && others !== null && own !== others;
 }

@@ -1,7 +1,7 @@
 /**
- * The leader's part in the consistency check: it compares digests of all members. One is of the
- * commands that they have applied, the other one of their keys, page by page, so that keys are
- * checked even if no client uses them. The digest that a majority has is right.
+ * The leader's part in the consistency check: it compares two digests from every member. One covers
+ * the applied commands. The other covers the keys, one page at a time, so that keys are checked
+ * even if no client reads them. The majority's digest is taken as correct.
  */
 import { bytesOf } from "../lib/bytes.ts";
 import { checkpointFor } from "../kv/state-hash.ts";
@@ -33,44 +33,44 @@ export interface DivergenceDeps {
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly consistencyCheck: ConsistencyCheck;
-  /** Gets the capacity of each member. */
+  /** Receives each member's capacity. */
   readonly quota: Pick<QuotaKeeper, "update">;
   /** Called in each round in which the digests differ and none has a majority. */
   onStalemate(answers: readonly Answered[]): void;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
-/** The answer of a member. */
+/** One member's digest response. */
 export interface Answered extends DigestReply {
   readonly id: NodeId;
 }
 
-/** The time between two rounds. A difference in the commands is found within a few of them. */
+/** The interval between rounds. A difference in the commands is detected within a few rounds. */
 const ROUND_MS = 250;
-/** The same while there is nothing new to compare. */
+/** The interval between rounds while there is nothing new to compare. */
 const IDLE_ROUND_MS = 1_000;
-/** A page takes all members some milliseconds, in which writes wait. So few rounds have one. */
+/** Hashing a page delays writes on all members by a few milliseconds, so most rounds skip it. */
 const ROUNDS_PER_PAGE = 4;
-/** No node has this revision, so a question for it gets no page. */
+/** No node has this revision, so requesting it skips the page digest. */
 const NO_REVISION = Number.MAX_SAFE_INTEGER;
 
-/** The state of the comparison in one term of this leader. */
+/** The state of the comparison during one term as leader. */
 interface Comparison {
   readonly term: Term;
   round: number;
-  /** The leader's state at its last question, which the other members have reached by now. */
+  /** The leader's state at its previous request. The other members have reached it by now. */
   commands: number;
   revision: number;
   /** The first key of the next page. */
   start: Key;
   /** How many commands the leader had applied when the first page was compared. */
   firstPageAt: number;
-  /** The same of the last time that all pages were compared. */
+  /** The value of `firstPageAt` for the last complete pass over all pages. */
   comparedAt: number | null;
   majority: MajorityDigests | null;
 }
 
-/** Asks all members in each round while this node leads. */
+/** While this node is the leader, requests digests from all members in each round. */
 export class DivergenceCheck {
   readonly #deps: DivergenceDeps;
   #comparison: Comparison | null = null;
@@ -81,7 +81,7 @@ export class DivergenceCheck {
     this.#deps = deps;
   }
 
-  /** Returns how to stop. */
+  /** Returns a function that stops the check. */
   start(): () => void {
     this.#pause();
     return () => {
@@ -101,7 +101,7 @@ export class DivergenceCheck {
     if (!this.#isStopped) this.#pause();
   }
 
-  /** Null: this node does not lead, or has just begun to. */
+  /** Null if this node is not the leader, or in the first round of its term. */
   #comparisonNow(): Comparison | null {
     const { leaders, store } = this.#deps;
     const { term, leader } = leaders.now;
@@ -120,7 +120,7 @@ export class DivergenceCheck {
   async #compare(comparison: Comparison): Promise<void> {
     const { consistencyCheck, node, store, quota } = this.#deps;
     const { configuration } = node.status();
-    // Learners have no vote on what is right, but their state may be corrupt too.
+    // Learners do not count toward the majority, but their state is checked too.
     const others = membersOf(configuration).filter((id) => id !== this.#deps.leaders.self);
     const { term, majority, revision } = comparison;
     const { self } = this.#deps.leaders;
@@ -149,8 +149,8 @@ export class DivergenceCheck {
     const chain = agreed(configuration, answers, "chain");
     const page = agreed(configuration, answers, "page");
     comparison.majority = { round, chain, page };
-    // The next page begins where this leader's own page ends. If its state is corrupt, that may be
-    // the wrong key, but then it soon leads no more.
+    // The next page starts where the leader's own page ends. A corrupt leader may pick the wrong
+    // key, but it soon detects its corruption and steps down.
     if (own.page !== null) {
       if (comparison.start === FIRST_KEY) comparison.firstPageAt = question.commandCount;
       if (own.next === null) comparison.comparedAt = comparison.firstPageAt;
@@ -168,7 +168,7 @@ function isIdle(comparison: Comparison | null, { commands }: Pick<KvStore, "comm
   return comparison?.comparedAt === commands;
 }
 
-/** If the member does not answer, its digests are null. */
+/** A member that does not respond has null digests. */
 async function ask(
   { calls, timeouts }: Pick<DivergenceDeps, "calls" | "timeouts">,
   id: NodeId,
@@ -180,7 +180,7 @@ async function ask(
     : { id, ...reply };
 }
 
-/** The digest that a majority of all voters has; null: there is none. */
+/** The digest that a majority of voters reported, or null if there is none. */
 function agreed(
   configuration: Configuration,
   answers: readonly Answered[],

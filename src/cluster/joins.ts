@@ -1,7 +1,7 @@
 /**
- * Lets a node join through the peer port, as etcd does. The node has no credentials: an operator
- * has added its peer URL, and it proves that it listens there by confirming its incarnation when
- * this node calls that URL. Before that it learns nothing, and nothing is recorded.
+ * Lets a node join through the peer port, as etcd does. The joining node has no credentials. An
+ * operator has added its peer URL, and it proves that it listens there by confirming its
+ * incarnation when this node calls that URL. Until then, it gets no data and nothing is recorded.
  */
 import { FORMAT_3 } from "../kv/format.ts";
 import type { KvStore } from "../kv/store.ts";
@@ -22,14 +22,14 @@ export interface JoinsDeps {
   readonly store: Pick<KvStore, "format">;
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
   catchUp(): Promise<boolean>;
-  /** Asks a peer whether the claim is true. False: it is not, or there is no reply. */
+  /** Asks a peer to confirm the claim. False if the peer denies it or does not respond. */
   vouch(peer: NodeId, claim: Claim): Promise<boolean>;
   readonly timeouts: Pick<Timeouts, "requestMs">;
 }
 
 export class Joins {
   readonly #deps: JoinsDeps;
-  /** The peer URLs that are being checked. Strangers must not cause more calls than that. */
+  /** The peer URLs being verified. One call per URL bounds what unauthenticated peers can cause. */
   readonly #checking = new Set<string>();
 
   constructor(deps: JoinsDeps) {
@@ -57,7 +57,7 @@ export class Joins {
     }
   }
 
-  /** A member that has had a data directory keeps its entry, and the node must recover. */
+  /** A member that had a data directory before keeps its membership, and the node must recover. */
   async #admit(member: Member, sender: Sender, profile: Profile): Promise<JoinReply> {
     const { self, members, store } = this.#deps;
     const { from, incarnation, peerUrl } = sender;

@@ -1,4 +1,4 @@
-/** Sends requests of this node's clients to the leader, many in one call. */
+/** Forwards client requests to the leader, in batches. */
 import { assert, must } from "../lib/assert.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Guard } from "../lib/guard.ts";
@@ -16,20 +16,20 @@ export interface LeaderCallsDeps {
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
   readonly guard: Guard;
-  /** A leader that works answers much sooner. */
+  /** A healthy leader responds well within this timeout. */
   readonly callTimeoutMs: number;
 }
 
-/** How requests of one kind are put into calls. */
+/** How requests of one kind are batched into calls. */
 interface Kind<Request, Reply> {
-  /** At most so many calls to one leader run at once. New requests wait for the next call. */
+  /** The limit on concurrent calls to one leader. Further requests wait for the next call. */
   readonly callsMax: number;
   /** A call that has reached this size takes no more requests. */
   readonly sizeMax: number;
   sizeOf(request: Request): number;
-  /** Resolves to a reply for each request, in their order. */
+  /** Resolves to one reply per request, in order. */
   call(leader: NodeId, requests: readonly Request[]): Promise<readonly Reply[]>;
-  /** The reply if no other node leads. */
+  /** The reply to use when there is no remote leader. */
   readonly notLeader: Reply;
 }
 
@@ -38,7 +38,7 @@ interface Waiting<Request, Reply> {
   readonly done: (reply: Reply) => void;
 }
 
-/** A request is forwarded once: the node that gets it replies, even if it does not lead. */
+/** A request is forwarded at most one hop: the receiver replies even if it is not the leader. */
 export class LeaderCalls<Request, Reply> {
   readonly #deps: LeaderCallsDeps;
   readonly #kind: Kind<Request, Reply>;
@@ -53,8 +53,9 @@ export class LeaderCalls<Request, Reply> {
   }
 
   /**
-   * Asks the leader, and calls `done` once. Returns how to withdraw the request. That returns true
-   * if the request was not sent yet: then no other node has it, and `done` will not be called.
+   * Queues a request for the leader, and calls `done` once. Returns a function that withdraws the
+   * request. That function returns true if the request was not sent yet; `done` is then never
+   * called.
    */
   ask(request: Request, done: (reply: Reply) => void): () => boolean {
     const waiting = { request, done };
@@ -63,7 +64,7 @@ export class LeaderCalls<Request, Reply> {
     return () => this.#waiting.delete(waiting);
   }
 
-  /** Requests of the same iteration of the event loop share a call. */
+  /** Requests from the same event loop iteration share a call. */
   #defer(): void {
     if (this.#isDeferred) return;
     this.#isDeferred = true;
@@ -105,7 +106,7 @@ export class LeaderCalls<Request, Reply> {
       const replies = await this.#kind.call(leader, requests);
       taken.forEach(({ done }, at) => done(must(replies[at], "a reply for each request")));
     } finally {
-      // After an exception, requests without a reply end at their deadlines.
+      // After an exception, requests without a reply fail at their deadlines.
       this.#calls.set(leader, this.#callsTo(leader) - 1);
       this.#send();
     }
@@ -117,8 +118,8 @@ export class LeaderCalls<Request, Reply> {
 }
 
 /**
- * The position of a forwarded command in the log, or the reason why it was refused. After a
- * PeerCallError with `sent`, the leader may have appended the command or not.
+ * The log position of a forwarded command, or the reason why it was rejected. After a PeerCallError
+ * with `sent`, the leader may or may not have appended the command.
  */
 export type Forwarded = Position | ProposalRefusal | PeerCallError;
 
@@ -139,12 +140,12 @@ export function forwardCalls(deps: LeaderCallsDeps): LeaderCalls<Uint8Array, For
 }
 
 export interface ReadIndex {
-  /** Null: the leader was not confirmed. */
+  /** Null if leadership was not confirmed. */
   readonly index: Index | null;
   readonly proof: ReadProof;
 }
 
-/** Gets read indexes. A request is the weakest proof that its read accepts. */
+/** Fetches read indexes. Each request names the weakest proof of leadership that it accepts. */
 export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, ReadIndex> {
   return new LeaderCalls<ReadProof, ReadIndex>(deps, {
     callsMax: 1,
@@ -152,7 +153,7 @@ export function readIndexCalls(deps: LeaderCallsDeps): LeaderCalls<ReadProof, Re
     sizeOf: () => 0,
     notLeader: { index: null, proof: "quorum" },
     async call(leader, wanted) {
-      // One read that needs a quorum is enough to ask for one.
+      // If any read in the batch needs a quorum, the whole batch uses one.
       const mayLease = wanted.every((proof) => proof === "lease");
       const call = deps.calls.readIndex(leader, mayLease, deps.callTimeoutMs);
       const reply = await call.catch(asCallError);

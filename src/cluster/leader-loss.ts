@@ -1,4 +1,4 @@
-/** Notices that this node has lost the leader, so that its clients can move to another node. */
+/** Detects that this node has lost the leader, so that its clients can move to another node. */
 import type { Clock } from "../lib/clock.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import type { RaftStatus } from "../raft/status.ts";
@@ -12,9 +12,9 @@ export interface LeaderLossDeps {
   readonly electionMs: number;
 }
 
-/** An election takes fewer election timeouts. etcd waits for as many. */
+/** Election timeouts without a leader until the node counts as cut off. etcd also uses 3. */
 const CUT_OFF_ELECTIONS = 3;
-/** How often the contact with the leader is checked in one election timeout. */
+/** How many times per election timeout the leader contact is checked. */
 const CHECKS_PER_ELECTION = 10;
 
 export class LeaderLoss {
@@ -28,12 +28,12 @@ export class LeaderLoss {
     this.#deps = deps;
   }
 
-  /** Whether this node has known no leader for longer than an election takes. */
+  /** Whether this node has had no leader for longer than a normal election takes. */
   get isCutOff(): boolean {
     return this.#isCutOff;
   }
 
-  /** Returns how to stop. */
+  /** Returns a function that stops the detection. */
   start(): () => void {
     const { leaders, clock, electionMs } = this.#deps;
     let stopTimer: (() => void) | null = null;
@@ -58,15 +58,15 @@ export class LeaderLoss {
     };
   }
 
-  /** Calls `run` once, when `isCutOff` next becomes true. Returns how to cancel that. */
+  /** Calls `run` once, when `isCutOff` next becomes true. Returns a cancel function. */
   whenCutOff(run: () => void): () => void {
     this.#untilCutOff.add(run);
     return () => void this.#untilCutOff.delete(run);
   }
 
   /**
-   * Calls `run` once, when no leader has been heard for an election timeout. That is earlier than
-   * `whenCutOff`, and also happens before an ordinary election. Returns how to cancel it.
+   * Calls `run` once, when no leader message has arrived for an election timeout. This fires
+   * earlier than `whenCutOff`, and also before a normal election. Returns a cancel function.
    */
   whenSilent(run: () => void): () => void {
     this.#untilSilent.add(run);
@@ -74,7 +74,7 @@ export class LeaderLoss {
     return () => void this.#untilSilent.delete(run);
   }
 
-  /** It takes two checks in a row, as after a pause timers fire before the heartbeats are read. */
+  /** Requires two failed checks in a row: after a pause, timers fire before heartbeats are read. */
   #checkLater(silentChecks: number): void {
     const { node, leaders, clock, electionMs } = this.#deps;
     this.#isChecking = this.#untilSilent.size > 0;
@@ -90,7 +90,7 @@ export class LeaderLoss {
     });
   }
 
-  /** There may be thousands, so they take turns with other work. */
+  /** There may be thousands of callbacks, so they run through the scheduler. */
   #notify(waiting: Set<() => void>): void {
     for (const run of waiting) {
       this.#deps.scheduler.defer("calls without a leader", () => waiting.delete(run) && run());

@@ -1,9 +1,9 @@
-/** Sends a request to the leader: waits until one is known, and asks again if it was refused. */
+/** Sends a request to the leader. Waits until a leader is known, and retries after a rejection. */
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 
-/** The pause after a refusal, as the other nodes may not know a new leader yet. */
+/** The retry delay. After an election, other nodes need a moment to learn the new leader. */
 const RETRY_MS = 25;
 
 export interface LeaderRequestDeps {
@@ -12,13 +12,13 @@ export interface LeaderRequestDeps {
 }
 
 export interface LeaderRequestSteps {
-  /** Must ask the leader, and then call `retry` or `end` of the request. */
+  /** Must send the request to the leader, and later call the request's `retry` or `end`. */
   ask(leader: NodeId): void;
-  /** Called at the deadline. Then the request ends. */
+  /** Called at the deadline, just before the request ends. */
   onDeadline(): void;
-  /** Called when the cluster has removed this node, which then learns of no more commits. */
+  /** Called when this node is removed from the cluster, after which it sees no more commits. */
   onRemoved?(): void;
-  /** Called when a step has thrown, and the request has ended for that reason. */
+  /** Called when a step has thrown, which ends the request. */
   onError(error: unknown): void;
 }
 
@@ -49,7 +49,7 @@ export class LeaderRequest {
     });
   }
 
-  /** No leader has the request: none was asked, or all have refused. */
+  /** True if no leader has the request: it was not sent yet, or every attempt was rejected. */
   get isWaiting(): boolean {
     return this.#state === "waiting";
   }
@@ -58,7 +58,7 @@ export class LeaderRequest {
     return this.#state === "ended";
   }
 
-  /** Asks the leader, or waits until one is known. */
+  /** Sends the request to the leader, or waits until one is known. */
   attempt(): void {
     const { leader, isRemoved } = this.#deps.leaders;
     this.#stopRetry();
@@ -73,14 +73,14 @@ export class LeaderRequest {
     }
   }
 
-  /** Ends the request with an unexpected exception. Throws it if the request has ended before. */
+  /** Ends the request with an unexpected error. Rethrows the error if the request already ended. */
   fail(error: unknown): void {
     if (this.isEnded) throw error;
     this.end();
     this.#steps.onError(error);
   }
 
-  /** Asks again after a pause, or when the leader changes. */
+  /** Retries after a delay, or as soon as the leader changes. */
   retry(afterMs = RETRY_MS): void {
     if (this.isEnded) return;
     this.#state = "waiting";

@@ -1,4 +1,4 @@
-/** A leader's answers to other nodes, which forward the requests of their clients to it. */
+/** The leader's handlers for client requests that other nodes forward to it. */
 import { checkForwarded } from "../kv/commands/command.ts";
 import type { RaftNode, ReadProof } from "../node/node.ts";
 import { isMemberAfterChange } from "../raft/membership.ts";
@@ -24,10 +24,11 @@ export interface ForwardedProposals {
 }
 
 /**
- * Appends the proposals to the log, all or none, and resolves to their positions without waiting
- * for the commit: the other node applies them itself. Never forwards them further. Refuses a node
- * that is being removed, as it may never learn the outcome. Rejects with MalformedError if this
- * version cannot apply one of the commands: once committed, it would stop every node.
+ * Appends the proposals to the log atomically, and resolves to their positions. It does not wait
+ * for the commit, because the sender applies the entries itself, and it never forwards them again.
+ * Rejects a sender that is being removed, which might never learn the outcome. Throws
+ * MalformedError if this version cannot apply a command: once committed, that command would stop
+ * every node.
  */
 export async function acceptForward(
   node: AskedNode,
@@ -48,7 +49,7 @@ export async function acceptForward(
 }
 
 /**
- * Resolves when this node has confirmed that it leads, or leads no longer. `wanted` is the weakest
+ * Resolves when this node has confirmed its leadership, or has lost it. `wanted` is the weakest
  * proof that the reader accepts.
  */
 export function acceptRead(node: AskedNode, wanted: ReadProof): Promise<ReadIndexReply> {
@@ -61,15 +62,15 @@ export function acceptRead(node: AskedNode, wanted: ReadProof): Promise<ReadInde
   });
 }
 
-/** A request about members from a client of another node. */
+/** A membership request forwarded by another node. */
 export interface AskedMembers {
   readonly from: NodeId;
   readonly question: MemberQuestion;
 }
 
 /**
- * Resolves when this node has begun the change or refused it. The asking node learns of the commit
- * even if this change removes it.
+ * Resolves when this node has started or rejected the change. The sender is notified of the commit
+ * even if the change removes it.
  */
 export function acceptMembers(
   node: Pick<AskedNode, "change" | "transfer" | "awaitCommit">,

@@ -1,4 +1,4 @@
-/** Knows the leader, and notifies listeners when it changes. */
+/** Tracks the current leader, and notifies listeners when it changes. */
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import { TransientSet } from "../lib/transient.ts";
 import type { RaftStatus } from "../raft/status.ts";
@@ -27,12 +27,12 @@ export class LeaderWatch {
     return this.#now;
   }
 
-  /** Null: none is known. */
+  /** Null if no leader is known. */
   get leader(): NodeId | null {
     return this.#now.leader;
   }
 
-  /** How often this node heard of another leader, or of one after there was none. */
+  /** The number of leader changes seen, including from no leader to a leader. */
   get changesSeen(): number {
     return this.#changesSeen;
   }
@@ -43,18 +43,18 @@ export class LeaderWatch {
     this.#notify();
   }
 
-  /** The cluster has removed this node. */
+  /** Whether this node was removed from the cluster. */
   get isRemoved(): boolean {
     return this.#isRemoved;
   }
 
-  /** Must be called when the cluster has removed this node. Ends the requests that wait. */
+  /** Must be called when this node is removed from the cluster. Ends pending requests. */
   remove(): void {
     this.#isRemoved = true;
     this.#notify();
   }
 
-  /** Calls `listener` after every change, and after the removal. Returns how to stop that. */
+  /** Calls `listener` after every change, and on removal. Returns a function that unsubscribes. */
   listen(listener: () => void): () => void {
     this.#listeners.add(listener);
     return () => {
@@ -62,7 +62,7 @@ export class LeaderWatch {
     };
   }
 
-  /** Listeners that are added by a listener are first called at the next change. */
+  /** A listener added during a notification is first called at the next change. */
   #notify(): void {
     const listeners = [...this.#listeners];
     for (const listener of listeners) {

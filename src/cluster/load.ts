@@ -1,15 +1,15 @@
-/** What this node does for its clients, by whichever front end they ask. */
+/** Latency and counts of this node's client requests, across both APIs. */
 import { Histogram } from "../lib/histogram.ts";
 
-/** As etcd's first bound for requests. */
+/** The first histogram bucket, the same as for etcd's request metrics. */
 const FIRST_MS = 0.5;
 
 export class Load {
-  /** From the request of a write until it is applied here. */
+  /** The time from receiving a write until this node has applied it. */
   readonly writes = new Histogram(FIRST_MS);
-  /** Until this node's state is new enough to answer the read. */
+  /** The time that reads wait at the read barrier. */
   readonly reads = new Histogram(FIRST_MS);
-  /** Writes that a client was told have failed, or may have. */
+  /** Writes that returned an error, including those with an unknown outcome. */
   failedWrites = 0;
   /** Writes that are not applied yet. */
   writesUnderWay = 0;

@@ -1,4 +1,4 @@
-/** Validates changes of the members, and explains why the leader has refused one. */
+/** Validates membership changes, and turns the leader's rejections into client errors. */
 import { isPeerUrl, normalizeOrigin, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
 import { isPlainName, PLAIN_NAME } from "../lib/text.ts";
 import type { ChangeProblem, MemberChange } from "../raft/change.ts";
@@ -8,9 +8,9 @@ import { isNodeId, NODE_ID, NODE_ID_RULE, type NodeId } from "../raft/types.ts";
 import { ServiceError } from "../request/errors.ts";
 import { newMemberId } from "./node-member-ids.ts";
 
-/** For the schemas of the front ends. */
+/** Used in the request schemas of the APIs. */
 export const PATTERNS = { member: NODE_ID, incarnation: PLAIN_NAME } as const;
-/** The pattern of members in words. */
+/** Describes the member name pattern in error messages. */
 export const MEMBER_RULE = NODE_ID_RULE;
 
 export interface NewMember {
@@ -18,11 +18,11 @@ export interface NewMember {
   readonly peerUrl: string;
   /** A new voter is a learner until it has caught up. */
   readonly role: "voter" | "learner";
-  /** Names the data directory; null: the first one that joins with this name. */
+  /** The id of the data directory. Null accepts the first node that joins with this name. */
   readonly incarnation: string | null;
 }
 
-/** Throws INVALID_PARAM, as the next functions do. */
+/** This function and the next three throw INVALID_PARAM for invalid input. */
 export function addChange({ name, peerUrl, role, incarnation }: NewMember): MemberChange {
   if (incarnation !== null && !isPlainName(incarnation)) {
     throw wrong('"incarnation" must be 1 to 64 characters of A-Z a-z 0-9 . _ -');
@@ -50,7 +50,7 @@ export function memberName(text: string): NodeId {
   throw wrong(`a member name must have ${NODE_ID_RULE}`);
 }
 
-/** The URL in its normal form, so that equal URLs are equal as text. */
+/** Normalizes the URL, so that URLs can be compared as strings. */
 function peerUrlIn(text: string): string {
   const url = text.length <= PEER_URL_CHARS_MAX && isPeerUrl(text) ? normalizeOrigin(text) : null;
   if (url !== null) return url;
@@ -61,7 +61,7 @@ function wrong(text: string): ServiceError {
   return new ServiceError("INVALID_PARAM", text);
 }
 
-/** After the other refusals the leader is asked again. */
+/** Rejections that are not retried. */
 type FinalRefusal = Exclude<ChangeRefusal, { readonly refused: "not_leader" | "not_ready" }>;
 
 export function asMemberError(refusal: FinalRefusal): ServiceError {

@@ -1,4 +1,4 @@
-/** Node ids for members of etcd, whose names can be any text, or are not known yet. */
+/** Derives node ids for etcd members, whose names can be any text or still unknown. */
 import { bytesOf } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 import { isNodeId, type NodeId } from "../raft/types.ts";
@@ -6,7 +6,7 @@ import { isNodeId, type NodeId } from "../raft/types.ts";
 /** Leaves room in a node id for two suffixes. */
 const STEM_CHARS_MAX = 96;
 
-/** The name itself if it is a valid node id, and otherwise a readable id that follows from it. */
+/** Returns the name if it is a valid node id, and otherwise a readable id derived from it. */
 export function nodeIdFor(name: string): NodeId {
   if (isNodeId(name)) return name;
   const hash = crc32c(bytesOf(encodeURIComponent(name.toWellFormed())));
@@ -18,7 +18,7 @@ export function nodeIdAt(peerUrl: string): NodeId {
   return stemOf(peerUrl.replace(/^https?:\/\//, "")) as NodeId;
 }
 
-/** The id for a member if another one has the id that it would get. */
+/** The fallback id for a member whose preferred id is taken. */
 export function distinctNodeId(wanted: NodeId, memberId: string): NodeId {
   return `${stemOf(wanted)}-${memberId}` as NodeId;
 }

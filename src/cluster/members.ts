@@ -1,4 +1,4 @@
-/** Shows and changes the members of the cluster, on any node. */
+/** Lists and changes the cluster's members. Works on any node. */
 import { FORMAT_3 } from "../kv/format.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { EntryStatus, CurrentConfiguration, RaftNode } from "../node/node.ts";
@@ -35,22 +35,22 @@ export interface MembersDeps extends Addresses {
   >;
   readonly store: Pick<KvStore, "format">;
   readonly permissions: {
-    /** Does the work if the caller is an operator, and records `what` in the audit log. */
+    /** Runs `work` if the caller is an operator, and records `what` in the audit log. */
     operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T>;
   };
   readonly freshness: Pick<Freshness, "caughtUp">;
   readonly leaders: LeaderWatch;
   readonly calls: Pick<PeerCalls, "members" | "catchUp">;
   readonly clock: Clock;
-  /** The timeout of calls to the leader, which begins or refuses a change at once. */
+  /** The timeout of calls to the leader, which starts or rejects a change immediately. */
   readonly callTimeoutMs: number;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
-/** The timeout of a call is so many election timeouts. A new leader hears every member in one. */
+/** Election timeouts per call timeout. A new leader hears from every live member within one. */
 const NEW_LEADER_PARTS = 4;
 
-/** All of these are made, or none. */
+/** Changes that are applied atomically. */
 export type MemberChanges = readonly MemberChange[];
 
 type MemberCall = Pick<Call, "deadline" | "author" | "client">;
@@ -66,7 +66,7 @@ export class Members {
   readonly #waiting = new Set<() => void>();
   #leader: NodeId | null;
   #leaderSince: Millis;
-  /** The end of the last long time without a leader. Null: no leader was known yet. */
+  /** When the last long period without a leader ended. Null if no leader was known yet. */
   #ledSince: Millis | null;
 
   constructor(deps: MembersDeps) {
@@ -89,7 +89,7 @@ export class Members {
     for (const look of this.#waiting) look();
   }
 
-  /** The cluster, as far as this node knows. */
+  /** This node's view of the cluster. */
   view(): ClusterView {
     const { node, clientUrlOf, peerUrlOf } = this.#deps;
     return clusterView({ current: this.current(), status: node.status(), clientUrlOf, peerUrlOf });
@@ -101,8 +101,8 @@ export class Members {
   }
 
   /**
-   * For how long the cluster has had a leader, and so a quorum, as far as this node knows. A change
-   * of leader within an election timeout is no break. 0: this node knows no leader.
+   * How long the cluster has had a leader, and so a quorum, as seen by this node. A leader change
+   * within an election timeout does not reset it. 0 if no leader is known.
    */
   get leaderMs(): number {
     if (this.#leader === null || this.#ledSince === null) return 0;
@@ -129,9 +129,9 @@ export class Members {
   }
 
   /**
-   * Makes all the changes or none, in one step, and resolves when they are complete. New voters are
-   * learners then, and are promoted when they have caught up. If the change is lost with its
-   * leader, it is tried again. Resolves to true if there was nothing to do.
+   * Applies the changes atomically, and resolves when they are complete. New voters start as
+   * learners, and are promoted when they have caught up. A change that is lost in a leader change
+   * is retried. Resolves to true if there was nothing to do.
    */
   change(changes: MemberChanges, call: MemberCall): Promise<boolean> {
     const what = changes.map(({ type, id }) => `${type} member ${id}`);
@@ -155,7 +155,7 @@ export class Members {
     throw new ServiceError("COMMIT_TIMEOUT", `${text}: check the member list`);
   }
 
-  /** The leader takes what any member asks, so this node must know who may do what by now. */
+  /** The leader does not check permissions again, so this node first catches up on them. */
   async #operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T> {
     await this.catchUp(call);
     return this.#deps.permissions.operate(call, what, work);
@@ -195,13 +195,15 @@ export class Members {
     );
   }
 
-  /** A new leader may refuse a change only because the other members have not answered it yet. */
+  /**
+   * A new leader may reject a change only because the other members have not responded to it yet.
+   */
   #hasNewLeader(): boolean {
     const { clock, callTimeoutMs } = this.#deps;
     return clock.now() - this.#leaderSince < callTimeoutMs / NEW_LEADER_PARTS;
   }
 
-  /** Asks the leader, and asks again until `read` finds a final answer. */
+  /** Sends the request to the leader, and retries until `read` returns a final result. */
   #ask<T>(
     question: MemberQuestion,
     deadline: Millis,
@@ -223,7 +225,7 @@ export class Members {
           this.#askLeader(leader, question, deadline).then(onReply).catch(fail);
         },
         onError: reject,
-        // A call in progress ends by the deadline too, and its result says more.
+        // An in-flight call also ends by the deadline, and gives a more precise error.
         onDeadline: () => request.isWaiting && fail(notTaken()),
         onRemoved: () => request.isWaiting && fail(notPassedOn()),
       });
@@ -231,7 +233,7 @@ export class Members {
     });
   }
 
-  /** Null: the request was certainly not sent. */
+  /** Resolves to null if the request was certainly not sent. */
   async #askLeader(
     leader: NodeId,
     question: MemberQuestion,
@@ -250,7 +252,7 @@ export class Members {
     }
   }
 
-  /** Waits until this node knows the outcome of the change that this entry began. */
+  /** Waits for the outcome of the change that starts at the entry `begun`. */
   async #outcomeOf(
     begun: Position,
     changes: MemberChanges,
@@ -264,7 +266,7 @@ export class Members {
       status ??= node.entryStatus(begun);
       if (leaders.isRemoved && isOwnRemoval) return "done";
       if (status === "lost" || status === "unknown") return status;
-      // A committed change was completed before the one that has removed this node could begin.
+      // Changes are serial, so a committed change completed before this node's removal began.
       if (leaders.isRemoved) return status === "committed" ? "done" : "removed";
       return status === "committed" && this.#isSettled() ? "done" : null;
     };
@@ -279,13 +281,13 @@ export class Members {
     }
   }
 
-  /** No change is in progress. */
+  /** Whether no membership change is in progress. */
   #isSettled(): boolean {
     const { configuration, isCommitted } = this.current();
     return isCommitted && !isJoint(configuration);
   }
 
-  /** The newest configuration. A removed node never gets the final one, so that is derived. */
+  /** The latest configuration. A removed node never receives the final one, so it is derived. */
   current(): CurrentConfiguration {
     const current = this.#deps.node.currentMembers();
     if (!this.#deps.leaders.isRemoved) return current;
@@ -297,7 +299,7 @@ export class Members {
     throw new ServiceError("MEMBER_NOT_FOUND", `${id} is not a member`);
   }
 
-  /** Resolves when `find` returns a result. It is called again after each change of the cluster. */
+  /** Resolves when `find` returns a result. `find` runs again after every cluster change. */
   #until<T>(find: () => T | null, deadline: Millis, otherwise: string): Promise<T> {
     const { clock, leaders } = this.#deps;
     return new Promise((resolve, reject) => {

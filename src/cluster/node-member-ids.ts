@@ -1,11 +1,13 @@
-/** The 64-bit ids by which clients of etcd know a cluster and its members. */
+/** The 64-bit cluster and member ids that etcd clients see. */
 import { hash, randomBytes } from "node:crypto";
 import type { Member } from "../raft/types.ts";
 
-/** The id of a cluster begins with etcd's if it was converted, or founded as etcd would do. */
+/**
+ * A cluster that was converted from etcd, or bootstrapped like etcd, embeds etcd's id in its own.
+ */
 const OF_ETCD = /^etcd-([0-9a-f]{16})-/;
 
-/** As in `Profile`. */
+/** Formats an id the way `Profile` stores it. */
 export function hexId(id: bigint): string {
   return id.toString(16).padStart(16, "0");
 }
@@ -24,12 +26,12 @@ export function etcdClusterId(cluster: string): bigint {
   return kept === undefined ? derivedId(cluster, "") : BigInt(`0x${kept}`);
 }
 
-/** A cluster id for which `etcdClusterId` returns `id`. `beginning` identifies the data. */
+/** Returns a cluster id for which `etcdClusterId` returns `id`. `origin` identifies the data. */
 export function clusterKeeping(id: bigint, beginning: string): string {
   return `etcd-${hexId(id)}-${hash("sha256", beginning).slice(0, 16)}`;
 }
 
-/** The ids that etcd gives a new cluster of one member. */
+/** The ids that etcd gives a new single-member cluster. */
 export function idsOfLoneFounder(peerUrls: readonly string[], token: string) {
   const member = hash("sha1", peerUrls.toSorted().join("") + token, "buffer").subarray(0, 8);
   const clusterId = hash("sha1", member, "buffer").readBigUInt64BE();
@@ -40,7 +42,7 @@ export function keepsEtcdId(cluster: string): boolean {
   return OF_ETCD.test(cluster);
 }
 
-/** Clients of released versions know founders, and the members of that time, by this id. */
+/** Must not change: released versions gave this id to all members without a stored one. */
 function derivedId(cluster: string, name: string): bigint {
   return hash("sha256", `${cluster} ${name}`, "buffer").readBigUInt64BE();
 }

@@ -1,9 +1,9 @@
-/** What a node logs when a node of another cluster takes it for a member. */
+/** The message that a node logs when a node of another cluster treats it as a member. */
 import type { RaftStatus } from "../raft/status.ts";
 
 /**
- * Either side may have the only copy of acknowledged writes, and neither can know. So the advice is
- * for the side without a quorum, and it is never to delete anything.
+ * Either side may have the only copy of acknowledged writes, and neither side can tell. So the
+ * advice addresses the side without a quorum, and never suggests deleting data.
  */
 export function otherClusterLine(
   cluster: string,
@@ -12,7 +12,7 @@ export function otherClusterLine(
   const what =
     `nodes of another cluster (${cluster}) treat this node as their member ${id}: one side was ` +
     "restored, recovered or created again without the other, or from a different backup";
-  // A cluster of one has a leader even if it was founded by mistake.
+  // A single-node cluster has a leader even if it was created by mistake.
   if (leader !== null && configuration.voters.length > 1) {
     return `${what}. This node is part of a quorum: keep its data, and see the log of the caller`;
   }

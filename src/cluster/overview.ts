@@ -1,6 +1,6 @@
 /**
- * The state of all nodes: what this node knows, and what the others tell it. They are asked
- * only while somebody looks.
+ * The status of all nodes, combined from this node's view and the other nodes' reports. Reports are
+ * fetched only on demand.
  */
 import type { Clock, Millis } from "../lib/clock.ts";
 import { memoizeFor } from "../lib/memoize.ts";
@@ -13,7 +13,7 @@ import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { ReportedService, SelfReport, StoreTotals } from "./self-report.ts";
 
-/** `no_majority`: writes wait. `degraded`: the text says what is not well. */
+/** `no_majority`: writes cannot commit. `degraded`: `text` describes the problems. */
 export interface Health {
   readonly state: "healthy" | "degraded" | "no_majority";
   readonly text: string;
@@ -25,14 +25,14 @@ export interface MemberOverview {
   readonly name: NodeId;
   readonly votes: boolean;
   readonly isReachable: boolean;
-  /** Since the leader last heard it or, without a leader, this node; null: not yet. */
+  /** Time since its last contact with the leader, or else with this node; null if none yet. */
   readonly heardMs: number | null;
-  /** Null: only a leader knows it. */
+  /** Null if unknown. Only a leader knows it. */
   readonly lag: number | null;
-  /** How long the member took to answer this node; null: it is this node, or did not. */
+  /** The duration of the report call; null for this node, or if the call failed. */
   readonly roundTripMs: number | null;
   readonly clientUrl: string | null;
-  /** Null: the member is not reachable, or of an older version. */
+  /** Null if the member is unreachable, or runs a version without reports. */
   readonly report: NodeReport | null;
 }
 
@@ -45,7 +45,7 @@ export interface Overview {
   readonly isChanging: boolean;
   readonly members: readonly MemberOverview[];
   readonly store: StoreTotals;
-  /** Of all nodes, the newest first. */
+  /** The events of all nodes, newest first. */
   readonly events: readonly (NodeEvent & { readonly node: NodeId })[];
 }
 
@@ -58,8 +58,8 @@ export interface OverviewDeps {
 }
 
 /**
- * All who look within this time share the answers. It is a little less than a second, so that who
- * asks each second gets new ones.
+ * How long an overview is cached. Slightly under a second, so that a client that polls every second
+ * always gets fresh data.
  */
 const ROUND_MS = 900;
 const EVENTS_MAX = 50;
@@ -68,10 +68,10 @@ type Answer = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" | "rep
 
 export class Overviews {
   readonly #deps: OverviewDeps;
-  /** When each member last answered this node. */
+  /** When each member last responded to this node. */
   readonly #answeredAt = new Map<NodeId, Millis>();
 
-  /** Resolves within a second, even if other nodes do not answer. */
+  /** Resolves within a second, even if other nodes do not respond. */
   readonly read: () => Promise<Overview>;
 
   constructor(deps: OverviewDeps) {
@@ -120,11 +120,11 @@ export class Overviews {
       return { name, isReachable: true, roundTripMs: null, report: self.make() };
     }
     const askedAt = clock.now();
-    // Half, so that an unreachable member does not slow down a display that refreshes each second.
+    // Half the usual timeout, so that an unreachable member does not delay a one-second refresh.
     const timeoutMs = Math.ceil(this.#deps.timeouts.peerMs / 2);
     const reply = await calls.report(name, null, timeoutMs).catch(asCallError);
     const hasFailed = reply instanceof PeerCallError;
-    // An older version does not know the call.
+    // A version without this call is still reachable.
     if (hasFailed && !reply.isUnknownPath) {
       return { name, isReachable: false, roundTripMs: null, report: null };
     }
@@ -144,7 +144,7 @@ export class Overviews {
   }
 }
 
-/** A leader that was cut off may not know yet that there is another, of a later term. */
+/** Picks the highest term, because a partitioned leader may not know that it was replaced. */
 function leadingOf(answers: readonly Answer[]): Answer | null {
   const leading = answers.filter(({ report }) => report?.role === "leader");
   return leading.toSorted((a, b) => (b.report?.term ?? 0) - (a.report?.term ?? 0))[0] ?? null;
@@ -166,7 +166,7 @@ function healthOf(configuration: Configuration, { answers, leader }: Known): Hea
       .filter((one) => one.isReachable && one.report?.counts !== false)
       .map(({ name }) => name),
   );
-  // During a change of the voters, both halves need a majority.
+  // A joint configuration needs a majority of both the old and the new voters.
   const spare = [voters, ...(outgoing.length > 0 ? [outgoing] : [])].map((half) => {
     return half.filter((name) => counting.has(name)).length - majority(half.length);
   });
@@ -192,7 +192,7 @@ function eventsOf(answers: readonly Answer[]): Overview["events"] {
   const told = answers.flatMap(({ name, report }) => {
     return report?.events.map((one) => [one.id, { ...one, node: name }] as const) ?? [];
   });
-  // All nodes know of the newest backup.
+  // Deduplicate by id: every node reports the latest backup.
   return [...new Map(told).values()]
     .toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time))
     .slice(0, EVENTS_MAX);

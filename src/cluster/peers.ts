@@ -1,32 +1,32 @@
-/** What this node knows about the other nodes, in memory: addresses, and who spoke when. */
+/** In-memory state about the other nodes: their addresses, and the time of their last request. */
 import { isPeerUrl } from "../lib/node-url.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
 import type { Sender } from "../transport/identity.ts";
 
-/** Limits the addresses of nodes that are no members, as far as this node knows. */
+/** The limit on stored addresses of nodes that are not known as members. */
 const STRANGERS_MAX = 16;
-/** Limits the addresses to try for a member that does not answer. */
+/** The limit on alternative addresses for an unreachable member. */
 const CANDIDATES_MAX = 4;
 
-/** Asks a node who it is. Resolves to null if it does not answer. */
+/** Sends a hello call to a node. Resolves to null if the node does not respond. */
 type Hello = (id: NodeId) => Promise<{ readonly clientUrl: string } | null>;
 type Process = Pick<Sender, "from" | "incarnation" | "start">;
 
 class Peer {
   readonly id: NodeId;
-  /** Its peer URL in the configuration. Null: it is no member. */
+  /** Its peer URL in the configuration; null if it is not a member. */
   configured: string | null = null;
-  /** The peer URL that the node itself has sent, if the configuration has another one. */
+  /** The peer URL that the node advertised, if it differs from the configured one. */
   sent: string | null = null;
-  /** Peer URLs to try for a member that has not spoken yet. The first one is in use. */
+  /** Peer URLs to try until the member sends a request. The first one is in use. */
   candidates: readonly string[] = [];
-  /** The newest known entry that made a node of this name a member. */
+  /** The index of the latest known entry that added a member with this name. */
   epoch: number | null = null;
   clientUrl: string | null = null;
   isAsked = false;
-  /** Whether it has answered the last question. Null: it was not asked yet. */
+  /** Whether it responded to the last hello call; null before the first call. */
   answers: boolean | null = null;
-  /** The last process that spoke, and when another process of this name last spoke. */
+  /** The last process that sent a request, and when another process with this name last did. */
   heard: { readonly process: string; readonly at: number; readonly otherAt: number | null } | null =
     null;
 
@@ -48,11 +48,11 @@ export class Peers {
   readonly #self: NodeId;
   readonly #onUrls: (urls: ReadonlyMap<NodeId, string>) => void;
   readonly #hello: Hello;
-  /** The node that has changed its address last is at the end. */
+  /** Ordered by last address change, oldest first. */
   readonly #peers = new Map<NodeId, Peer>();
   #listensSince = performance.now();
 
-  /** `onUrls` gets the peer URLs of all other nodes, whenever they may have changed. */
+  /** `onUrls` receives the peer URLs of all other nodes whenever they may have changed. */
   constructor(self: NodeId, onUrls: (urls: ReadonlyMap<NodeId, string>) => void, hello: Hello) {
     this.#self = self;
     this.#onUrls = onUrls;
@@ -68,7 +68,7 @@ export class Peers {
     return this.all.filter(({ configured }) => configured !== null);
   }
 
-  /** The new addresses of members that have another one in the configuration. */
+  /** The members whose advertised address differs from the configured one. */
   get moved(): readonly { readonly id: NodeId; readonly peerUrl: string }[] {
     return this.members.flatMap(({ id, sent }) => (sent === null ? [] : { id, peerUrl: sent }));
   }
@@ -77,7 +77,7 @@ export class Peers {
     return this.#peers.get(id) ?? null;
   }
 
-  /** Where the member may be, as the cluster and the operator say, but not the node itself. */
+  /** The member's configured and suggested URLs. Excludes the URL that the member advertised. */
   urlsOf(id: NodeId): readonly string[] {
     const { configured = null, candidates = [] } = this.#peers.get(id) ?? {};
     return configured === null ? [] : [configured, ...candidates];
@@ -102,7 +102,7 @@ export class Peers {
     this.#tell();
   }
 
-  /** The node itself has sent its address. The configuration may not have it yet. */
+  /** Records the address that a node advertised. The configuration may not have it yet. */
   meet({ from, epoch, peerUrl }: Pick<Sender, "from" | "epoch" | "peerUrl">): void {
     if (from === this.#self) return;
     const peer = this.#of(from);
@@ -120,8 +120,8 @@ export class Peers {
   }
 
   /**
-   * The operator or another node says that a member has this address. That can be out of date, so
-   * all addresses are tried in turn, until the member itself speaks or the configuration changes.
+   * Records an address that the operator or another node gave for a member. It may be outdated, so
+   * all addresses are tried in turn until the member sends a request or the configuration changes.
    */
   suggest(id: NodeId, peerUrl: string): void {
     const peer = this.#peers.get(id);
@@ -131,19 +131,21 @@ export class Peers {
     peer.candidates = [...known.slice(0, CANDIDATES_MAX - 1), peerUrl];
   }
 
-  /** The node did not answer at its address. The next one is tried, if there is another. */
+  /**
+   * Moves on to the next candidate address, because the node did not respond at the current one.
+   */
   missed(id: NodeId): void {
     const [tried, ...others] = this.#of(id).candidates;
     if (tried !== undefined) this.#try(id, [...others, tried]);
   }
 
-  /** Another node has answered at its address, which is not used again if there is another. */
+  /** Drops the current address, because a different node responded there. Keeps a sole address. */
   mistook(id: NodeId): void {
     const [, ...others] = this.#of(id).candidates;
     if (others.length > 0) this.#try(id, others);
   }
 
-  /** Asks the node for its client URL. */
+  /** Fetches the node's client URL. */
   async ask(id: NodeId): Promise<void> {
     const peer = this.#of(id);
     if (peer.isAsked) return;
@@ -155,12 +157,12 @@ export class Peers {
     else peer.clientUrl = reply.clientUrl;
   }
 
-  /** Other nodes can reach this one from now on. */
+  /** Records that this node's peer port is now open. */
   listen(): void {
     this.#listensSince = performance.now();
   }
 
-  /** A request of this process was accepted. */
+  /** Records an accepted request from this process. */
   note(sender: Process): void {
     const peer = this.#of(sender.from);
     const process = nameOf(sender);
@@ -171,8 +173,8 @@ export class Peers {
   }
 
   /**
-   * For how many whole milliseconds all other processes of this name have been silent. Before this
-   * node listened, one may have spoken that it did not hear, so that time does not count.
+   * Whole milliseconds since the last request from any other process with this name. Time before
+   * this node's peer port opened does not count, because requests could have been missed.
    */
   silentMs(sender: Process): number {
     const heard = this.get(sender.from)?.heard;
@@ -197,7 +199,7 @@ export class Peers {
   }
 }
 
-/** The incarnation can change while a process runs. Older versions do not number their starts. */
+/** Prefers the start count, as the incarnation can change at run time. Old versions send 0. */
 function nameOf({ incarnation, start }: Process): string {
   return start === 0 ? incarnation : `start ${start}`;
 }

@@ -1,8 +1,8 @@
 /**
- * Checks that the sender of a request is the node that it claims to be. The proof is its
- * incarnation, a random name that only members know. If this node does not know the incarnation,
- * because the data directory or the member is new, it asks the other members at the addresses in
- * the configuration, where no stranger can answer.
+ * Verifies the identity of a request's sender. The proof is its incarnation, a random id that only
+ * members know. If this node does not know the incarnation, because the data directory or the
+ * member is new, it asks the other members. It calls only configured addresses, so an
+ * unauthenticated peer cannot respond.
  */
 import type { Guard } from "../lib/guard.ts";
 import type { NodeId } from "../raft/types.ts";
@@ -11,16 +11,16 @@ import type { Sender } from "../transport/identity.ts";
 
 export interface ProofsDeps {
   readonly guard: Pick<Guard, "reporter">;
-  /** Whether this node itself knows that the claim is true. */
+  /** Whether this node can confirm the claim from its own state. */
   knows(claim: Claim): boolean;
   peers(): Iterable<NodeId>;
-  /** Asks a peer whether the claim is true. False: it is not, or there is no answer. */
+  /** Asks a peer to confirm the claim. False if the peer denies it or does not respond. */
   vouch(peer: NodeId, claim: Claim): Promise<boolean>;
-  /** No peer has confirmed the claim of this sender. */
+  /** Called when no peer has confirmed the sender's claim. */
   onUnknown(sender: Sender): void;
 }
 
-/** How many claims are checked at a time, as strangers can send any number. */
+/** The limit on concurrent checks, because unauthenticated peers can send any number of claims. */
 const QUESTIONS_MAX = 16;
 
 export class Proofs {
@@ -33,14 +33,14 @@ export class Proofs {
     this.#deps = deps;
   }
 
-  /** Whether the sender is proven. If not, starts to ask the peers. */
+  /** Whether the sender is already verified. If not, starts a check in the background. */
   has(sender: Sender): boolean {
     if (this.#knows(sender)) return true;
     this.find(sender).catch(this.#deps.guard.reporter("the check of another node"));
     return false;
   }
 
-  /** Resolves to whether the sender is proven. If necessary, asks the peers first. */
+  /** Resolves to whether the sender is verified. Asks the peers if necessary. */
   find(sender: Sender): Promise<boolean> {
     if (this.#knows(sender)) return Promise.resolve(true);
     const key = `${sender.from} ${sender.incarnation}`;
@@ -64,7 +64,9 @@ export class Proofs {
     return isTrue;
   }
 
-  /** Resolves as soon as one peer confirms the claim, or when all have answered. */
+  /**
+   * Resolves to true as soon as one peer confirms the claim, or to false when all have responded.
+   */
   #isVouchedFor(claim: Claim): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const answers = [...this.#deps.peers()].map(async (peer) => {

@@ -1,7 +1,7 @@
 /**
- * Notices an older copy of a data directory in which this node is the only voter. Such a node needs
- * no other to acknowledge writes, and may know none that could refuse it. So it relies on the
- * members that call it: docs/DESIGN-NOTES.md#older-copies.
+ * Detects a rollback of the data directory on a node that is the only voter in the old copy. Such a
+ * node acknowledges writes alone, and may know no peer that could reject it. So it relies on
+ * evidence in incoming peer requests: docs/DESIGN-NOTES.md#older-copies.
  */
 import { isOlderCopy } from "../node/identity.ts";
 import type { CurrentConfiguration } from "../node/node.ts";
@@ -11,19 +11,19 @@ import type { Identity, Sender } from "../transport/identity.ts";
 /** The reason for the quarantine. */
 export const PUT_BACK = "the data directory was put back to an older copy";
 
-/** Whether the sender proves that this node has had later data than it has now. */
+/** Whether the sender's request proves that this node once had newer data. */
 export function showsPutBack(
   sender: Sender,
   self: Pick<Identity, "id" | "epoch" | "since" | "start">,
   { configuration, changedAt }: CurrentConfiguration,
 ): boolean {
-  // Without this proof, any stranger could stop a cluster of one.
+  // Without this proof, an unauthenticated peer could stop a single-node cluster.
   if (sender.knownStart === undefined) return false;
   const { voters } = configuration;
   const isAlone = voters.length === 1 && voters[0] === self.id && !isJoint(configuration);
-  // A node that recovers or has just joined goes through old configurations.
+  // A node that is recovering or has just joined replays old configurations.
   const isCurrent = self.since !== null && memberOf(configuration, self.id)?.epoch === self.epoch;
-  // No member can have been added without the only voter.
+  // The only voter must have committed every addition, so a newer member implies a rollback.
   const isAhead = sender.epoch > changedAt || isOlderCopy(self.start, sender.knownStart);
   return isAlone && isCurrent && isAhead;
 }

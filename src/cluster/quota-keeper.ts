@@ -1,7 +1,7 @@
 /**
- * Sets the quota of the cluster to the smallest capacity of its members, and its format to the
- * newest that all of them can read. The leader asks them for both, and writes them to the log, so
- * that all nodes refuse the same writes.
+ * Sets the cluster's quota to the smallest capacity of its members, and its format to the newest
+ * that all members can read. The leader collects both values and writes them to the log, so that
+ * all nodes reject the same writes.
  */
 import { encodeCommand, type PlainCommand, type Quota } from "../kv/commands/command.ts";
 import { type ClusterIds, FORMAT, FORMAT_3, FORMAT_4 } from "../kv/format.ts";
@@ -17,26 +17,26 @@ export interface QuotaKeeperDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
   readonly store: Pick<KvStore, "quota" | "format" | "usedBytes" | "commands">;
   readonly clock: Clock;
-  /** Whether only clients may compact the history. The setting of the leader counts. */
+  /** Whether only clients may compact the history. The leader's setting applies. */
   readonly keepsHistory: boolean;
-  /** Whether the operator has set a quota. The setting of the leader counts. */
+  /** Whether the operator has set a quota. The leader's setting applies. */
   readonly isQuotaSet: boolean;
-  /** Whether that quota was set for etcd. The setting of the leader counts. */
+  /** Whether that quota was set through etcd's flag. The leader's setting applies. */
   readonly countsLikeEtcd?: boolean;
-  /** The newest format that a member can read, by its last answer; null: it has never answered. */
+  /** The newest format that a member reported it can read; null if it has never responded. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** What the first command sets if this node leads a new cluster. Left out: nothing. */
+  /** The ids to store with the first command, if this node leads a new cluster. */
   readonly clusterIds?: ClusterIds;
   readonly timeouts: Pick<Timeouts, "absenceMs">;
 }
 
 export interface MemberCapacity {
   readonly id: NodeId;
-  /** Null: the member has not answered. */
+  /** Null if the member did not respond. */
   readonly capacity: Quota | null;
 }
 
-/** The first quota is at least this multiple of the data: room to grow, and below the warning. */
+/** The first quota is at least this multiple of the data size, which stays below the warning. */
 const FIRST_QUOTA_FACTOR = 1.5;
 
 export class QuotaKeeper {
@@ -50,20 +50,20 @@ export class QuotaKeeper {
   }
 
   /**
-   * Called by the first leader of a new or restored cluster. It raises the format at once, as
-   * clients may need it: a member that is not known to be older has started with the same version.
+   * Called by the first leader of a new or restored cluster. Raises the format immediately, because
+   * clients may need it. Members are assumed to run this version unless known to be older.
    */
   begin(): void {
     const { store, formatOf, clusterIds } = this.#deps;
-    // Clients of a restored cluster may have seen its id by now.
+    // Keep the id of a restored cluster, which clients may have seen already.
     this.#raiseFormat((id) => formatOf(id) ?? FORMAT, store.commands > 0 ? undefined : clusterIds);
   }
 
-  /** Called by the leader of this term, with the answers of all members. */
+  /** Called by the leader in each round, with the responses of all members. */
   update(term: Term, answers: readonly MemberCapacity[]): void {
     this.#keepQuota(term, answers);
-    // All members must have answered in this round: a silent one may come back with an older
-    // version, and a new one has not been asked yet.
+    // Require a response from every member in this round. An unreachable member may return with an
+    // older version, and a new member has not been asked yet.
     const isHere = (id: NodeId) => answers.some((each) => each.id === id && each.capacity !== null);
     this.#raiseFormat((id) => (isHere(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
   }
@@ -87,13 +87,13 @@ export class QuotaKeeper {
     const isComplete =
       capacities.length === answers.length ||
       now - this.#termStartedAt >= this.#deps.timeouts.absenceMs;
-    // A node with a corrupt state does not answer even itself.
+    // A node with corrupt state reports no capacity, not even to itself.
     if (capacities.length === 0) return;
     // The first release exits on a quota command.
     if (mayHaveFirstRelease(store)) return;
     const { quota } = store;
     const wanted = this.#withInherited(leastOf(isComplete ? capacities : [...capacities, quota]));
-    // Members of format 1 could not read the flag.
+    // Members that support only format 1 cannot decode this flag.
     const keepsHistory = this.#deps.keepsHistory && store.format > 1;
     const countsLikeEtcd = this.#deps.countsLikeEtcd === true && store.format >= FORMAT_4;
     const isSame = wanted.bytes === quota.bytes && wanted.isDiskLow === quota.isDiskLow;
@@ -110,8 +110,8 @@ export class QuotaKeeper {
   }
 
   /**
-   * A cluster that had no quota may hold more than the default one. Its first quota is above that,
-   * and stays until the data fits, the members have more capacity, or the operator sets a quota.
+   * A cluster that had no quota may hold more data than the default quota allows. Its first quota
+   * is set above its size, and stays until the data fits, capacity grows, or the operator sets one.
    */
   #withInherited(capacity: Quota): Quota {
     const { store, isQuotaSet } = this.#deps;

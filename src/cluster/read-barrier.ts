@@ -1,4 +1,4 @@
-/** Waits until this node's state is new enough to answer a read. */
+/** The read barrier: waits until this node's state is recent enough to serve a read. */
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
@@ -23,7 +23,7 @@ export interface FreshnessDeps {
   readonly timeouts: Pick<Timeouts, "catchUpMs">;
 }
 
-/** The guarantee with which a read was answered. */
+/** The consistency that a read was actually served with. */
 export interface HowRead {
   readonly consistency: Consistency;
   /** For a stale read, the time since the last contact with the leader; null: there was none. */
@@ -39,8 +39,8 @@ export class Freshness {
   }
 
   /**
-   * Rejects with NotLeaderError if this node does not lead and the call must not be forwarded.
-   * While no leader is known, it waits for one.
+   * Rejects with NotLeaderError if the call forbids forwarding and this node is not the leader. If
+   * no leader is known, waits for one first.
    */
   async admit({ mayForward, deadline }: Call): Promise<void> {
     if (mayForward) return;
@@ -57,7 +57,7 @@ export class Freshness {
     if (leader !== self) throw new NotLeaderError(leader, clientUrlOf(leader));
   }
 
-  /** Admits the call, and waits until this node has applied every write acknowledged before it. */
+  /** Checks forwarding, then waits until every write acknowledged before the call is applied. */
   async catchUp(call: Call): Promise<void> {
     const begunAt = this.#deps.clock.now();
     await this.admit(call);
@@ -65,7 +65,7 @@ export class Freshness {
     this.#count(begunAt);
   }
 
-  /** Waits until the read can be answered from this node's state. */
+  /** Waits until this node's state meets the read's consistency level and minimum revision. */
   async reach(call: ReadCall): Promise<HowRead> {
     const { store, node, clock } = this.#deps;
     const begunAt = clock.now();
@@ -88,8 +88,8 @@ export class Freshness {
   }
 
   /**
-   * Resolves when this node has applied every write that any node acknowledged before the call.
-   * `wanted` is the weakest proof of that which the caller accepts.
+   * Gets a read index from the leader, and resolves when this node has applied it. `wanted` is the
+   * weakest proof of leadership that the caller accepts.
    */
   caughtUp(deadline: Millis, wanted: ReadProof = "quorum"): Promise<ReadProof> {
     const { leaders, node, readIndexes } = this.#deps;
@@ -123,7 +123,7 @@ export class Freshness {
     });
   }
 
-  /** As `caughtUp`, but resolves to false instead of rejecting. */
+  /** Like `waitForReadIndex`, but resolves to false instead of rejecting. */
   async tryCatchUp(timeoutMs: number): Promise<boolean> {
     const deadline = (this.#deps.clock.now() + timeoutMs) as Millis;
     const proof = await this.caughtUp(deadline).catch(asServiceError);
@@ -131,8 +131,8 @@ export class Freshness {
   }
 
   /**
-   * Catches up before an operator's request that needs no quorum, so that current rights apply. If
-   * no leader responds, the request goes on: a cluster that has lost its quorum needs backups most.
+   * Tries to catch up before an operator request that needs no quorum, so that current permissions
+   * apply. The request proceeds if no leader responds, because backups must work without a quorum.
    * Resolves to whether this node has caught up.
    */
   async refreshRights({ deadline }: Call): Promise<boolean> {
@@ -154,7 +154,7 @@ export class Freshness {
     throw new ServiceError("TOO_STALE", `this node's last contact with a leader: ${when}`);
   }
 
-  /** A client knows only revisions that are committed, and a linearizable read waits for those. */
+  /** Any revision that a client has seen is committed, so the read index covers it. */
   async #catchUpTo(revision: number, deadline: Millis): Promise<void> {
     const proof = await this.caughtUp(deadline).catch(asServiceError);
     if (proof instanceof ServiceError) throw notReached(this.#deps.store, revision, proof.message);
@@ -178,7 +178,7 @@ export class Freshness {
   }
 }
 
-/** Clients may wait this many revisions ahead. A later revision comes from another cluster. */
+/** Clients may wait this many revisions ahead. A later revision is taken as another cluster's. */
 const REVISIONS_AHEAD_MAX = 100_000;
 
 function isNearFuture(store: KvStore, revision: number): boolean {

@@ -1,4 +1,4 @@
-/** What this node tells of itself to people who look at the cluster, on whichever node. */
+/** Builds this node's status report, which any node can fetch for the cluster overview. */
 import type { Clock, Millis } from "../lib/clock.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { NodeEvent, NodeReport } from "../transport/report-codec.ts";
@@ -8,7 +8,7 @@ import type { Load } from "./load.ts";
 import type { Members } from "./members.ts";
 import { isQuotaShort, type Usage } from "./space.ts";
 
-/** What only the process knows. */
+/** The fields of a report that come from the process rather than the service. */
 export interface ProcessStatus
   extends Pick<
     NodeReport,
@@ -23,7 +23,7 @@ export interface StoreTotals extends Usage {
   readonly leases: number;
 }
 
-/** What the reports read from the service of this node. */
+/** The parts of the service that reports read. */
 export interface ReportedService {
   readonly members: Pick<Members, "view">;
   readonly load: Load;
@@ -37,9 +37,9 @@ export interface ReportedService {
   storeStatus(): StoreTotals;
 }
 
-/** A backup that the nodes have made by themselves. */
+/** A scheduled backup that has completed. */
 export interface MadeBackup {
-  /** When it was begun, in milliseconds since 1970. */
+  /** The start time, in milliseconds since the Unix epoch. */
   readonly at: number;
   readonly bytes: number;
 }
@@ -53,7 +53,7 @@ export interface SelfReportDeps {
 
 export class SelfReport {
   readonly #deps: SelfReportDeps;
-  /** The term in which this node leads, and since when; null: it does not. */
+  /** The term and start time of this node's leadership; null if it is not the leader. */
   #leads: { readonly term: number; readonly from: Millis } | null = null;
 
   constructor(deps: SelfReportDeps) {
@@ -62,7 +62,6 @@ export class SelfReport {
     deps.leaders.listen(() => this.#noteLeadership());
   }
 
-  /** How this node is doing now. */
   make(): NodeReport {
     const { service, clock, processStatus } = this.#deps;
     const status = service.raftStatus();
@@ -108,13 +107,13 @@ export class SelfReport {
     const { bytes, isDiskLow } = consistencyCheck.capacity;
     if (isDiskLow) return "its disk is nearly full";
     const usage = service.storeStatus();
-    // The smallest quota of all members counts.
+    // Only the member with the smallest capacity, which sets the quota, reports this.
     const isLimit = bytes <= usage.quota.bytes && isQuotaShort(usage);
     return isLimit ? "its quota for keys is nearly used up" : null;
   }
 }
 
-/** All nodes tell it, with the same id. */
+/** Every node reports this event with the same id. */
 function backupEvent({ at, bytes }: MadeBackup): NodeEvent {
   const text = `a backup of ${(bytes / 1e6).toFixed(1)} MB was created`;
   return { id: `backup-${at}`, time: new Date(at).toISOString(), text };

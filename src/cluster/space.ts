@@ -11,7 +11,7 @@ export function isQuotaShort({ usedBytes, quota }: Usage): boolean {
   return usedBytes >= quota.bytes * WARNING_SHARE;
 }
 
-/** Says in one line what is short and what to do; null: there is enough space. */
+/** A one-line warning that names the shortage and its remedy; null if there is enough space. */
 export function shortage(usage: Usage): string | null {
   const { usedBytes, quota } = usage;
   const remedy = quota.keepsHistory ? "delete keys and compact the history" : "delete keys";

@@ -23,37 +23,37 @@ export interface AlarmsDeps {
   readonly freshness: Pick<Freshness, "catchUp" | "refreshRights">;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly propagation: Pick<Propagation, "complete">;
-  /** As `Writer.write`. */
+  /** See `Writer.write`. */
   readonly write: (command: Uint8Array, deadline: Millis) => Promise<unknown>;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 export class Alarms {
   readonly #deps: AlarmsDeps;
-  /** Null: this node is not raising an alarm for a refused write. */
+  /** The in-flight proposal of an alarm for a rejected write, or null. */
   #raising: Promise<unknown> | null = null;
 
   constructor(deps: AlarmsDeps) {
     this.#deps = deps;
   }
 
-  /** By this node's own state. The lock of an import is no fault, and is left out. */
+  /** The alarms in this node's state. Omits the import lock, which is not a fault. */
   get active(): readonly RaisedAlarm[] {
     const { store, node } = this.#deps;
     const all = activeAlarms(store.alarms, store, node.clusterTime());
     return all.filter(({ kind }) => kind !== "import");
   }
 
-  /** As `active`, after this node has caught up if it has a leader. */
+  /** Like `active`, but first catches up if there is a leader. */
   async list(call: Call): Promise<readonly RaisedAlarm[]> {
     await this.#deps.freshness.refreshRights(call);
     return this.active;
   }
 
-  /** For operators. Resolves when the change holds on all reachable members. */
+  /** Requires an operator. Resolves when all reachable members have applied the change. */
   async change(change: AlarmChange, call: Call): Promise<void> {
     const { freshness, permissions, write, propagation } = this.#deps;
-    // The command has no author, so only this node checks the rights: they must be current.
+    // The command has no author, so only this node checks permissions. They must be current.
     await freshness.catchUp(call);
     permissions.authorize(call, "operator");
     await write(encodeCommand({ type: "alarm", ...change }), call.deadline);
@@ -61,8 +61,8 @@ export class Alarms {
   }
 
   /**
-   * Takes, renews or releases the lock of an import. Resolves to whether it is held, which it
-   * cannot be while a member runs an earlier release.
+   * Takes, renews or releases the import lock. Resolves to whether the lock is held. It cannot be
+   * held while a member runs an earlier release.
    */
   async setImportLock(isOn: boolean, call: Call): Promise<boolean> {
     const { freshness, permissions, store, leaders, write } = this.#deps;
@@ -74,7 +74,9 @@ export class Alarms {
     return isOn;
   }
 
-  /** Raises the alarm for a write of this size that found no space, if the cluster can. */
+  /**
+   * Raises the alarm after a write of this size was rejected for space, if the format allows it.
+   */
   async onRefused(bytes: number, deadline: Millis): Promise<void> {
     const { store, node, clock, leaders, write } = this.#deps;
     const { quota, usedBytes, format } = store;
@@ -89,7 +91,7 @@ export class Alarms {
     const alarm = { kind: "refused", member: leaders.self, neededBytes } as const;
     const command = encodeCommand({ type: "alarm", isOn: true, ...alarm });
     const until = Math.min(deadline, clock.now() + this.#deps.timeouts.peerMs) as Millis;
-    // If it fails, the next refused write tries again.
+    // If the proposal fails, the next rejected write tries again.
     this.#raising ??= write(command, until)
       .catch(asServiceError)
       .finally(() => (this.#raising = null));

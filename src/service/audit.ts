@@ -1,4 +1,4 @@
-/** The record of who did what. It has keys and names, and never values, passwords or tokens. */
+/** Audit records. They contain keys and names, but never values, passwords or tokens. */
 import type { AuthChange } from "../kv/auth/change.ts";
 import type { Permission } from "../kv/auth/users.ts";
 import type { PlainCommand } from "../kv/commands/command.ts";
@@ -12,23 +12,23 @@ import { unreachable } from "../lib/assert.ts";
 import { tokenId } from "./auth/names.ts";
 import type { ErrorCode } from "../request/errors.ts";
 
-/** One thing that a client did, or was refused. */
+/** One action that a client performed or attempted. */
 export interface Action {
   /** Such as `put`, `read`, `revoke`, `addUser` or `sign in`. */
   readonly action: string;
   readonly range?: KeyRange;
   readonly lease?: LeaseId;
-  /** A user, a role or a member, or words about what was done. */
+  /** The affected user, role or member, or a short description. */
   readonly about?: string;
 }
 
 export interface AuditRecord extends Action {
-  /** A byte string. Null: the client is anonymous. */
+  /** A byte string; null for an anonymous client. */
   readonly user: string | null;
   /** The address of the client. */
   readonly client: string;
   readonly result: "ok" | ErrorCode;
-  /** Of the store, afterwards. */
+  /** The store's revision after the action. */
   readonly revision: number;
 }
 
@@ -36,13 +36,13 @@ export interface AuditLog {
   /** How many records could not be written. */
   readonly lostLines: number;
   record(record: AuditRecord): void;
-  /** Keeps room for the records of a write in progress, until the returned function is called. */
+  /** Reserves space for the records of an in-flight write. Returns a function that releases it. */
   reserve(actions: readonly Action[]): () => void;
-  /** Throws a ServiceError if nothing may be done now, as it could not be recorded. */
+  /** Throws a ServiceError if the log cannot accept records, so that nothing goes unrecorded. */
   mustWork(): void;
 }
 
-/** What a command does. Of a transaction with a result, only what was done. */
+/** The actions of a command. For a transaction with a result, only the branch that ran. */
 export function actionsOf(command: PlainCommand, result: KvResult | null): readonly Action[] {
   switch (command.type) {
     case "put":
@@ -78,7 +78,7 @@ function actionOfImport(change: ImportedChange): Action {
   return { action: change.type, range, about: "import" };
 }
 
-/** A role that is set has one line for each of its rights. */
+/** Setting a role yields one action for each of its permissions. */
 function actionsOfChange(change: AuthChange): readonly Action[] {
   const { type: action } = change;
   switch (action) {

@@ -8,23 +8,25 @@ import type { CompactionDeps } from "./compaction.ts";
 
 export interface CompactionPolicy {
   readonly mode: "periodic" | "revision";
-  /** What is kept at least: milliseconds if `periodic`, otherwise revisions. */
+  /** The minimum to keep: milliseconds if `periodic`, otherwise revisions. */
   readonly keep: number;
 }
 
 const CHECK_MS = 1_000;
-/** The intervals between compactions are etcd's: clients count on history until the next one. */
+/** These intervals match etcd's, because clients rely on history until the next compaction. */
 const REVISION_INTERVAL_MS = 300_000;
 const PERIODIC_INTERVAL_MS_MAX = 3_600_000;
 
-/** Every node records revisions, so that a new leader keeps the schedule. Returns how to stop. */
+/**
+ * Every node records revisions, so that a new leader keeps the schedule. Returns a stop function.
+ */
 export function startAutoCompaction(
   { node, store, leaders, scheduler: { clock } }: Omit<CompactionDeps, "retention">,
   { mode, keep }: CompactionPolicy,
 ): () => void {
   const intervalMs =
     mode === "revision" ? REVISION_INTERVAL_MS : Math.min(keep, PERIODIC_INTERVAL_MS_MAX);
-  // It uses this node's clock, as the time of the store stands still while nothing is written.
+  // Uses this node's clock, because cluster time does not advance while nothing is written.
   const timeline = new Timeline();
   let dueAt = clock.now() + intervalMs;
   let compacted = store.compactRevision;
@@ -40,7 +42,7 @@ export function startAutoCompaction(
     if (now < dueAt || leaders.leader !== leaders.self) return;
     const revision =
       mode === "revision" ? store.revision - keep : (timeline.revisionBefore(now - keep) ?? 0);
-    // An idle period delays no periodic compaction, but new revisions get their whole interval.
+    // In periodic mode, the interval restarts only after a compaction.
     if (revision > oldest || mode === "revision") dueAt = now + intervalMs;
     if (revision > oldest) node.submit([encodeCommand({ type: "compact", revision })], () => {});
   };

@@ -1,4 +1,4 @@
-/** Backups, which are streamed to a client, and snapshots that a client requests. */
+/** Streams backups to clients, and saves snapshots on request. */
 import { FIRST_KEY } from "../kv/mvcc/key.ts";
 import type { FrozenStore } from "../kv/snapshot/writer.ts";
 import type { KvResult, KvStore } from "../kv/store.ts";
@@ -15,7 +15,7 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import { cancelled } from "../request/scope.ts";
 import { nextSlice } from "../request/slices.ts";
 
-/** A backup keeps old versions in memory until it ends. One client can have two of these. */
+/** Limited, because a backup pins old versions in memory. One client can use two of the slots. */
 export const BACKUPS_MAX = 3;
 
 /** An immutable view of the whole state. */
@@ -29,7 +29,7 @@ export interface Backup extends HowRead {
   release(): void;
 }
 
-/** Makes the pieces of another format. An empty one is a pause. */
+/** Encodes the state in another file format. An empty chunk only yields to the scheduler. */
 type Encode = (state: FrozenStore) => Iterator<Uint8Array>;
 
 export interface LastBackup extends MadeBackup {
@@ -50,7 +50,7 @@ export interface BackupDeps {
 export class Backups {
   readonly #deps: BackupDeps;
   readonly #shares = new FairShares(BACKUPS_MAX);
-  /** The newest in the place for backups, whichever node made it. Null: this node knows none. */
+  /** The latest backup at the backup target, from any node; null if none is known. */
   last: LastBackup | null = null;
 
   constructor(deps: BackupDeps) {
@@ -58,9 +58,9 @@ export class Backups {
   }
 
   /**
-   * Begins a backup. It is released with the scope of the call at the latest. Rejects with
-   * OVERLOADED if there are too many backups, of this client or in all, and with NOT_READY if
-   * nothing was ever written. Without `encode`, it has the format of a snapshot file.
+   * Starts a backup, which is released when the call's scope closes at the latest. Rejects with
+   * OVERLOADED if this client or the node has too many backups, and with NOT_READY if nothing was
+   * ever written. Without `encode`, the backup has the format of a snapshot file.
    */
   async begin(call: ReadCall, encode?: Encode): Promise<Backup> {
     const { client } = call;
@@ -74,7 +74,7 @@ export class Backups {
     try {
       const isCurrent = call.consistency !== "stale" || (await freshness.refreshRights(call));
       const how = await freshness.reach(call);
-      // `freeze` would do all postponed work of the store at once.
+      // Finish the store's deferred work in slices; `freeze` would do it all at once.
       while (!store.settle()) await nextSlice(scheduler, "a backup");
       return await permissions.operate(call, ["back up"], async () => {
         permissions.authorize(call, { key: FIRST_KEY, end: null, right: "read" });

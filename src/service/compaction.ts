@@ -16,16 +16,16 @@ export interface CompactionDeps {
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
   readonly scheduler: Scheduler;
-  /** Null: only clients compact the history. */
+  /** Null if only clients compact the history. */
   readonly retention: Retention | null;
 }
 
-/** The time between two checks, which is short against the minutes that history is kept. */
+/** The check interval. It is short compared with the retention, which is minutes. */
 const INTERVAL_MS = 1_000;
-/** To free so many changes takes about a millisecond. */
+/** Freeing this many changes takes about a millisecond. */
 const PURGE_MAX = 2_048;
 
-/** Returns how to stop. */
+/** Returns a stop function. */
 export function startCompaction(deps: CompactionDeps): () => void {
   const { leaders, store } = deps;
   const clock = deps.scheduler.clockFor("compaction");
@@ -60,6 +60,6 @@ export async function whenPurged(
 function compactIfDue({ node, store, retention }: CompactionDeps): void {
   const revision = retention && store.compactionDue(store.clusterTime, retention);
   if (revision === null) return;
-  // If this entry is lost, the next check proposes it again. To compact twice does no harm.
+  // If this entry is lost, the next check proposes it again. Compacting twice is harmless.
   node.submit([encodeCommand({ type: "compact", revision })], () => {});
 }

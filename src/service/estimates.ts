@@ -1,4 +1,4 @@
-/** Estimates the size of a result, so that its memory is reserved first. */
+/** Estimates the size of a result, so that memory can be reserved before it is built. */
 import type { PlainCommand } from "../kv/commands/command.ts";
 import type { Operation } from "../kv/commands/operation.ts";
 import type { KeyRange } from "../kv/mvcc/query.ts";
@@ -6,22 +6,22 @@ import type { KvStore } from "../kv/store.ts";
 import { FORMAT } from "../kv/format.ts";
 import { rulesOfFormat } from "../kv/rules.ts";
 
-/** The store refuses a transaction that returns more, so no more is reserved. */
+/** The store rejects a transaction with a larger result, so this caps the reservation. */
 export const TXN_BYTES_MAX = rulesOfFormat(FORMAT).txnReadBytesMax;
 
-/** The memory of a key in a result. A large value is not copied, so it needs no more. */
+/** The memory per key in a result. Large values are shared rather than copied. */
 const COPIED_KEY_BYTES = 512;
 
 type Sums = Pick<KvStore, "sumsOf" | "revision" | "historyBytes">;
 type Read = KeyRange & { readonly limit?: number; readonly revision?: number | null };
 
-/** The bytes of the first `limit` keys of a range, with values and metadata; 0: of all keys. */
+/** The size of the first `limit` keys of a range, with values and metadata. 0 means no limit. */
 export function rangeBytes(store: Sums, read: Read): number {
   const { count, bytes } = store.sumsOf(read);
   const most = read.end === undefined ? 1 : read.limit || Number.POSITIVE_INFINITY;
   const present = most >= count ? bytes : Math.ceil((bytes / count) * most);
   if ((read.revision ?? store.revision) >= store.revision) return present;
-  // Any key of the history may have been in the range.
+  // At an old revision, any key in the history may have been in the range.
   return Math.max(present, Math.min(bytes + store.historyBytes, most * COPIED_KEY_BYTES));
 }
 

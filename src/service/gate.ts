@@ -1,22 +1,22 @@
-/** Lets clients use the service only while this node can serve them, on every front end. */
+/** Admits client requests on both APIs only while this node can serve them. */
 import { ServiceError } from "../request/errors.ts";
 import type { Check, KvService } from "./kv-service.ts";
 import { ProbeCounts } from "./probe-counts.ts";
 
 /**
- * The front ends get the service from here. They listen before the service runs and after it has
- * stopped, and then respond with the error that `open` throws.
+ * The API servers get the service from the gate. They listen before the service starts and after it
+ * stops, and during those times respond with the error that `open` throws.
  */
 export class Gate {
-  /** Requests wait for it before `open`, each by a call. Null: there is nothing that ends soon. */
+  /** If set, each request awaits this before `open`. Null unless a short catch-up is running. */
   catchingUp: (() => Promise<void>) | null = null;
-  /** What the start waits for, as a noun. Until it is null, the node reports only its status. */
+  /** What startup is waiting for, as a noun phrase. While set, only status requests are served. */
   waitsFor: string | null = null;
-  /** Why all requests are refused: the state is corrupt. Null: it is not known to be. */
+  /** If the state is known to be corrupt, the reason for rejecting all requests. */
   quarantined: string | null = null;
-  /** Why all requests are refused: the cluster has removed this node. Null: it has not. */
+  /** If this node was removed from the cluster, the reason for rejecting all requests. */
   removed: string | null = null;
-  /** Whether this node is a learner. Null: learners are ready too, which they are not in etcd. */
+  /** If set, a learner fails the readiness check, as in etcd. */
   isLearner: (() => boolean) | null = null;
   readonly probeCounts = new ProbeCounts();
   #service: KvService | null = null;
@@ -24,8 +24,8 @@ export class Gate {
   #isStopping = false;
 
   /**
-   * The node runs, so requests are served from now on. Each caller of `whenStarted` goes on after
-   * `defer`: hundreds of connections at once would block the event loop.
+   * Starts serving requests. The `whenStarted` callbacks run through `defer`, because resuming
+   * hundreds of connections at once would block the event loop.
    */
   serve(service: KvService, defer = (run: () => void) => run()): void {
     this.#service = service;
@@ -46,7 +46,7 @@ export class Gate {
     for (const run of this.#untilStarted.splice(0)) run();
   }
 
-  /** Null: the node is starting. */
+  /** Null while the node is starting. */
   get service(): KvService | null {
     return this.#service;
   }

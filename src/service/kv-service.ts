@@ -1,4 +1,4 @@
-/** The service of one node for all its front ends. */
+/** One node's service layer, shared by the HTTP and etcd APIs. */
 import type { Clock } from "../lib/clock.ts";
 import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
 import { hasAlarm } from "../kv/alarms.ts";
@@ -61,43 +61,43 @@ export interface KvServiceDeps extends Addresses {
   /** The node's `onChange` must update it. */
   readonly leaders: LeaderWatch;
   readonly clock: Clock;
-  /** Left out: the service has its own, as there is no front end to share it with. */
+  /** Shared with the API servers. If omitted, the service creates its own. */
   readonly scheduler?: Scheduler;
   readonly limits: ServiceLimits;
   scrubStatus(): ScrubStatus;
   /** The capacity of this node. */
   readonly capacity: () => Quota;
-  /** Null: what clients do is not recorded. */
+  /** Null if auditing is off. */
   readonly audit: AuditLog | null;
-  /** Null: tokens are random, and part of the replicated state. */
+  /** If null, tokens are random and stored in the replicated state. */
   readonly signedTokens: SignedTokens | null;
-  /** As in QuotaKeeperDeps. */
+  /** See QuotaKeeperDeps. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** As in QuotaKeeperDeps. */
+  /** See QuotaKeeperDeps. */
   readonly clusterIds?: ClusterIds;
   /** Logs a warning for the operator. */
   readonly warn?: (line: string) => void;
-  /** The last entry that the cluster has before its first election. Left out: 0. */
+  /** The last log index before the cluster's first election. Defaults to 0. */
   readonly foundedAt?: number;
 }
 
-/** The scrub reads all files again and again, to find damage on disk. */
+/** The scrub rereads all files periodically to detect damage on disk. */
 export interface ScrubStatus {
-  /** How often all files were read. */
+  /** The number of complete passes over all files. */
   readonly rounds: number;
-  /** How often a file was damaged. */
+  /** The number of times that a damaged file was found. */
   readonly damages: number;
 }
 
 export interface StoreStatus extends StoreTotals {
   readonly compactRevision: number;
-  /** As in Keyspace. */
+  /** See `Keyspace`. */
   readonly compactedBefore: number;
-  /** The number of commands that made this state. */
+  /** The number of commands applied. */
   readonly commands: number;
   /** A digest of all these commands and their results. */
   readonly digest: string;
-  /** The last number of commands at which a majority had the same digest; null: none yet. */
+  /** The latest command count at which a majority had the same digest; null if none yet. */
   readonly agreed: number | null;
 }
 
@@ -109,7 +109,7 @@ export interface Check {
   readonly why?: string | null;
 }
 
-/** The memory of a watch besides the bounds of its range. */
+/** The memory that a watch uses, excluding the keys of its range. */
 const WATCH_BYTES = 1024;
 const ALARMED = "an operator has raised the NOSPACE alarm: etcdctl alarm disarm clears it";
 
@@ -129,13 +129,13 @@ export class KvService {
   readonly quota: QuotaKeeper;
   readonly permissions: Permissions;
   readonly authenticator: Authenticator;
-  /** Null: there is no limit. */
+  /** Null if there is no rate limit. */
   readonly requestLimit: RequestLimit | null;
   readonly users: UserAdmin;
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
   readonly load = new Load();
-  /** Null: what clients do is not recorded. */
+  /** Null if auditing is off. */
   readonly audit: AuditLog | null;
   readonly #deps: KvServiceDeps;
   readonly #freshness: Freshness;
@@ -202,7 +202,7 @@ export class KvService {
       requestsPerSecond === null ? null : new RequestLimit(requestsPerSecond, clock);
   }
 
-  /** Starts compaction and the expiry of leases. Returns how to stop them. */
+  /** Starts compaction, lease expiry and leader loss detection. Returns a stop function. */
   start(): () => void {
     const { node, leaders, limits, foundedAt = 0 } = this.#deps;
     const { retention } = limits;
@@ -226,7 +226,7 @@ export class KvService {
     };
   }
 
-  /** Must be called when the cluster has removed this node. Ends the requests that wait. */
+  /** Must be called when this node is removed from the cluster. Ends pending requests. */
   depart(): void {
     this.#deps.leaders.remove();
     this.locks.close();
@@ -237,7 +237,8 @@ export class KvService {
    * Rejects with a ServiceError also if the store refused the command.
    */
   async write(command: PlainCommand, call: Call): Promise<WithExpiry<Done>> {
-    // Nodes compact without an author, so this state must know whether clients need one.
+    // Automatic compactions have no author, so apply cannot require one. This node checks instead,
+    // and needs current auth state for that.
     if (command.type === "compact") await this.#freshness.catchUp(call);
     else if (!call.mayForward) await this.#freshness.admit(call);
     const { idempotencyKey: key, deadline } = call;
@@ -254,7 +255,7 @@ export class KvService {
     return lease === undefined ? result : { ...result, ...this.reads.expiryOf(lease) };
   }
 
-  /** A transaction without writes runs as a read, and takes no entry of the log. */
+  /** A read-only transaction runs as a read, and adds no log entry. */
   txn(txn: Txn, call: Call): Promise<Done> {
     if (isReadOnly(txn)) return this.reads.txn(txn, call);
     const { compares, success, failure } = txn;
@@ -271,7 +272,9 @@ export class KvService {
     return this.#freshness.tryCatchUp(timeoutMs);
   }
 
-  /** Rejects with a ServiceError unless the client is an operator, by the newest known rights. */
+  /**
+   * Rejects with a ServiceError unless the client is an operator, by the latest known permissions.
+   */
   async authorizeOperator(call: Call): Promise<void> {
     await this.#freshness.refreshRights(call);
     this.permissions.authorize(call, "operator");
@@ -282,9 +285,9 @@ export class KvService {
     return whenPurged({ store: this.#deps.store, scheduler: this.scheduler }, call);
   }
 
-  /** Renews a lease. Null: there is no such lease. */
+  /** Renews a lease. Resolves to null if the lease does not exist. */
   async renew(id: LeaseId, call: Call): Promise<Lease | null> {
-    // Renewals of many clients are one command, which is not judged when it is applied.
+    // Renewals from many clients share one command, which is not authorized at apply time.
     await this.#freshness.catchUp(call);
     this.permissions.authorize(call, "user", ...needsOfKeys(this.#deps.store, id));
     return this.#renewals.renew(id, call.deadline);
@@ -301,7 +304,7 @@ export class KvService {
     return watch;
   }
 
-  /** As `watch`, but throws only if the client may not see these keys. */
+  /** Like `watch`, but returns a rejection instead of throwing, except for a denied permission. */
   openWatch(options: WatchOptions, call: Call): Watch | WatchRefusal {
     const { permissions } = this;
     const need = needFor(options.selection, "read");
@@ -328,7 +331,7 @@ export class KvService {
     return { ...watch, close };
   }
 
-  /** When the token of the call ends, if it is one for programs: the others last while in use. */
+  /** When the call's API token expires. Session tokens do not expire while they are in use. */
   #endOf({ author }: Call): number {
     const { store } = this.#deps;
     const hash = author === "node" ? undefined : author?.token;
@@ -336,7 +339,7 @@ export class KvService {
     return token?.endsAt ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The id of the cluster that nodes use among themselves; null: it is not known here. */
+  /** The cluster id of the peer protocol, or null if unknown. */
   get foundingId(): string | null {
     return this.#deps.clusterIds?.founding ?? null;
   }
@@ -346,7 +349,7 @@ export class KvService {
     return this.#deps.store.revision;
   }
 
-  /** The clock for the deadlines of leases. */
+  /** The replicated clock on which leases expire. */
   get clusterTime(): ClusterTime {
     return this.#deps.node.clusterTime();
   }
@@ -391,12 +394,12 @@ export class KvService {
     return this.#deps.scrubStatus();
   }
 
-  /** Calls `run` when this node has all that was acknowledged before its start. */
+  /** Calls `run` when this node has applied every write acknowledged before it started. */
   whenCaughtUp(run: () => void): void {
     this.#untilCaughtUp.push(run);
   }
 
-  /** If one of these is not ok, requests would wait. */
+  /** The readiness checks. If one fails, requests would block. */
   checks(): readonly Check[] {
     const { isRecovering, diskHangs } = this.raftStatus();
     const { store } = this.#deps;
@@ -417,8 +420,8 @@ export class KvService {
   /** Waits until this node has applied every write that was acknowledged before its start. */
   async #catchUpAfterStart(): Promise<void> {
     const { limits, leaders } = this.#deps;
-    // A try ends only so that the loop can notice a stop. It has time for two calls, as the call of
-    // the last try may still be in progress when it begins.
+    // Each attempt times out only so that the loop notices a stop. The timeout allows for two
+    // calls, because the previous attempt's call may still be in flight.
     const tryMs = 3 * limits.callTimeoutMs;
     while (!this.#isStopped && !this.#isCaughtUp && !leaders.isRemoved) {
       this.#isCaughtUp = await this.tryCatchUp(tryMs);

@@ -1,4 +1,4 @@
-/** Renews the leases of clients, and ends those that have expired. */
+/** Renews leases in batches, and expires overdue leases and tokens. */
 import { must } from "../lib/assert.ts";
 import { hasAlarm, lingersUntil } from "../kv/alarms.ts";
 import { encodeCommand, LEASES_MAX } from "../kv/commands/command.ts";
@@ -16,7 +16,7 @@ export interface RenewalsDeps {
   readonly clock: Clock;
 }
 
-/** Renewals that arrive within this time share one entry of the log. */
+/** Renewals that arrive within this window share one log entry. */
 const GATHER_MS = 10;
 
 interface Waiting {
@@ -36,10 +36,10 @@ export class Renewals {
     this.#deps = deps;
   }
 
-  /** Null: there is no such lease. Rejects with a ServiceError, as `Writer.write`. */
+  /** Resolves to null if the lease does not exist. Rejects like `Writer.write`. */
   renew(id: LeaseId, deadline: Millis): Promise<Lease | null> {
     const { writer, clock } = this.#deps;
-    // Checked for each lease, as otherwise one would make the whole command be refused.
+    // Check each lease separately, so that one lease cannot fail the whole batch.
     const refusal = writer.refusalOf(encodeCommand({ type: "renew", ids: [id] }));
     if (refusal !== null) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
@@ -78,21 +78,21 @@ export interface ExpiryDeps {
   readonly clock: Clock;
 }
 
-/** The time between two checks, so a lease may end so much too late. */
+/** The interval between expiry checks. A lease may expire this much too late. */
 const LOOK_MS = 50;
-/** As long as this node has no leases to end. A lease that is granted meanwhile may end so late. */
+/** The interval while this node is a follower or has no leases. A new lease may be this late. */
 const IDLE_MS = 250;
-/** One entry ends no more keys, as it is applied at once. The next check ends more. */
+/** The limit on keys that one entry expires, because an entry is applied in one step. */
 export const EXPIRED_KEYS_MAX = 1_000;
 /**
- * While there are leases, the leader writes the time to the log at least so often. The next leader
- * continues from the last time in the log, so all leases last longer by what is missing there.
+ * While leases exist, the leader writes cluster time to the log at least this often. The next
+ * leader resumes from the last logged time, so a failover extends leases by the unlogged part.
  */
 const TICK_MS = 500;
-/** The same while there are only tokens to end, which last for much longer. */
+/** The same interval while there are only tokens, which live much longer. */
 const TOKEN_TICK_MS = 60_000;
 
-/** Ends expired leases and tokens while this node leads. Returns how to stop. */
+/** Expires leases and tokens while this node is the leader. Returns a stop function. */
 export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => void {
   const look = () => {
     const isLeader = leaders.leader === leaders.self;
@@ -102,7 +102,7 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
     // As in etcd, a CORRUPT alarm freezes the keys. Overdue leases end when it is disarmed.
     const isFrozen = hasAlarm(store.alarms, "corrupt");
     const ids = isFrozen ? [] : store.leases.due(clusterTime, EXPIRED_KEYS_MAX);
-    // If this entry is lost, the next check proposes it again. To end a lease twice does no harm.
+    // If this entry is lost, the next check proposes it again. Expiring twice is harmless.
     if (ids.length > 0) node.submit([encodeCommand({ type: "expire", ids })], () => {});
     else if (clusterTime >= nextTick(store)) {
       node.submit([encodeCommand({ type: "clock" })], () => {});
@@ -112,7 +112,9 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
   return () => stopTimer();
 }
 
-/** When the log needs a new time: followers know no other, and so honour a token until then. */
+/**
+ * When the next clock entry is due. Followers accept a token until the logged time passes its end.
+ */
 function nextTick({ clusterTime, leases, users, alarms, quota }: KvStore): number {
   if (leases.size > 0) return clusterTime + TICK_MS;
   const alarm = alarms.find(({ kind }) => kind === "refused");

@@ -8,16 +8,16 @@ export interface ServiceLimits {
   readonly electionMs: number;
   /** The timeout of calls from this node to the leader. */
   readonly callTimeoutMs: number;
-  /** Null: only clients compact the history. */
+  /** Null if only clients compact the history. */
   readonly retention: Retention | null;
   /** Whether the operator has set a quota, in place of the default. */
   readonly isQuotaSet?: boolean;
-  /** Whether that quota was set for etcd, which stores small keys in less space. */
+  /** Whether that quota was set through etcd's flag. etcd stores small keys in less space. */
   readonly quotaCountsLikeEtcd?: boolean;
   readonly valueBytesMax: number;
-  /** Of one user or address. Null: no limit. */
+  /** The rate limit per user or address; null for no limit. */
   readonly requestsPerSecond: number | null;
-  /** How long a token for a password stays valid without use. By default, 5 minutes. */
+  /** How long an idle session token stays valid. Defaults to 5 minutes. */
   readonly sessionMs?: number;
   /** Replaces some of the default limits. */
   readonly watches?: Partial<WatchLimits>;
@@ -31,10 +31,10 @@ export function serviceLimits(
   clientMemoryBytes = 512 * MIB,
 ): ServiceLimits {
   return {
-    // A leader takes about as many writes in a second. Their commands are copies of the requests.
+    // 20,000 is about one second of a leader's throughput. Commands are copies of the requests.
     writes: { writesMax: 20_000, bytesMax: clientMemoryBytes / 4 },
     electionMs,
-    // A leader that works answers much sooner, and clients do not wait too long for an error.
+    // A healthy leader responds much sooner, and clients still get an error reasonably fast.
     callTimeoutMs: 4 * electionMs,
     ...settings,
   };

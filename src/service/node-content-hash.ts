@@ -1,10 +1,10 @@
-/** One hash of all keys at a revision, to compare nodes. */
+/** Hashes all keys at a revision, so that nodes can be compared. */
 import { createHash } from "node:crypto";
 import { ByteWriter } from "../lib/bytes.ts";
 import type { Page } from "../kv/mvcc/range.ts";
 import { keyValue } from "../kv/commands/result.ts";
 
-/** The first byte that is hashed. It changes with the encoding of the keys. */
+/** The first hashed byte. Increment it when the key encoding changes. */
 const FORMAT = 1;
 
 /**

@@ -1,4 +1,4 @@
-/** How often each check of the probes has passed and failed. */
+/** Counts the successes and failures of each health check. */
 
 export interface CheckCount {
   /** The probe: `health`, `livez` or `readyz`. */

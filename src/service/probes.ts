@@ -11,7 +11,7 @@ export const PROBE_CHECKS = {
 export type Probe = keyof typeof PROBE_CHECKS;
 type CheckName = (typeof PROBE_CHECKS)[Probe][number];
 
-/** The checks of the gate that each check of etcd stands for. */
+/** Maps each of etcd's checks to the gate's checks that implement it. */
 const OWN_CHECKS: Readonly<Record<CheckName, readonly string[]>> = {
   data_corruption: ["same-state"],
   serializable_read: ["started", "not-stopping", "member"],
@@ -40,7 +40,7 @@ export function probeQueryOf(url: string) {
 
 type ProbeQuery = ReturnType<typeof probeQueryOf>;
 
-/** The readiness checks of the gate, without those excluded by their own name or by etcd's. */
+/** The gate's readiness checks, minus those excluded by either Quorate's or etcd's name. */
 export function readinessWithout(gate: Gate, excluded: readonly string[]): readonly Check[] {
   const ofEtcd = PROBE_CHECKS.readyz.filter((name) => excluded.includes(name));
   const names = [...excluded, ...ofEtcd.flatMap((name) => OWN_CHECKS[name])];
@@ -58,7 +58,7 @@ export async function runProbe(
   let lines = "";
   let isOk = true;
   for (const name of names) {
-    // A process that responds can read its memory, and a restart would not speed up its start.
+    // Liveness always passes: the process is responding, and a restart would not speed up startup.
     const problem = probe === "livez" ? null : await problemOf(gate, name);
     gate.probeCounts.add(probe, name, { isOk: problem === null });
     lines += problem === null ? `[+]${name} ok\n` : `[-]${name} failed: ${problem}\n`;
@@ -75,7 +75,9 @@ export async function runHealth(gate: Gate, query: ProbeQuery): Promise<ProbeRes
   return { status: isOk ? 200 : 503, body: JSON.stringify({ health: String(isOk), reason }) };
 }
 
-/** Empty: the node is healthy. Liveness probes are serializable, as a restart brings no quorum. */
+/**
+ * Empty if the node is healthy. Liveness probes are serializable: a restart cannot restore quorum.
+ */
 async function illnessOf(gate: Gate, { excluded, isSerializable }: ProbeQuery): Promise<string> {
   const alarms = gate.service?.alarms.active ?? [];
   if (isCorrupt(gate) && !excluded.includes("CORRUPT")) return "ALARM CORRUPT";
@@ -86,7 +88,7 @@ async function illnessOf(gate: Gate, { excluded, isSerializable }: ProbeQuery): 
   return problem === null ? "" : `RANGE ERROR:${problem}`;
 }
 
-/** Null: the check passes. The texts say nothing about the cluster, as anybody may probe. */
+/** Null if the check passes. Probes are unauthenticated, so the texts reveal no cluster details. */
 async function problemOf(gate: Gate, name: CheckName): Promise<string | null> {
   const failed = gate.readinessChecks().find((each) => {
     return !each.ok && OWN_CHECKS[name].includes(each.name);
@@ -105,8 +107,8 @@ async function problemOf(gate: Gate, name: CheckName): Promise<string | null> {
 }
 
 /**
- * A follower that can call the leader but does not hear it still reads until the next write. So it
- * must also get a heartbeat, which the leader sends to confirm the read.
+ * A follower that can call the leader but receives nothing from it can still serve reads until the
+ * next write. So the check also requires the heartbeat that the leader sends to confirm the read.
  */
 async function problemOfRead(service: KvService): Promise<string | null> {
   const { clock } = service.scheduler;

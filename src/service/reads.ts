@@ -26,9 +26,9 @@ import { rangeBytes, returnedBytes, TXN_BYTES_MAX } from "./estimates.ts";
 
 export interface KeysAt {
   readonly keys: readonly Key[];
-  /** Null: the present one. */
+  /** Null means the current revision. */
   readonly revision: number | null;
-  /** The request fails if the keys and values are larger than this together. */
+  /** The request fails if the total size of keys and values exceeds this. */
   readonly bytesMax: number;
 }
 
@@ -46,7 +46,7 @@ export interface Listing<Found> extends Reading<Found> {
 
 /** The lease and the remaining time of a key that expires. */
 export interface Expiry {
-  /** Null: the key was put with a TTL, and has no lease that clients can use. */
+  /** Null if the key was put with a TTL, whose lease is hidden from clients. */
   readonly lease: LeaseId | null;
   readonly ttlMs: number;
 }
@@ -71,9 +71,9 @@ export interface ReadsDeps {
   readonly scheduler: Scheduler;
 }
 
-/** To judge so many takes a millisecond at most. */
+/** Authorizing this many leases takes at most a millisecond. */
 const LEASES_AT_ONCE = 256;
-/** For the pages of a hash. So only some hashes run at once, and those finish in time. */
+/** Reserved for each hash. It limits concurrent hashes, so that those running finish in time. */
 const HASH_BYTES = 8 * 1024 * 1024;
 
 /** Promises reject with a ServiceError. Long reads reserve their memory, and run in slices. */
@@ -84,7 +84,7 @@ export class Reads {
     this.#deps = deps;
   }
 
-  /** Waits until this node's state is new enough for the call, and permits what it needs. */
+  /** Waits at the read barrier, and then checks the permissions. */
   async reached(call: ReadCall, ...needs: readonly Need[]): Promise<Reading<null>> {
     const { freshness, store, permissions } = this.#deps;
     const how = await freshness.reach(call);
@@ -92,7 +92,7 @@ export class Reads {
     return { found: null, storeRevision: store.revision, ...how };
   }
 
-  /** Reads a key at a revision; null: at the present one. */
+  /** Reads a key at a revision, or at the current revision if that is null. */
   async get(
     key: Key,
     revision: number | null,
@@ -131,12 +131,12 @@ export class Reads {
     );
   }
 
-  /** Answers a query. Fails if the keys and values have more than `bytesMax` bytes together. */
+  /** Runs a query. Fails if the total size of keys and values exceeds `bytesMax`. */
   async query(query: Query, bytesMax: number, call: ReadCall): Promise<Listing<Selection>> {
     const { store } = this.#deps;
     const { revision: at = null, limit, countOnly } = query;
     if (query.end === undefined && at === null) {
-      // One key as it is now needs no slices, and is never too large.
+      // Fast path: the current version of one key needs no slices, and is never too large.
       const { consistency, lastContactMs } = await this.#deps.freshness.reach(call);
       this.#deps.permissions.authorize(call, "user", needFor(query, "read"));
       const { revision } = store;
@@ -144,7 +144,7 @@ export class Reads {
       return { found, revision, storeRevision: revision, consistency, lastContactMs };
     }
     const most = countOnly ? 0 : limit || Number.POSITIVE_INFINITY;
-    // The range may have had many more keys than it has now.
+    // At an old revision, the range may have had many more keys than it has now.
     const mustCount = at !== null && query.end !== undefined && listBytes(most) > 0;
     const past = mustCount ? await this.query({ ...query, countOnly: true }, 0, call) : null;
     const memory = () => listBytes(Math.min(most, (past?.found ?? store.sumsOf(query)).count));
@@ -163,7 +163,7 @@ export class Reads {
     return { ...listing, found };
   }
 
-  /** Returns a result for each key, in their order; null: there is no such key. */
+  /** Returns one result per key, in order, with null for a missing key. */
   async getMany(
     wanted: KeysAt,
     call: ReadCall,
@@ -209,7 +209,7 @@ export class Reads {
     return result;
   }
 
-  /** A lease and some of its keys; null: no keys. Resolves to null if there is no such lease. */
+  /** Reads a lease and, unless `keys` is null, a page of its keys. Null if it does not exist. */
   async lease(id: LeaseId, keys: KeyPageLimits | null, call: Call): Promise<LeaseReading | null> {
     await this.#deps.freshness.catchUp(call);
     const { store, permissions, scheduler } = this.#deps;
@@ -222,7 +222,7 @@ export class Reads {
     return { lease, ...store.leases.keysIn(id, keys) };
   }
 
-  /** Lists leases from an id on, sorted by id. */
+  /** Lists leases in id order, starting at `from`. */
   async leases(from: LeaseId, limit: number, call: Call): Promise<readonly Lease[]> {
     await this.#deps.freshness.catchUp(call);
     const { store, permissions, scheduler } = this.#deps;
@@ -270,7 +270,7 @@ export class Reads {
     const how = await this.reached(call);
     const { store, permissions, scheduler } = this.#deps;
     await takeTurn(scheduler, call, memory?.());
-    // Until its turn, the client may have lost the right, and the revision may be compacted.
+    // While the read was queued, the permission may have been revoked or the revision compacted.
     permissions.authorize(call, ...needs);
     const storeRevision = store.revision;
     const at = revision ?? storeRevision;
@@ -286,10 +286,10 @@ export class Reads {
 
 interface AnyRead {
   readonly call: ReadCall;
-  /** Null: the present one. */
+  /** Null means the current revision. */
   readonly revision: number | null;
   readonly needs: readonly Need[];
-  /** Estimates the memory for the result and its response. Left out: they are small. */
+  /** Estimates the memory for the result and its response. Omitted for small results. */
   readonly memory?: () => number;
 }
 

@@ -1,4 +1,4 @@
-/** Turns refusals of the store and of watches into errors that say what to do. */
+/** Converts rejections from the store and the watch hub into actionable client errors. */
 import type { KvRefusal, Refused } from "../kv/commands/result.ts";
 import type { KvStore } from "../kv/store.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
@@ -14,7 +14,7 @@ const NO_SPACE =
   "the cluster has no space for this write: delete keys, or ask its operator for more space " +
   "(the log of each node names the cause and the remedy)";
 
-/** What to say where users, roles and rights are in the way. */
+/** The messages of errors about users, roles and permissions. */
 const AUTH_TEXTS = {
   AUTH_REQUIRED: "authentication is required: use a token, a password or a certificate",
   AUTH_OUTDATED: "this user has changed since signing in: sign in again",
@@ -40,7 +40,7 @@ export function isAboutUsers(code: KvRefusal): code is AuthRefused {
   return code in AUTH_TEXTS;
 }
 
-/** `user`: a byte string, if it is known who was refused. */
+/** `user` is the rejected user's name as a byte string, if known. */
 export function accessRefused(code: AuthRefused, user?: string): ServiceError {
   const text = AUTH_TEXTS[code];
   if (user === undefined) return new ServiceError(code, text);

@@ -1,19 +1,19 @@
 /**
- * Checks results that are replayed under an idempotency key. The store knows a command by its
- * CRC-32C, so a client can make up another one that gets its result. All versions must apply a log
- * alike, which is why the store cannot refuse that itself.
+ * Validates results that are replayed under an idempotency key. The store identifies a command by
+ * its CRC-32C, so a client can craft a different command that gets the same stored result. The
+ * store cannot reject this itself, because all versions must apply the log identically.
  */
 import type { PlainCommand } from "../kv/commands/command.ts";
 import type { Txn } from "../kv/commands/operation.ts";
 import type { Done, KvResult, TxnResult } from "../kv/commands/result.ts";
 
-/** The result, or a conflict if it is a replay that this command cannot have had. */
+/** Returns the result, or a conflict if it is a replay that does not match this command. */
 export function checkedReplay(command: PlainCommand, result: KvResult): KvResult {
   if (!result.ok || result.isReplay !== true || fits(command, result)) return result;
   return { ok: false, code: "IDEMPOTENCY_CONFLICT", revision: result.revision, current: null };
 }
 
-/** Whether the result has the parts that the answer to this command is made of. */
+/** Whether the result has the fields that the response to this command needs. */
 function fits(command: PlainCommand, { txn, leases }: Done): boolean {
   if (command.type === "txn") return txn !== undefined && fitsTxn(command, txn);
   return command.type !== "grant" || leases !== undefined;

@@ -1,10 +1,10 @@
-/** Limits how often each user or address may ask, so that none of them can occupy a node. */
+/** Rate limits requests per user or address, so that one client cannot monopolize a node. */
 import type { Clock } from "../lib/clock.ts";
 import { RateLimit } from "../lib/rate-limit.ts";
 import type { Actor } from "./auth/permissions.ts";
 import { ServiceError } from "../request/errors.ts";
 
-/** A large request counts once for each so many bytes. */
+/** A large request counts as one extra request per this many bytes. */
 const BYTES = 64 * 1024;
 
 export class RequestLimit {
@@ -12,14 +12,14 @@ export class RequestLimit {
   readonly #clock: Clock;
   readonly #limit: RateLimit;
 
-  /** One second's requests may come at once. */
+  /** The burst size is one second's worth of requests. */
   constructor(perSecond: number, clock: Clock) {
     this.#perSecond = perSecond;
     this.#clock = clock;
     this.#limit = new RateLimit({ perSecond, burst: perSecond });
   }
 
-  /** Counts a request. Throws TOO_MANY_REQUESTS if it comes too early. */
+  /** Counts a request. Throws TOO_MANY_REQUESTS if it exceeds the limit. */
   take({ author, client }: Actor, bytes: number): void {
     if (author === "node") return;
     const who = author === null ? client : `user ${author.user}`;

@@ -1,7 +1,7 @@
 /**
- * Writes of this node's clients. A write goes to the leader and into the log, and its result comes
- * from this node's own state when that applies the entry. If a write fails, the client learns
- * whether it may have been applied: "not applied" is only said if that is certain, now and later.
+ * Client writes. A write goes to the leader and into the log, and its result comes from this node's
+ * own store when it applies the entry. A failed write reports whether it may have been applied. It
+ * reports "not applied" only if it certainly was not and never will be.
  */
 import { hasAlarm } from "../kv/alarms.ts";
 import {
@@ -33,7 +33,7 @@ import { userOf } from "../request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { checkedReplay } from "./replays.ts";
 
-/** Limits for the writes in progress. More waiting writes would only use memory. */
+/** Limits on in-flight writes. A longer queue would only use memory. */
 export interface WriteLimits {
   readonly writesMax: number;
   readonly bytesMax: number;
@@ -57,8 +57,8 @@ export interface WriterDeps {
 }
 
 /**
- * If the leader's log is full, it has room after its next snapshot. A write tries again after this
- * time, and then after twice as long each time, up to the maximum. Then it fails.
+ * A leader with a full log has room again after its next snapshot. A write retries with exponential
+ * backoff between these two delays, and then fails.
  */
 const BUSY_MS = 100;
 const BUSY_MS_MAX = 800;
@@ -78,14 +78,14 @@ export class Writer {
     this.#deps = deps;
   }
 
-  /** Refuses a command that older members cannot read. Null: all can, as far as this node knows. */
+  /** Returns an error if older members cannot decode the command, and otherwise null. */
   refusalOf(command: Uint8Array): ServiceError | null {
     return isReadable(command, this.#deps.store) ? null : tooNew();
   }
 
   /**
-   * Writes a command in the name of its author, by whose rights it is judged when it is applied.
-   * Rejects as `write` does, and also if the command is invalid or forbidden.
+   * Writes a command on behalf of its author, whose permissions are checked at apply time. Rejects
+   * like `write`, and also if the command is invalid or forbidden.
    */
   async propose(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
     const { permissions } = this.#deps;
@@ -105,8 +105,8 @@ export class Writer {
   }
 
   /**
-   * Resolves to the result when the command is applied, which happens once. Rejects with a
-   * ServiceError, at the deadline at the latest, that says whether it may still be applied.
+   * Resolves to the result when the command is applied, which happens at most once. Otherwise
+   * rejects by the deadline, with a ServiceError that says whether it may still be applied.
    */
   write(command: Uint8Array, deadline: Millis): Promise<KvResult> {
     if (command.length > COMMAND_BYTES_MAX) return Promise.reject(tooLarge(command));
@@ -150,9 +150,9 @@ class PendingWrite implements LeaderRequestSteps {
   #foundEmptyAt: Millis | null = null;
   /** A leader has appended the command, so it will be applied or replaced by another entry. */
   #isTaken = false;
-  /** The next pause if the leader is busy. */
+  /** The next backoff delay if the leader is busy. */
   #busyMs = BUSY_MS;
-  /** Withdraws the command. False: it was sent already. */
+  /** Withdraws the command. Returns false if it was already sent. */
   #withdraw = isSent;
   #stopWaiting = nothing;
 
@@ -192,17 +192,17 @@ class PendingWrite implements LeaderRequestSteps {
   }
 
   /**
-   * Catches up before it refuses the write, as this node may not have applied a delete that made
-   * space, or what raised the format. Nor may it have applied the first try of this same write,
-   * which must not be called "not applied" then.
+   * Catches up before rejecting the write. This node may not yet have applied a delete that freed
+   * space, or the command that raised the format. It may also lack an earlier attempt of this same
+   * write, which then must not be reported as "not applied".
    */
   #check(): void {
     const { store, freshness, clock } = this.#deps;
     this.#withdraw = () => true;
     const decide = () => {
       if (this.#request.isEnded) return;
-      // The first command of a new cluster raises its format, and is on its way. If none
-      // arrives, the cluster is not new, but empty and older.
+      // A new cluster's first command raises its format, and should arrive soon. If it does not,
+      // this is an empty cluster from an older release.
       if (store.commands === 0) {
         this.#foundEmptyAt ??= clock.now();
         if (clock.now() - this.#foundEmptyAt < this.#deps.timeouts.peerMs)
@@ -214,7 +214,7 @@ class PendingWrite implements LeaderRequestSteps {
       else if (store.hasRoom(this.#command)) this.#request.attempt();
       else this.#finish(noSpace());
     };
-    // A ServiceError comes at the deadline only, which ends the write anyway.
+    // A ServiceError occurs only at the deadline, which ends the write anyway.
     const fail = (error: unknown) => error instanceof ServiceError || this.#request.fail(error);
     const decided = freshness.caughtUp(this.#deadline).then(decide);
     decided.catch(fail).catch(store.guard.reporter("a write"));
@@ -244,7 +244,7 @@ class PendingWrite implements LeaderRequestSteps {
     else this.#request.retry(waitMs);
   }
 
-  /** The wait goes on when the leader steps down, as the next one may commit the entry. */
+  /** The wait continues after the leader steps down, because its successor may commit the entry. */
   #onOutcome(outcome: Outcome<KvResult>): void {
     if (this.#request.isEnded) return;
     switch (outcome.kind) {
@@ -263,7 +263,7 @@ class PendingWrite implements LeaderRequestSteps {
     }
   }
 
-  /** Returns true if certainly no leader has the command, or will get it. */
+  /** Returns true only if no leader has the command or will ever receive it. */
   #tryWithdraw(): boolean {
     return this.#request.isWaiting || (!this.#isTaken && this.#withdraw());
   }
@@ -277,7 +277,7 @@ class PendingWrite implements LeaderRequestSteps {
         "this node was removed from the cluster before it learned the outcome of the write";
       this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
     }
-    // Otherwise wait for the leader's reply, which says more.
+    // Otherwise wait for the leader's reply, which allows a more precise error.
   }
 
   onDeadline(): void {
@@ -302,7 +302,7 @@ class PendingWrite implements LeaderRequestSteps {
   }
 }
 
-/** The `withdraw` of a command that this node may have sent. */
+/** The `withdraw` function for a command that may have been sent. */
 function isSent(): boolean {
   return false;
 }
@@ -313,14 +313,14 @@ function isReadable(command: Uint8Array, { format }: Pick<KvStore, "format">): b
   return formatOf(command) <= format;
 }
 
-/** The command as the first release can read it. Null: it needs no change. */
+/** Re-encodes the command for the first release. Returns null if no change is needed. */
 function forOlder(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
   if (!mayHaveFirstRelease(store)) return null;
   const older = encodeValid(withOldTtl(decodeCommand(command)));
   return older.every((byte, at) => byte === command[at]) ? null : older;
 }
 
-/** It would stop the members that cannot read it. */
+/** The error for a command that would stop the members that cannot decode it. */
 function tooNew(): ServiceError {
   const text = "not all members run a version of Quorate that can do this: upgrade the others";
   return new ServiceError("NOT_READY", text);

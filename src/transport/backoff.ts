@@ -1,15 +1,15 @@
-/** The pauses between attempts to reach a peer that does not answer. */
+/** Exponential backoff between attempts to reach an unresponsive peer. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Random } from "../lib/random.ts";
 
 export interface BackoffOptions {
   readonly minMs: number;
-  /** The longest time until a peer that is back is noticed. */
+  /** Also bounds how long it takes to notice that a peer has recovered. */
   readonly maxMs: number;
   readonly random: Random;
 }
 
-/** Doubles from `minMs` to `maxMs`. Each pause takes a random part of that, at least a half. */
+/** The delay doubles from `minMs` to `maxMs`, with jitter between 50 and 100 percent. */
 export class Backoff {
   readonly #options: BackoffOptions;
   #failures = 0;
@@ -22,7 +22,7 @@ export class Backoff {
     this.#failures = 0;
   }
 
-  /** Resolves after the next pause, or when `signal` fires. */
+  /** Resolves after the next delay, or when `signal` fires. */
   async wait(signal: AbortSignal): Promise<void> {
     const { minMs, maxMs, random } = this.#options;
     const ceiling = Math.ceil(Math.min(maxMs, minMs * 2 ** this.#failures));

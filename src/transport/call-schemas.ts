@@ -20,7 +20,7 @@ const { bool, either, fields, index, list, nodeId } = wire;
 const { nullable, oneOf, term, text, tuple, uint, variants } = wire;
 
 const plainName = checked(text, isPlainName, "not a name");
-/** Written out, as each forwarded write has one, and `fields` is slower. */
+/** Hand-written for speed, because every forwarded write has a position. */
 const position = tuple<Position>({
   encode: (out, value) => void out.push(value.index, value.term),
   decode: (source) => ({ index: index.decode(source), term: term.decode(source) }),
@@ -29,7 +29,7 @@ const position = tuple<Position>({
 export const nothing = tuple<null>({ encode: () => {}, decode: () => null });
 export const flag = tuple(bool);
 
-/** Nothing was proposed, or no read was confirmed. `leader`: as far as the replying node knows. */
+/** The proposal or read was rejected. `leader` is the leader known to the replying node. */
 const refused = merged(
   fields({ term }),
   tuple(fields({ reason: oneOf(["not_leader", "busy"]), leader: nullable(nodeId) })),
@@ -53,7 +53,7 @@ export const readIndexReply = tuple(
   }),
 );
 
-/** Has no incarnation, as a node proves with it who it is. */
+/** Omits the incarnation, which is the secret that proves a node's identity. */
 export const helloReply = tuple(
   fields({
     name: nodeId,
@@ -61,9 +61,9 @@ export const helloReply = tuple(
     fresh: bool,
     /** The replying node knows the caller with another data directory. */
     knowsAnother: bool,
-    /** How long ago that other one last sent a request; null: never since the start. */
+    /** Time since the last request from that other directory; null if none since startup. */
     silentMs: nullable(uint),
-    /** Of the replying node. It will be in headers of responses to clients. */
+    /** The replying node's URL. Validated, because it ends up in response headers. */
     clientUrl: checked(text, isClientUrl, "not a URL"),
   }),
 );
@@ -82,9 +82,11 @@ export const snapshotChunk = checked(
 
 export const chunkReply = tuple(
   variants({
-    /** The receiver needs the data from `offset` on. At the end of the file, it has all. */
+    /** The receiver wants the data from `offset` on. An offset at the file's end means complete. */
     want: fields({ offset: uint }),
-    /** The sender leads no longer, the receiver needs no snapshot, or its disk is too full. */
+    /**
+     * The sender is no longer the leader, or the receiver needs no snapshot or lacks disk space.
+     */
     refused: fields({ reason: oneOf(["stale_term", "not_wanted", "no_space"]) }),
   }),
 );
@@ -98,17 +100,17 @@ export const digestQuestion = tuple(
     term,
     /** The number of this comparison. */
     round: uint,
-    /** The digest `chain` covers so many commands. */
+    /** The number of commands that the `chain` digest covers. */
     commandCount: uint,
     /** The first key of the page, which is read at `revision`. */
     start: wire.copiedBytes,
     revision: uint,
-    /** The digests that a majority had in an earlier round. Null: this is the first round. */
+    /** The majority's digests from an earlier round; null in the first round. */
     majority: nullable(tuple(fields({ round: uint, ...digests }))),
   }),
 );
 
-/** `capacity`: how much the node can hold, as kv/quota.ts counts it. Null: it is not known. */
+/** `capacity` is how much the node can store, as kv/quota.ts counts it; null if unknown. */
 export const digestReply = tuple(
   fields({ ...digests, capacity: nullable(tuple(fields({ bytes: uint, isDiskLow: bool }))) }),
 );
@@ -129,8 +131,8 @@ export const profile = mapped(
 );
 
 /**
- * All types of changes have the same fields. Those that a type does not use are empty. `claim`,
- * `describe` and profiles are sent only when all members know them.
+ * All change types are encoded with the same fields, and unused fields are empty. `claim`,
+ * `describe` and profiles are sent only when all members support them.
  */
 const memberChange = mapped(
   tuple(
@@ -159,12 +161,12 @@ const memberChange = mapped(
 export const memberQuestion = tuple(
   variants({
     change: fields({ changes: list(memberChange, MEMBERS_MAX) }),
-    /** Null: to the member with the longest log. */
+    /** Null selects the member with the longest log. */
     transfer: fields({ target: nullable(nodeId) }),
   }),
 );
 
-/** All refusals have the same fields, as changes do. */
+/** All rejections are encoded with the same fields. */
 const changeRefusal = mapped(
   tuple(
     fields({

@@ -1,9 +1,9 @@
 /**
- * Encodes Raft messages, many in one body.
+ * Encodes batches of Raft messages.
  *
- * A body is a sealed array of tuples `[type, term, …fields]`. The sender and the receiver are in
- * the headers of the request. Entries stay as the leader has encoded them, so a follower writes the
- * same bytes and checksums to its disk.
+ * A body is a checksummed array of tuples `[type, term, …fields]`. The sender and the receiver are
+ * in the request headers. Entries keep the leader's encoding, so a follower writes the same bytes
+ * and checksums to its disk.
  */
 import { MalformedError } from "../lib/bytes.ts";
 import { checked, mapped } from "../lib/codec.ts";
@@ -21,7 +21,7 @@ export interface Envelope {
   readonly to: NodeId;
 }
 
-/** All messages but `snapshot`, which a node's own driver makes when a snapshot is complete. */
+/** Excludes `snapshot`, which the receiving node creates locally when a transfer completes. */
 type WireMessage = Exclude<Message, { readonly type: "snapshot" }>;
 
 const entry = mapped(wire.sharedBytes, ({ bytes }: Entry) => bytes, decodeEntryCopy);
@@ -46,7 +46,7 @@ const message = wire.variants({
 });
 const messages = wire.sealed(wire.list(wire.tuple(message), MESSAGES_COUNT_MAX));
 
-/** A log has no gaps, and its terms never decrease nor run ahead of its leader's. */
+/** Valid entries have consecutive indexes, and terms that never decrease or exceed the leader's. */
 function isLog(sent: Omit<MessageOf<"append">, "type" | keyof Envelope>): boolean {
   let before = { index: sent.prevIndex, term: sent.prevTerm };
   for (const next of sent.entries) {

@@ -1,17 +1,17 @@
 /**
- * What two nodes write on a stream: frames of `[uint32 length of the body, uint8 kind, uint32 id]`,
- * in network byte order, and the body.
+ * The framing of peer streams: a header `[uint32 body length, uint8 kind, uint32 id]` in network
+ * byte order, followed by the body.
  */
 import type { Duplex } from "node:stream";
 import { getU32, MalformedError, putU32 } from "../lib/bytes.ts";
 import { MESSAGES_BODY_BYTES_MAX } from "./protocol.ts";
 
 export interface Frame {
-  /** What the body is: a request of this kind, or how a request has ended. */
+  /** The call type for a request, or the status for a response. */
   readonly kind: number;
-  /** The response to a request has the same id. 0: no response is wanted. */
+  /** A response has the id of its request. 0 means that no response is expected. */
   readonly id: number;
-  /** Shares the memory of what was received. */
+  /** Shares memory with the receive buffer. */
   readonly body: Uint8Array;
 }
 
@@ -25,7 +25,7 @@ export function idAfter(id: number): number {
   return id >= ID_MAX ? 1 : id + 1;
 }
 
-/** Writes at once, in one system call: the peer can work while this node ends its turn. */
+/** Writes immediately, in one system call, so that the peer can work while this turn finishes. */
 export function writeFrame(socket: Duplex, { kind, id, body }: Frame): void {
   const isCopied = body.length <= COPY_BYTES_MAX;
   const head = Buffer.allocUnsafe(HEAD_BYTES + (isCopied ? body.length : 0));
@@ -42,12 +42,12 @@ export function writeFrame(socket: Duplex, { kind, id, body }: Frame): void {
   socket.uncork();
 }
 
-/** Finds the frames in what a socket delivers. */
+/** Splits a socket's byte stream into frames. */
 export class FrameReader {
-  /** The beginning of a frame that is not complete. */
+  /** The buffered start of an incomplete frame. */
   #chunks: Uint8Array[] = [];
   #bytes = 0;
-  /** So many bytes must be there before it is worth looking. */
+  /** The number of bytes needed before parsing can make progress. */
   #needed = HEAD_BYTES;
 
   /** The frames that this chunk completes. Throws MalformedError if one is too large. */

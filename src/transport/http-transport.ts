@@ -22,27 +22,27 @@ export interface TransportOptions {
   readonly limits: TransportLimits;
   readonly random: Random;
   readonly readAt: ReadAt;
-  /** Makes what opens connections to a peer. Left out: TLS needs no certificate of this node. */
+  /** Creates the connector for a peer. Omitted if this node needs no client certificate. */
   readonly connectorTo?: (peer: NodeId, timeoutMs: number) => buildConnector.connector;
   /** The membership epoch of the peer, as far as this node knows; null: unknown. */
   epochOf(peer: NodeId): number | null;
-  /** What this node has saved about the peer; null or left out: nothing. */
+  /** The peer's saved incarnation and start count, if any. */
   knownOf?(peer: NodeId): KnownPeer | null;
   /** Called when messages to the peer may be lost. */
   onUnreachable(peer: NodeId): void;
-  /** The peer refuses this node, for another reason than before. `text` is a line for the log. */
+  /** Called when the peer rejects this node for a new reason. `text` is a log message. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
 }
 
 export interface TransportLimits {
   readonly connectTimeoutMs: number;
-  /** The time that a peer has to read a batch, beside the time that its bytes take. */
+  /** The base timeout for a peer to read a batch. Transfer time is added to it. */
   readonly messageTimeoutMs: number;
-  /** The timeout of a call that the peer answers from its own state. */
+  /** The timeout of a call that the peer can serve from its own state. */
   readonly callTimeoutMs: number;
   readonly outbox: OutboxLimits;
   readonly batchBytesMax: number;
-  /** The pauses after failed requests grow from the first to the second. */
+  /** The bounds of the backoff after failed requests. */
   readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
   /** How many calls to one peer can run at once; others wait. */
@@ -51,7 +51,7 @@ export interface TransportLimits {
   readonly snapshotProgressTimeoutMs: number;
 }
 
-/** A peer that is back is noticed within a few heartbeats. */
+/** With these limits, a recovered peer is noticed within a few heartbeats. */
 export function transportLimits({
   heartbeatMs,
   electionMs,
@@ -84,12 +84,12 @@ interface Peer {
   snapshot: SnapshotStream | null;
 }
 
-/** Each peer has its own connections, queue and pauses, so a peer that hangs delays no other. */
+/** Each peer has its own connections, queue and backoff, so a hung peer delays no other. */
 export class HttpTransport {
   readonly calls: PeerCalls;
   readonly #options: TransportOptions;
   readonly #peers = new Map<NodeId, Peer>();
-  /** Links to peers that have left or moved. They close when their last calls are answered. */
+  /** Links to peers that have left or moved. Each closes when its in-flight calls finish. */
   readonly #leaving = new Set<PeerLink>();
   #closed = false;
 
@@ -147,7 +147,7 @@ export class HttpTransport {
     stream.start();
   }
 
-  /** The newest format that the peer can read, from its last response; null: there was none. */
+  /** The newest format that the peer can read, from its last response; null before any response. */
   formatOf(peer: NodeId): number | null {
     return this.#peers.get(peer)?.link.format ?? null;
   }
@@ -202,11 +202,11 @@ export class HttpTransport {
   #drop(id: NodeId, peer: Peer): void {
     this.#peers.delete(id);
     peer.snapshot?.cancel();
-    // Only a bug can reject it. An unhandled rejection ends the process, as it should.
+    // Rejects only on a bug, and the unhandled rejection then exits the process.
     void this.#leave(peer);
   }
 
-  /** Waits for running calls first: a write that is cut off has an unknown outcome. */
+  /** Waits for in-flight calls first, because an interrupted write has an unknown outcome. */
   async #leave({ link, messages, calls }: Peer): Promise<void> {
     this.#leaving.add(link);
     await Promise.all([messages.close(), calls.close(), link.settled()]);

@@ -1,7 +1,7 @@
 /**
- * The headers that say which node sends a peer request, and to which. They are checked before the
- * body is read. Without them, nodes could lose data if two clusters were mixed up, if two nodes had
- * one name, or if a node had lost its data directory.
+ * The headers that identify the sender and receiver of a peer request. They are checked before the
+ * body is read. They prevent data loss when two clusters are mixed up, two nodes have the same
+ * name, or a node has lost its data directory.
  */
 import { hash } from "node:crypto";
 import { isPeerUrl, PEER_URL_CHARS_MAX } from "../lib/node-url.ts";
@@ -13,18 +13,18 @@ import { FORMAT_HEADER, formatIn, PROTOCOL_VERSION } from "./protocol.ts";
 export interface Identity {
   readonly cluster: string;
   readonly id: NodeId;
-  /** The random name of the data directory. It shows whether a node has lost its data. */
+  /** The random id of the data directory. A new id shows that the node has lost its data. */
   readonly incarnation: string;
   /** The index of the entry that recorded the incarnation; null: the node is recovering. */
   readonly since: number | null;
-  /** Counts the starts of the node. It shows whether a data directory is an older copy. */
+  /** The number of times the node has started. A lower count reveals a rollback. */
   readonly start: number;
   /**
-   * The index of the entry that made the node a member; 0 for a founder. It tells members apart
-   * that had the same name one after the other.
+   * The index of the entry that added the member; 0 for an initial member. It distinguishes
+   * successive members with the same name.
    */
   readonly epoch: number;
-  /** For nodes that do not know yet that this one is a member. */
+  /** Lets a receiver reply even if it does not know the sender as a member yet. */
   readonly peerUrl: string;
   /** See FORMAT_HEADER. Version 0.1 leaves it out of its requests. */
   readonly format?: number;
@@ -34,8 +34,8 @@ export interface Identity {
 export interface Sender extends Omit<Identity, "cluster" | "id"> {
   readonly from: NodeId;
   /**
-   * The newest start of the receiver that the sender has seen. Left out: the sender has not proven
-   * that it knows the receiver's incarnation, as only members do.
+   * The receiver's highest start count that the sender has seen. Present only if the sender proved
+   * that it knows the receiver's incarnation, which only members do.
    */
   readonly knownStart?: number;
 }
@@ -43,11 +43,11 @@ export interface Sender extends Omit<Identity, "cluster" | "id"> {
 /** What a node has saved about the receiver of its request. */
 export type KnownPeer = Pick<Identity, "incarnation" | "start">;
 
-/** Why a node refuses requests of another one, and the HTTP status of the response. */
+/** The reasons for rejecting a peer's request, with their HTTP statuses. */
 export const REFUSALS = {
   WEB_PAGE: 403,
   TLS_REQUIRED: 400,
-  /** The certificate is none of a node, or of another node than the sender says it is. */
+  /** The certificate is not a node certificate, or belongs to a different node than the sender. */
   CERTIFICATE_REFUSED: 403,
   PROTOCOL_MISMATCH: 400,
   BAD_HEADERS: 400,
@@ -56,7 +56,9 @@ export const REFUSALS = {
   DUPLICATE_NAME: 409,
   UNKNOWN_MEMBER: 403,
   WRONG_INCARNATION: 410,
-  /** The sender has an older copy of a data directory, and the node with the newer one runs. */
+  /**
+   * The sender has an older copy of a data directory, and the node with the newer one is running.
+   */
   NAME_IN_USE: 409,
   /** The data directory was replaced by an older copy of it. */
   OLDER_COPY: 410,
@@ -68,7 +70,7 @@ export const REFUSALS = {
 
 export type RefusalCode = keyof typeof REFUSALS;
 
-/** The subject of `text` is the node that refuses. */
+/** `text` is a predicate whose subject is the rejecting node, such as "is also named n1". */
 export interface Refusal {
   readonly code: RefusalCode;
   readonly text: string;
@@ -76,10 +78,10 @@ export interface Refusal {
 
 export interface Admission {
   /**
-   * Whether to accept requests of the sender. `stranger`: it was never a member. `removed`: it was
-   * one. `no`: its name belongs to another data directory. `older`: its data directory is an older
-   * copy. `in use`: so it is, and the node with the newer one runs. `later`: try again.
-   * `outdated`: its version cannot read the cluster's data.
+   * Decides whether to accept the sender's requests. `stranger`: it was never a member. `removed`:
+   * it was removed. `no`: its name belongs to another data directory. `older`: its data directory
+   * was rolled back. `in use`: the same, and the node with the newer copy is running. `later`: it
+   * should retry. `outdated`: its version cannot read the cluster's data.
    */
   admit(
     sender: Sender,
@@ -94,7 +96,7 @@ export function isRefusalCode(text: unknown): text is RefusalCode {
   return typeof text === "string" && Object.hasOwn(REFUSALS, text);
 }
 
-/** The headers of a request to the node `to`, if it has this epoch; null: any. */
+/** The headers of a request to the node `to`. A null `toEpoch` matches any epoch. */
 export function identityHeaders(
   self: Identity,
   to: NodeId,
@@ -115,13 +117,13 @@ export function identityHeaders(
   };
 }
 
-/** The headers from which the receiver gets `knownStart`. Older versions ignore them. */
+/** The headers from which the receiver derives `knownStart`. Older versions ignore them. */
 export function knownPeerHeaders(self: Identity, known: KnownPeer | null): Record<string, string> {
   if (known === null) return {};
   return { "quorate-to-start": String(known.start), "quorate-to-proof": proofOf(self, known) };
 }
 
-/** A hash, as whatever listens at the peer's address must not learn the peer's incarnation. */
+/** Hashed, so that an impostor at the peer's address cannot learn the peer's incarnation. */
 function proofOf(sender: Pick<Identity, "incarnation" | "epoch">, known: KnownPeer): string {
   const parts = [known.incarnation, known.start, sender.incarnation, sender.epoch];
   return hash("sha256", parts.join(" "), "base64url");
@@ -134,7 +136,7 @@ function withKnownStart(sender: Sender, { incarnation }: Identity, headers: Head
   return isProven ? { ...sender, knownStart: start } : sender;
 }
 
-/** The sender, or why `self` refuses its requests, whether or not it is a member. */
+/** Validates the headers, but not membership. Returns the sender, or the reason to reject it. */
 export function checkAddress(self: Identity, headers: Headers): Sender | Refusal {
   const sender = checkProtocol(headers) ?? checkReceiver(self, headers) ?? readSender(headers);
   if ("code" in sender) return sender;
@@ -142,7 +144,7 @@ export function checkAddress(self: Identity, headers: Headers): Sender | Refusal
   return withKnownStart(sender, self, headers);
 }
 
-/** As `checkAddress`, for a sender that knows neither the cluster nor the receiver. */
+/** Like `checkAddress`, for a sender that knows neither the cluster nor the receiver. */
 export function checkSender(headers: Headers): Sender | Refusal {
   return checkProtocol(headers) ?? readSender(headers);
 }
@@ -193,14 +195,14 @@ function readSender(headers: Headers): Sender | Refusal {
   return { from, incarnation, since, start, epoch, peerUrl, ...format };
 }
 
-/** The sender's cluster, if it is another one that has `self` as a member, and else null. */
+/** The sender's cluster, if it is a different cluster that addresses this node as its member. */
 export function clusterOfMistaken(self: Identity, headers: Headers): string | null {
   const cluster = header(headers, "quorate-cluster");
   const isMeant = header(headers, "quorate-to") === self.id;
   return isMeant && isPlainName(cluster) && cluster !== self.cluster ? cluster : null;
 }
 
-/** Null: the sender may send requests. */
+/** Returns the reason to reject the sender, or null if it is admitted. */
 export function checkMember(sender: Sender, admission: Admission): Refusal | null {
   const { from } = sender;
   switch (admission.admit(sender)) {
@@ -230,13 +232,13 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
   }
 }
 
-/** Refuses a node that should ask again later. */
+/** The rejection that tells a sender to retry later. */
 export function notYet({ from }: Sender): Refusal {
   const text = `has not yet recorded which data directory ${from} has`;
   return { code: "INCARNATION_PENDING", text };
 }
 
-/** Undefined: the text is not valid. */
+/** Returns undefined for invalid text. */
 function readSince(text: string): number | null | undefined {
   return text === RECOVERING ? null : readIndex(text);
 }
@@ -246,7 +248,9 @@ function readIndex(text: string): number | undefined {
   return /^\d{1,16}$/.test(text) && Number.isSafeInteger(index) ? index : undefined;
 }
 
-/** Some values are repeated in refusals. A peer URL is the longest that is valid. */
+/**
+ * Sanitizes and truncates the value, because errors echo it. A peer URL is the longest valid one.
+ */
 function header(headers: Headers, name: string): string {
   const value = headers[name];
   return typeof value === "string" ? printable(value, PEER_URL_CHARS_MAX) : "(none)";

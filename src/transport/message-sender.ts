@@ -1,6 +1,6 @@
 /**
- * Sends Raft messages to one peer, over a stream. A slow or lost peer costs one bounded outbox. A
- * peer of version 0.1 gets them by one request after the other.
+ * Sends Raft messages to one peer over a stream. A slow or unreachable peer costs one bounded
+ * outbox. Peers of version 0.1 have no streams, and get sequential POST requests.
  */
 import type { Dispatcher } from "undici";
 import type { Message } from "../raft/message.ts";
@@ -17,7 +17,7 @@ export interface MessageSenderOptions {
   readonly backoff: BackoffOptions;
   /** A batch ends before the message that would make it larger. */
   readonly batchBytesMax: number;
-  /** The time that a peer has to read a batch, beside the time that its bytes take. */
+  /** The base timeout for a peer to read a batch. Transfer time is added to it. */
   readonly timeoutMs: number;
   /** Called when messages may be lost. */
   onUnreachable(): void;
@@ -43,7 +43,7 @@ export class MessageSender {
   readonly #closing = new AbortController();
   #isClosed = false;
   #isDraining = false;
-  /** The peer had no streams when it was asked. */
+  /** Whether the peer turned out not to support streams. */
   #isOld = false;
   #batches = 0;
   #messages = 0;
@@ -57,7 +57,7 @@ export class MessageSender {
     this.#connection = options.link.connect(1);
   }
 
-  /** Returns at once. Messages that cannot be written now wait, and then share a batch. */
+  /** Never blocks. Messages that cannot be written now are queued, and later sent as a batch. */
   send(messages: readonly Message[]): void {
     if (this.#isClosed) return;
     for (const message of messages) this.#outbox.push(message);
@@ -65,7 +65,7 @@ export class MessageSender {
     const full = this.#options.link.openStream?.send(this.#takeBatch()) ?? null;
     if (full === null && this.#outbox.length === 0) return;
     this.#isDraining = true;
-    // Only a bug can reject it. An unhandled rejection ends the process, as it should.
+    // Rejects only on a bug, and the unhandled rejection then exits the process.
     void (full ?? Promise.resolve()).then(() => this.#drain());
   }
 
@@ -105,9 +105,9 @@ export class MessageSender {
   }
 
   /**
-   * Resolves to false if the batch should be sent again: the peer is still recording this start of
-   * the node, and an election right after a start would fail without its messages. Raft sends lost
-   * messages again.
+   * Resolves to false if the batch should be resent. That happens only while the peer is still
+   * recording this node's start, so that an election right after startup can succeed. Raft itself
+   * resends other lost messages.
    */
   async #sendBatch(body: Uint8Array): Promise<boolean> {
     try {

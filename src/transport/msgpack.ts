@@ -1,20 +1,20 @@
 /**
- * The part of msgpack that peers use, sealed with a checksum.
+ * The subset of msgpack that peers use, with a checksum.
  *
- * msgpackr writes it, but does not read it. Its decoder trusts the input too much: it compiles
- * record extensions, builds maps, dates and big integers, and recurses as deep as the bytes say,
- * before the result can be checked. This reader is driven by the caller, who says what must come
- * next. Anything else is refused at once.
+ * msgpackr encodes it, but does not decode it. Its decoder is unsafe for untrusted input: it
+ * compiles record extensions, builds maps, dates and big integers, and recurses without limit
+ * before the result can be validated. With this reader, the caller states which type must come
+ * next, and anything else is rejected immediately.
  */
 import { pack } from "msgpackr";
 import { byteString, MalformedError, putU32 } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
 
-/** There are no maps, and so no keys. */
+/** Maps are not supported. */
 export type Packable = number | boolean | null | string | Uint8Array | readonly Packable[];
 
 const TWO_32 = 0x1_0000_0000;
-/** How `[uint32, payload]` begins: the marks of an array of two and of a uint32. */
+/** The first bytes of `[uint32, payload]`: the tags for a two-element array and a uint32. */
 const SEAL = [0x92, 0xce] as const;
 const SEAL_BYTES = 6;
 
@@ -59,7 +59,7 @@ export class MsgpackReader {
     return this.#left;
   }
 
-  /** Begins an array, whose elements come next. The result is for `leave`. */
+  /** Starts reading an array. Pass the result to `leave`. */
   enter(): number {
     const tag = this.#tag();
     let count: number;
@@ -95,7 +95,7 @@ export class MsgpackReader {
         return safe(this.#view.getUint32(at) * TWO_32 + this.#view.getUint32(at + 4));
       }
       case 0xcb: {
-        // How msgpackr writes what is too large for 32 bits; so nothing smaller comes this way.
+        // msgpackr uses float64 only for numbers beyond 32 bits, so smaller values are invalid.
         const value = this.#view.getFloat64(this.#take(8));
         if (!(value >= TWO_32)) throw new MalformedError("not a whole number");
         return safe(value);
@@ -137,7 +137,7 @@ export class MsgpackReader {
     return this.#source.subarray(at, at + length);
   }
 
-  /** Whether nil comes next. If so, it is read. */
+  /** Consumes the next value if it is nil, and returns whether it was. */
   takeNil(): boolean {
     return this.#source[this.#at] === 0xc0 && this.#tag() === 0xc0;
   }

@@ -1,4 +1,4 @@
-/** The messages to one peer that wait for the next request. */
+/** The queue of unsent messages to one peer. */
 import { assert } from "../lib/assert.ts";
 import type { Message } from "../raft/message.ts";
 import { messageBytes } from "./codec.ts";
@@ -11,8 +11,8 @@ export interface OutboxLimits {
 }
 
 /**
- * A bounded queue. If it is full, the oldest append is dropped: appends are large, and Raft sends
- * them again, perhaps with a better idea of what the peer needs.
+ * A bounded queue. When it is full, the oldest append is dropped: appends are large, and Raft
+ * resends whatever the peer still needs.
  */
 export class Outbox {
   readonly #limits: OutboxLimits;
@@ -57,9 +57,9 @@ export class Outbox {
   }
 
   /**
-   * A heartbeat replaces an older one of its term at the same position, so that it is not delayed
-   * again and again if the peer is slow. A commit removes an older one, and goes to the end, behind
-   * the appends that it commits. Returns whether the message is in the queue.
+   * A heartbeat replaces a queued heartbeat of its term in place, so that a slow peer does not
+   * delay it repeatedly. A commit removes a queued commit, and goes behind the appends that it
+   * commits. Returns whether the message is now queued.
    */
   #supersede(message: Message): boolean {
     const { type, term } = message;

@@ -1,4 +1,4 @@
-/** The table of all requests between nodes. The sender, the server and the tests follow from it. */
+/** The table of all peer calls. The client, the server and the tests are derived from it. */
 import type { ValueOf } from "../lib/codec.ts";
 import type { NodeId } from "../raft/types.ts";
 import * as schemas from "./call-schemas.ts";
@@ -17,11 +17,11 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
   readonly path: string;
   /** Limits the body of a request. */
   readonly bytesMax: number;
-  /** The kind of its frames on a stream. Left out: it is always sent by POST. */
+  /** Its frame kind on a stream. If omitted, the call always uses POST. */
   readonly frame?: number;
   /**
-   * Who may call besides members. `newcomers`: nodes that may yet become members. `strangers`: any
-   * node that names this cluster and this node. `anybody`: also nodes that know neither.
+   * Who may call besides members. `newcomers`: nodes that may still become members. `strangers`:
+   * any unauthenticated peer that names this cluster and node. `anybody`: any node at all.
    */
   readonly openTo?: "newcomers" | "strangers" | "anybody";
   readonly request: {
@@ -32,7 +32,7 @@ export interface PeerCall<Request = unknown, Reply = unknown> {
     encode(this: void, reply: Reply): Uint8Array;
     decode(this: void, body: Uint8Array): Reply;
   };
-  /** Whether the reply is a possible one for this request. */
+  /** Whether the reply is valid for this request. */
   fits?(request: Request, reply: Reply): boolean;
 }
 
@@ -59,7 +59,7 @@ export const PEER_CALLS = {
     reply: sealed(schemas.forwardReply),
     fits: ({ length }, reply) => reply.type === "refused" || reply.positions.length === length,
   }),
-  /** Asks the leader for the index of a linearizable read. True: its lease is enough. */
+  /** Asks the leader for a read index. The request is true if the leader's lease is enough. */
   readIndex: call({
     path: "/raft/v1/read-index",
     bytesMax: KIB,
@@ -70,7 +70,7 @@ export const PEER_CALLS = {
   /** Asks a member for the digests of its state, and sends the majority's earlier ones. */
   digest: call({
     path: "/raft/v1/digest",
-    bytesMax: 5 * KIB, // It has a key of up to 4 KiB.
+    bytesMax: 5 * KIB, // Includes a key of up to 4 KiB.
     frame: 3,
     request: sealed(schemas.digestQuestion),
     reply: sealed(schemas.digestReply),
@@ -84,8 +84,8 @@ export const PEER_CALLS = {
     reply: sealed(schemas.helloReply),
   }),
   /**
-   * Asks whether a node has this incarnation, which cannot be guessed. Two nodes that meet ask each
-   * other, so each must reply before it knows the other.
+   * Asks whether a node has this incarnation, which cannot be guessed. Two nodes may verify each
+   * other at the same time, so each must reply to a caller that it has not verified yet.
    */
   vouch: call({
     path: "/raft/v1/vouch",
@@ -94,7 +94,7 @@ export const PEER_CALLS = {
     request: sealed(schemas.claim),
     reply: flag,
   }),
-  /** A chunk can come again. The handler may keep it, with the memory of the request. */
+  /** Sends a snapshot chunk, possibly a duplicate. The handler may retain the request's buffer. */
   snapshot: call({
     path: "/raft/v1/snapshot",
     bytesMax: SNAPSHOT_CHUNK_BYTES_MAX + KIB,
@@ -105,7 +105,7 @@ export const PEER_CALLS = {
   /** Asks the leader to change the members, or to transfer leadership. */
   members: call({
     path: "/raft/v1/members",
-    bytesMax: 256 * KIB, // It can have the names and URLs of all members.
+    bytesMax: 256 * KIB, // May list the names and URLs of all members.
     request: sealed(schemas.memberQuestion),
     reply: sealed(schemas.memberReply),
   }),
@@ -117,8 +117,8 @@ export const PEER_CALLS = {
     reply: sealed(reportReply),
   }),
   /**
-   * Asks a member to apply everything that is committed now. False: it could not. Older versions do
-   * not know this call.
+   * Asks a member to apply everything committed so far, and returns whether it did. Older versions
+   * lack this call.
    */
   catchUp: call({ path: "/raft/v1/catch-up", bytesMax: KIB, request: nothing, reply: flag }),
   /** Asks to become the member that has the sender's peer URL: see cluster/joins.ts. */
@@ -130,8 +130,8 @@ export const PEER_CALLS = {
     reply: sealed(schemas.joinReply),
   }),
   /**
-   * Asks how far a member is in the swap from the etcd cluster with this id. The reply is opaque
-   * here: see bootstrap/swap-status.ts. Empty: it takes no part. Older versions lack this call.
+   * Asks for a member's progress in replacing the etcd cluster with this id. The reply is opaque
+   * here (see bootstrap/swap-status.ts), and empty for a non-participant. Older versions lack it.
    */
   swap: call({
     path: "/raft/v1/swap",
@@ -149,8 +149,8 @@ type ReplyOf<Name extends CallName> = ValueOf<(typeof PEER_CALLS)[Name]["reply"]
 export const ALL_CALLS = Object.entries(PEER_CALLS) as readonly (readonly [CallName, PeerCall])[];
 
 /**
- * Each rejects with a PeerCallError if there is no reply. None is repeated, as a repeated proposal
- * would be applied twice: the caller decides what to do.
+ * Each call rejects with a PeerCallError if there is no reply. Calls are never retried here,
+ * because a repeated proposal would be applied twice.
  */
 export type PeerCalls = {
   readonly [Name in CallName]: (
@@ -161,8 +161,8 @@ export type PeerCalls = {
 };
 
 /**
- * Null: the sender is not proven yet, and should call again. A MalformedError refuses the request.
- * Any other exception fails the call with an unknown outcome.
+ * A handler returns null if the sender is not verified yet and should retry. A MalformedError
+ * rejects the request. Any other exception fails the call with an unknown outcome.
  */
 export type PeerHandlers = {
   readonly [Name in CallName]: (

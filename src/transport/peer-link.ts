@@ -1,4 +1,4 @@
-/** One peer: its address, its connections, and whether it refuses this node. */
+/** The link to one peer: its address, its connections, and its latest rejection of this node. */
 import { type buildConnector, Client, Pool, type Dispatcher } from "undici";
 import { assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
@@ -31,13 +31,13 @@ export class PeerCallError extends Error {
   override readonly name = "PeerCallError";
   readonly peer: NodeId;
   /**
-   * False: the peer has certainly not acted on the request. It was never written, or the peer
-   * refused this node. True: the peer may have acted on it.
+   * False if the peer certainly did not act on the request, because it was never written or the
+   * peer rejected this node. True if the peer may have acted on it.
    */
   readonly sent: boolean;
-  /** Why the peer refuses this node; null: the request failed for another reason. */
+  /** Why the peer rejected this node; null if the request failed for another reason. */
   readonly refusal: RefusalCode | null;
-  /** The peer has an older version, which does not know such requests. */
+  /** Whether the peer runs an older version that lacks this call. */
   readonly isUnknownPath: boolean;
 
   constructor(peer: NodeId, text: string, about: PeerCallOutcome) {
@@ -59,16 +59,16 @@ interface PeerCallOutcome {
 export interface PeerLinkOptions {
   readonly self: Identity;
   readonly peer: NodeId;
-  /** The origin of the peer's listener for peers, such as `http://10.0.0.4:5001`. */
+  /** The peer URL, such as `http://10.0.0.4:5001`. */
   readonly url: string;
   readonly connectTimeoutMs: number;
-  /** Opens connections. Null: they have no TLS, or need no certificate of this node. */
+  /** Opens connections. Null if they need no client certificate. */
   readonly connector: buildConnector.connector | null;
-  /** The membership epoch that requests are for; null: any. */
+  /** The peer's expected membership epoch; null matches any. */
   epoch(): number | null;
-  /** Null: this node has saved nothing about the peer. */
+  /** The peer's saved incarnation and start count, if any. */
   known(): KnownPeer | null;
-  /** The peer refuses this node, for another reason than before. `text` is a line for the log. */
+  /** Called when the peer rejects this node for a new reason. `text` is a log message. */
   onRefused(peer: NodeId, code: RefusalCode, text: string): void;
 }
 
@@ -79,10 +79,10 @@ export interface PeerRequest<Request, Reply> {
   readonly timeoutMs: number;
 }
 
-/** Enough for a sentence with two names of nodes. */
+/** Enough for a sentence with two node names. */
 const REFUSAL_CHARS_MAX = 400;
 
-/** As etcd's first bound for them. */
+/** The first histogram bucket, the same as for etcd's peer round trips. */
 const ROUND_TRIP_FIRST_MS = 0.1;
 
 /** How long an idle connection is kept. The server keeps it for longer. */
@@ -96,7 +96,7 @@ export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
-  /** What the peer was told of this node when the stream was opened. */
+  /** The identity that this node had when the stream was opened. */
   #streamOf: Pick<Identity, "incarnation" | "since"> | null = null;
   #refusal: RefusalCode | null = null;
   #format: number | null = null;
@@ -107,7 +107,7 @@ export class PeerLink {
     this.#options = options;
   }
 
-  /** The newest format that the peer can read, from its last response; null: there was none. */
+  /** The newest format that the peer can read, from its last response; null before any response. */
   get format(): number | null {
     return this.#format;
   }
@@ -143,7 +143,7 @@ export class PeerLink {
     this.#connections.delete(connection);
   }
 
-  /** Null: there is none, or this node has another identity by now. */
+  /** Null if no stream is open, or if this node's identity has changed since it was opened. */
   get openStream(): PeerStream | null {
     const { incarnation, since } = this.#options.self;
     const known = this.#streamOf;
@@ -152,8 +152,8 @@ export class PeerLink {
   }
 
   /**
-   * The open stream, or a new one. Null: the peer has version 0.1, which knows no streams. Rejects
-   * with PeerCallError. `onLost` is called if anything but this node closes the stream.
+   * Returns the open stream or opens one. Resolves to null if the peer has version 0.1, which lacks
+   * streams. Rejects with PeerCallError. `onLost` is called if the stream closes unexpectedly.
    */
   async stream(
     connection: Dispatcher,
@@ -228,7 +228,7 @@ export class PeerLink {
     const isOld = path === STREAM_PATH && reply.status === 404;
     if (reply.status < 300 || isOld) {
       this.#format = formatIn(reply.headers);
-      // A node that refuses all other requests may answer a hello.
+      // A peer may accept hello calls while it still rejects all other requests.
       if (path !== PEER_CALLS.hello.path) this.#refusal = null;
       return reply;
     }
@@ -256,7 +256,7 @@ export class PeerLink {
   }
 }
 
-/** Null: the response is no refusal. Peers are not trusted, so all of it is checked. */
+/** Parses a rejection, or returns null for any other response. The body is untrusted. */
 function refusalIn({ status, body }: PostReply): Refusal | null {
   if (status < 400) return null;
   let answer: unknown;

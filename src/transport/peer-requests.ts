@@ -1,4 +1,4 @@
-/** Serves one request of another node, whether it came by POST or on a stream. */
+/** Serves one peer request, whether it arrived by POST or on a stream. */
 import { MalformedError } from "../lib/bytes.ts";
 import { type RequestLayer, type RequestScope, runRequest } from "../request/scope.ts";
 import type { Identity, Sender } from "./identity.ts";
@@ -10,7 +10,7 @@ export interface PeerRequestDeps {
   readonly requests: RequestLayer;
 }
 
-/** A call as the server knows it. `what` names its work in logs. */
+/** A call with its server-side details. `what` describes it in logs. */
 export interface ServedCall extends PeerCall {
   readonly name: CallName;
   readonly what: string;
@@ -20,11 +20,11 @@ export const SERVED_CALLS: readonly ServedCall[] = ALL_CALLS.map(([name, call]) 
   return { ...call, name, what: `another node's ${call.path}` };
 });
 
-/** One of its two functions is called, once. */
+/** Exactly one of `reply` and `fail` is called, once. */
 export interface IncomingRequest {
   readonly sender: Sender;
   readonly body: Uint8Array;
-  /** Null: the sender should call again. */
+  /** A null body tells the sender to retry. */
   reply(body: Uint8Array | null): void;
   /** After a MalformedError nothing was done. After any other error the outcome is unknown. */
   fail(error: Error): void;

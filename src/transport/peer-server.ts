@@ -1,6 +1,6 @@
 /**
- * The HTTP server for peers. It checks the sender by the headers before it reads the body, and
- * decodes the body before a handler gets it. A malformed request is refused, and does no harm.
+ * The HTTP server for peers. It checks the sender's headers before reading the body, and decodes
+ * the body before calling a handler. A malformed request is rejected without side effects.
  */
 import type { Socket } from "node:net";
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
@@ -38,7 +38,7 @@ export interface PeerServerOptions extends PeerRequestDeps {
   readonly self: Identity;
   readonly admission: Admission;
   readonly limits: PeerServerLimits;
-  /** The peer URLs of a member, as far as this node knows; empty: it knows none. */
+  /** The known peer URLs of a member, if any. */
   readonly urlsOf: (peer: NodeId) => readonly string[];
   /** See FORMAT_HEADER. */
   readonly format: number;
@@ -51,7 +51,7 @@ export interface PeerServerOptions extends PeerRequestDeps {
 }
 
 export interface PeerServerLimits {
-  /** The time for the first request of a connection to begin, and for the headers to arrive. */
+  /** The timeout for a connection's first request to start, and for its headers to arrive. */
   readonly headersTimeoutMs: number;
   /** The time for a whole request to arrive. */
   readonly requestTimeoutMs: number;
@@ -60,7 +60,7 @@ export interface PeerServerLimits {
   readonly connectionsMax: number;
 }
 
-/** Ten peers have half of this. The other half is for old connections that are still open. */
+/** Ten peers need half of these. The rest allows for old connections that are still open. */
 export const PEER_CONNECTIONS_MAX = 512;
 
 export function peerServerLimits(electionMs: number): PeerServerLimits {
@@ -73,16 +73,16 @@ export function peerServerLimits(electionMs: number): PeerServerLimits {
   };
 }
 
-/** The property of a request that has its Sender. */
+/** The request property that holds its Sender. */
 const SENDER = "sender";
 const OPEN_TO = new Map(ALL_CALLS.map(([, { path, openTo }]) => [path, openTo]));
-/** How often the deadlines are checked. Node's default of 30 s would be too rare. */
+/** The interval between timeout checks. Node's default of 30 s is too long. */
 const CHECK_MS = 500;
 
 export interface PeerServer {
   /** `close()` closes the listener and all connections. */
   readonly app: FastifyInstance;
-  /** It has no address yet. */
+  /** Not bound to an address yet. */
   readonly listener: Listener;
 }
 
@@ -175,7 +175,7 @@ function createServer(limits: PeerServerLimits, requests: RequestLayer) {
   return { app, listener, trust: limit.trust };
 }
 
-/** Whether the connection may say anything here. Null: it may. */
+/** Returns the reason to reject a connection's TLS state or certificate, or null. */
 function checkConnection(socket: Socket): Refusal | null {
   const { certificate = null, refusal = null } = tlsConnectionOf(socket) ?? {};
   if (refusal !== null) return { code: refusal.code, text: `says: ${refusal.text}` };
@@ -184,8 +184,8 @@ function checkConnection(socket: Socket): Refusal | null {
 }
 
 /**
- * The certificate must be for the host of that member's peer URL, or for its name. All others that
- * the same authority has signed open nothing. Null: it is fine, or the connection has no TLS.
+ * The certificate must be issued for the member's name or the host of its peer URL. Being signed by
+ * the same CA is not enough. Returns null if it is valid, or if the connection has no TLS.
  */
 function checkCertificate(
   socket: Socket,
@@ -232,13 +232,13 @@ function admit(
 function admitAnybody({ raw: { socket }, headers }: FastifyRequest): Sender | Refusal {
   const sender = checkConnection(socket) ?? checkSender(headers);
   if ("code" in sender) return sender;
-  // A member with the same name is another node.
+  // Ignore known URLs: an existing member with the same name would be a different node.
   return checkCertificate(socket, sender, { urlsOf: () => [] }) ?? sender;
 }
 
 /**
- * Most nodes that are refused get a reply to a hello, which says why. But a removed node must not
- * start again, and a node with an older copy of its data must not vote, unless it is recovering.
+ * Most rejected nodes still get a hello reply, which explains why. Two do not: a removed node,
+ * which must not start again, and a rolled-back node, which must not vote unless it is recovering.
  */
 function isFinal({ code }: Refusal, { since }: Sender): boolean {
   return code === "REMOVED" || code === "OLDER_COPY" || (code === "NAME_IN_USE" && since !== null);
@@ -276,14 +276,16 @@ function bytesOf(request: FastifyRequest): Uint8Array {
   throw new MalformedError("there is no body");
 }
 
-/** The status of a request that was refused before its handler ran; null: this is a bug. */
+/**
+ * The status for a request that was rejected before its handler ran; null if the error is a bug.
+ */
 function statusOf(error: unknown): number | null {
   if (error instanceof MalformedError) return 400;
   const status = (error as { statusCode?: unknown } | null)?.statusCode;
   return typeof status === "number" && status >= 400 && status < 500 ? status : null;
 }
 
-/** The sender takes a 500 for an unknown outcome. */
+/** The sender treats a 500 as an unknown outcome. */
 function fail(reply: FastifyReply, error: Error): FastifyReply {
   const status = statusOf(error);
   if (status === null) return reply.code(500).send({ code: "INTERNAL", error: "internal error" });

@@ -1,8 +1,8 @@
 /**
- * An open stream to a peer. It carries messages, which are not answered, and calls, which are.
+ * An open stream to a peer. It carries one-way Raft messages, and calls with responses.
  *
- * A peer that reads nothing must be noticed, and must cost little memory. So the stream asks for a
- * response now and then, which shows that the peer has read everything before.
+ * A peer that stops reading must be detected, and must cost little memory. So the stream sends
+ * periodic pings. A ping response shows that the peer has read everything before it.
  */
 import type { Duplex } from "node:stream";
 import { MalformedError } from "../lib/bytes.ts";
@@ -14,9 +14,9 @@ import { ANSWERED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
 
 export interface PeerStreamOptions {
   readonly socket: Duplex;
-  /** The time that the peer has to read what was sent, beside the time that the bytes take. */
+  /** The base timeout for the peer to read what was sent. Transfer time is added to it. */
   readonly timeoutMs: number;
-  /** Gets the time of each response to a ping. */
+  /** Records the round-trip time of each ping. */
   readonly roundTrips: Histogram;
   /** Called once, when the stream is closed by anything but `close`: messages may be lost. */
   onLost(): void;
@@ -26,17 +26,17 @@ interface Waiting extends PromiseWithResolvers<Uint8Array> {
   readonly timer: NodeJS.Timeout;
 }
 
-/** How much may be sent that the peer has not read. */
+/** The limit on bytes that the peer has not confirmed reading. */
 const WINDOW_BYTES = 2 * 1024 * 1024;
-/** The stream asks for a response after so many bytes, … */
+/** The stream sends a ping after this many bytes. */
 const PING_BYTES = WINDOW_BYTES / 4;
-/** … and after this part of the timeout. */
+/** It also pings this many times per timeout. */
 const PINGS_PER_TIMEOUT = 2;
-/** The slowest connection that large messages may take: one MiB a second. */
+/** The slowest transfer rate that timeouts allow for: about 1 MiB per second. */
 const BYTES_PER_MS = 1024;
 const NOTHING = new Uint8Array(0);
 
-/** The time that a peer has to read so many bytes, and to respond. */
+/** The timeout for a peer to read this many bytes and respond. */
 export function patienceMs(timeoutMs: number, bytes: number): number {
   return timeoutMs + Math.ceil(bytes / BYTES_PER_MS);
 }
@@ -49,9 +49,9 @@ export class PeerStream {
   #unread = 0;
   #pingedAt = 0;
   #ping: Promise<void> | null = null;
-  /** This node itself closes the stream. */
+  /** Whether this node is closing the stream. */
   #isClosing = false;
-  /** The peer takes no more requests, but still answers earlier ones. */
+  /** The peer accepts no more requests, but still responds to earlier ones. */
   #isRefused = false;
 
   constructor(options: PeerStreamOptions) {
@@ -74,7 +74,7 @@ export class PeerStream {
     return this.#isRefused || this.#options.socket.destroyed;
   }
 
-  /** Sends messages. Null: more can be sent. Otherwise the peer is slow: the caller waits. */
+  /** Sends messages. Returns null if more can be sent, or else a promise to wait for first. */
   send(body: Uint8Array): Promise<void> | null {
     this.#write({ kind: MESSAGES_FRAME, id: 0, body });
     this.#unread += body.length;
@@ -96,7 +96,7 @@ export class PeerStream {
     await Promise.allSettled([...this.#waiting.values()].map(({ promise }) => promise));
   }
 
-  /** Running calls fail. */
+  /** In-flight calls fail. */
   close(): void {
     this.#isClosing = true;
     this.#options.socket.destroy();
@@ -158,7 +158,9 @@ export class PeerStream {
     if (kind === REFUSED) this.#onRefused();
   }
 
-  /** A new stream will be refused with the reason. */
+  /**
+   * Closes the stream after its calls end. Reconnecting then reveals the reason for the rejection.
+   */
   #onRefused(): void {
     if (this.#isRefused) return;
     this.#isRefused = true;

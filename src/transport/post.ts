@@ -1,9 +1,9 @@
 /**
- * Sends one request through undici, with a deadline, and knows after a failure whether any byte was
- * written to a socket.
+ * Sends one request through undici with a deadline, and reports after a failure whether any byte
+ * was written to a socket.
  *
- * undici's own `request` does not say whether a failed request still waited for a connection, or
- * may have reached the peer.
+ * undici's own `request` does not say whether a failed request was still waiting for a connection,
+ * or may have reached the peer.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import type { Duplex } from "node:stream";
@@ -18,7 +18,7 @@ export interface Post {
 }
 
 export interface Upgrade extends Omit<Post, "body"> {
-  /** The protocol that the connection should have from then on. */
+  /** The protocol to upgrade to. */
   readonly protocol: string;
 }
 
@@ -26,11 +26,11 @@ export interface PostReply {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Uint8Array;
-  /** The upgraded connection. Null: the connection has not changed its protocol. */
+  /** The upgraded connection, or null if there was no upgrade. */
   readonly socket: Duplex | null;
 }
 
-/** There was no response, or not all of it. */
+/** The response was missing or incomplete. */
 export class PostError extends Error {
   override readonly name = "PostError";
   /** False: no byte of the request was written. True: the peer may have got the request. */
@@ -51,7 +51,7 @@ export function post(dispatcher: Dispatcher, { timeoutMs, ...request }: Post): P
   });
 }
 
-/** Asks for another protocol. Resolves and rejects as `post` does. */
+/** Requests a protocol upgrade. Resolves and rejects like `post`. */
 export function upgrade(
   dispatcher: Dispatcher,
   { timeoutMs, protocol, path, headers }: Upgrade,
@@ -71,7 +71,9 @@ interface Outcome {
   reject(error: PostError): void;
 }
 
-/** Handles undici's events for one request. The first of response, error and deadline counts. */
+/**
+ * Handles undici's events for one request. The response, error or deadline that comes first wins.
+ */
 class Exchange implements Dispatcher.DispatchHandler {
   readonly #outcome: Outcome;
   readonly #deadline: NodeJS.Timeout;

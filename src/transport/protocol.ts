@@ -10,17 +10,17 @@ export const STREAM_PATH = "/raft/v1/stream";
 /** What a connection to STREAM_PATH is upgraded to. Version 0.1 has no streams. */
 export const STREAM_PROTOCOL = "quorate-frames";
 
-/** The kind of frames with Raft messages. peer-calls.ts has those of calls. */
+/** The frame kind for Raft messages. peer-calls.ts defines the kinds for calls. */
 export const MESSAGES_FRAME = 0;
-/** A request for a response and nothing else. */
+/** The frame kind that only requests an empty response. */
 export const PING = 255;
-/** The kinds of responses: the request was answered, or refused before it was read. */
+/** The frame kinds of responses: the request was handled, or rejected without being read. */
 export const ANSWERED = 0;
 export const REFUSED = 1;
 
 /**
- * The newest format of commands that a node can read. Its requests and responses have this header.
- * Version 0.1 sends it only in responses, or not at all if it reads only format 1.
+ * The header with the newest command format that a node can read, sent in requests and responses.
+ * Version 0.1 sends it only in responses, and omits it if it reads only format 1.
  */
 export const FORMAT_HEADER = "quorate-format";
 
@@ -32,7 +32,7 @@ export function formatIn(headers: Readonly<Record<string, string | string[] | un
 export const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The largest body of messages has room for one entry of the largest size. */
+/** Large enough for one entry of the maximum size. */
 export const MESSAGES_BODY_BYTES_MAX = ENTRY_DATA_BYTES_MAX + 4 * MIB;
 /** Limits the messages in a body, which take more memory once they are decoded. */
 export const MESSAGES_COUNT_MAX = 4096;

@@ -1,6 +1,6 @@
 /**
- * Encodes what a node tells the others of itself, for people who look at the cluster. It is JSON,
- * so that nodes of different versions understand what they both know.
+ * Encodes a node's status report for the cluster overview. It is JSON, so that nodes of different
+ * versions can read the fields that they have in common.
  */
 import { z } from "zod";
 import { MalformedError } from "../lib/bytes.ts";
@@ -10,9 +10,9 @@ import { sharedBytes, tuple } from "./wire.ts";
 
 const number = z.number().nonnegative();
 
-/** Something that happened at a node. */
+/** A notable event on a node. */
 const event = z.object({
-  /** No other event of the cluster has it. */
+  /** Unique within the cluster. */
   id: z.string(),
   time: z.iso.datetime(),
   text: z.string(),
@@ -20,9 +20,11 @@ const event = z.object({
 
 const follower = z.object({
   name: z.string(),
-  /** The number of the leader's entries that the member lacks. Null: the leader never heard it. */
+  /**
+   * The number of entries that the member is behind; null if it has not responded to the leader.
+   */
   lag: number.nullable(),
-  /** Since its last response. */
+  /** The time since its last response. */
   heardMs: number,
 });
 
@@ -33,29 +35,29 @@ const nodeReport = z.object({
   clientUrl: z.string(),
   role: z.enum(["leader", "follower", "candidate", "learner"]),
   term: number,
-  /** What is wrong with the node, as a clause; null: nothing. */
+  /** The node's problem, as a clause; null if it is healthy. */
   trouble: z.string().nullable(),
-  /** Whether it votes and counts, if it is a voter. */
+  /** Whether it can count toward the quorum, if it is a voter. */
   counts: z.boolean(),
-  /** For how long it has led; null: it does not. */
+  /** How long it has been the leader; null if it is not. */
   leadsForMs: number.nullable(),
-  /** The other members, as the leader knows them. Empty: the node does not lead. */
+  /** The leader's view of the other members. Empty unless the node is the leader. */
   followers: z.array(follower).readonly(),
   writesPerS: number,
   readsPerS: number,
   eventsPerS: number,
-  /** Null: there were no requests lately. */
+  /** Null if there were no recent requests. */
   p99Ms: number.nullable(),
   fsyncMs: number.nullable(),
   loopDelayMs: number.nullable(),
   memoryBytes: number,
   diskBytes: number,
   watchers: number,
-  /** When the newest backup was begun that the node knows of; null: it knows none. */
+  /** The start time of the latest backup that the node knows of, or null. */
   lastBackup: z.iso.datetime().nullable(),
-  /** The newest first. */
+  /** Newest first. */
   events: z.array(event).readonly(),
-  /** Where all members are, as far as the node knows. Older versions do not say it. */
+  /** The peer URLs of all members known to the node. Older versions omit it. */
   members: z.array(member).readonly().default([]),
 });
 

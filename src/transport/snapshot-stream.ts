@@ -35,7 +35,7 @@ export interface SnapshotStreamOptions {
   readonly readAt: ReadAt;
   readonly random: Random;
   readonly chunkBytesMax: number;
-  /** The transfer fails if no new data has arrived for so long. One attempt may take a third. */
+  /** The transfer fails after this long without progress. One attempt may use a third of it. */
   readonly progressTimeoutMs: number;
   /** Called once, with whether the peer has the whole file. */
   done(ok: boolean): void;
@@ -98,7 +98,7 @@ export class SnapshotStream {
     return true;
   }
 
-  /** Sends the chunk until the peer responds. Null: it does not in time. */
+  /** Resends the chunk until the peer responds. Resolves to null on timeout. */
   async #sendUntil(giveUpAt: number, part: Part): Promise<ChunkReply | null> {
     const { random, progressTimeoutMs } = this.#options;
     const attemptMs = Math.ceil(progressTimeoutMs / ATTEMPTS);

@@ -1,4 +1,4 @@
-/** Accepts streams of other nodes, and answers the requests on them (peer-stream.ts). */
+/** Accepts peer streams, and serves the requests on them. peer-stream.ts is the client side. */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { FastifyInstance, FastifyRequest } from "fastify";
@@ -20,7 +20,7 @@ import {
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
   readonly format: number;
-  /** A stream that is silent for so long is closed. */
+  /** A stream that is idle for this long is closed. */
   readonly idleTimeoutMs: number;
   senderOf(request: FastifyRequest): Sender;
   readonly onStream?: (from: NodeId) => void;
@@ -41,10 +41,10 @@ const DRAIN_MS = 1_000;
 export function addStreams(app: FastifyInstance, options: StreamServerOptions): void {
   const open = new Set<Socket>();
   const served = new Set<ServedStream>();
-  // From here on, the HTTP server does not know the connection any more.
+  // After an upgrade, the HTTP server no longer tracks the connection.
   app.server.on("upgrade", (request, stream, head) => {
     const { socket } = request;
-    // Node wraps the socket while a body is on its way. No member sends one.
+    // Node wraps the socket if the request has a pending body. Members never send one.
     if (stream !== socket) return void stream.destroy();
     open.add(socket);
     socket.once("close", () => open.delete(socket));
@@ -53,12 +53,12 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     socket.unshift(head);
     const response = new ServerResponse(request);
     response.shouldKeepAlive = false;
-    // Of a request that was refused.
+    // The response finishes only if the request was rejected.
     response.once("finish", () => socket.end());
     try {
       response.assignSocket(socket);
     } catch (error) {
-      // With this code, an earlier request is still being answered. A member would have waited.
+      // This code means that an earlier response is still in progress. Members do not pipeline.
       if ((error as NodeJS.ErrnoException).code !== "ERR_HTTP_SOCKET_ASSIGNED") {
         options.requests.report(error, WHAT);
       }
@@ -85,7 +85,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     return reply;
   });
   app.addHook("preClose", async () => {
-    // A refused connection has a certain outcome, and a 503 does not.
+    // Close idle connections: a refused connection has a definite outcome, but a 503 does not.
     app.server.closeIdleConnections();
     await Promise.all([...served].map((stream) => stream.drain()));
     for (const socket of open) socket.destroy();
@@ -132,7 +132,7 @@ class ServedStream {
       for (const frame of this.#frames.read(chunk)) {
         // A sender whose ping is refused closes the stream without waiting for its calls.
         if (isAdmitted && (!this.#isDraining || frame.kind === PING)) this.#serve(frame);
-        // The sender closes the stream when it has all answers, connects again, and is told why.
+        // The sender waits for its responses, reconnects, and then learns why it was rejected.
         else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: NOTHING });
       }
     } catch (error) {
@@ -148,7 +148,7 @@ class ServedStream {
     if (kind === PING) return reply(null);
     const call = CALLS.get(kind);
     if (call === undefined) throw new MalformedError(`unknown request ${kind}`);
-    // All versions take an empty reply for an unknown outcome, and REFUSED for a certain one.
+    // All versions treat an empty reply as an unknown outcome, and REFUSED as not applied.
     const fail = (error: Error) => {
       if (error instanceof MalformedError) this.#socket.destroy();
       else reply(null);

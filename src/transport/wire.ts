@@ -1,4 +1,4 @@
-/** The codecs from which the bodies of peer requests and replies are built: see lib/codec.ts. */
+/** The basic codecs for the bodies of peer requests and replies. See lib/codec.ts. */
 import { assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { checked, type Codec, combinators } from "../lib/codec.ts";
@@ -65,7 +65,7 @@ export function nullable<Value>(item: Wire<Value>): Wire<Value | null> {
   };
 }
 
-/** The last element of a tuple, if it is there. */
+/** An optional last element of a tuple. */
 export function trailing<Value>(item: Wire<Value>): Wire<Value | undefined> {
   return {
     encode: (out, value) => (value === undefined ? undefined : item.encode(out, value)),

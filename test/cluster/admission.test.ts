@@ -1,4 +1,4 @@
-/** Who may speak to a node while members come and go (M8; reliability 3.4). */
+/** Which peers a node admits during membership changes. */
 import { expect, test } from "vitest";
 import { admission } from "../../src/cluster/admission.ts";
 import { configurationOf } from "../../src/raft/membership.ts";
@@ -26,7 +26,7 @@ function membersOf({ voters, learners = [] }: Known, since: Record<string, numbe
   return { ...plain, members };
 }
 
-/** A node that knows these members, and what it says to whoever speaks. */
+/** A node with this membership state, and functions that return its verdict on a sender. */
 function node(about: {
   readonly committed: Known;
   readonly at: number;
@@ -56,7 +56,7 @@ function node(about: {
   });
   const says = (from: string, more: { incarnation: string; since: number | null; epoch: number }) =>
     asked.admit({ from: from as NodeId, ...more, start: 0, peerUrl: NEW_URL });
-  /** As it was taken in. */
+  /** A sender with the identity that it had when it was added. */
   const speaks = (from: string, epoch: number, incarnation = `${from}-${epoch}`) =>
     says(from, { incarnation, since: epoch, epoch });
   const doubts = (from: string, epoch: number) =>
@@ -66,54 +66,54 @@ function node(about: {
 
 const three = { voters: ["n1", "n2", "n3"] };
 
-test("members are listened to, and answered where they say that they are", () => {
+test("admits a member, and records its advertised address", () => {
   const { speaks, met, heard } = node({ committed: three, at: 9 });
   expect(speaks("n2", 0)).toBe("yes");
   expect([...met]).toEqual([["n2", NEW_URL]]);
   expect(heard).toEqual(["n2"]);
 });
 
-test("one that was removed is told so, and not answered elsewhere", () => {
+test("rejects a removed member, and does not record its address", () => {
   const { speaks, met, heard } = node({ committed: three, at: 9 });
   expect(speaks("n4", 5)).toBe("removed");
   expect([met.size, heard.length]).toEqual([0, 0]);
 });
 
-test("one that was added lately may speak though it is not known yet", () => {
+test("admits a node that was added after the known configuration", () => {
   expect(node({ committed: three, at: 9 }).speaks("n4", 10)).toBe("yes");
 });
 
-test("the earlier epoch of a name is told that it was removed, its next one is listened to", () => {
+test("rejects an earlier member with a reused name, and admits the current one", () => {
   const { speaks } = node({ committed: { ...three, learners: ["n4"] }, at: 9, since: { n4: 9 } });
   expect(speaks("n4", 4)).toBe("removed");
   expect(speaks("n4", 9)).toBe("yes");
   expect(speaks("n4", 9, "another")).toBe("no");
 });
 
-test("M4: a leader that removes itself is heard until that is committed", () => {
+test("M4: admits a leader that removes itself until the removal is committed", () => {
   const left = { voters: ["n1", "n2"] };
   expect(node({ committed: three, inForce: left, at: 9 }).speaks("n3", 0)).toBe("yes");
   expect(node({ committed: left, at: 10 }).speaks("n3", 0)).toBe("removed");
 });
 
-test("in doubt, members may speak, and nobody else", () => {
+test("admits a recovering sender only if it is a member", () => {
   const { doubts, met } = node({ committed: three, at: 9 });
   expect(doubts("n2", 0)).toBe("yes");
   expect(doubts("n4", 5)).toBe("removed");
   expect([...met.keys()]).toEqual(["n2"]);
 });
 
-test("M8: an earlier epoch of a name is not answered, though it is in doubt", () => {
+test("M8: rejects an earlier member with a reused name, even while it is recovering", () => {
   const at20 = { committed: { ...three, learners: ["n4"] }, at: 20, since: { n4: 20 } };
   const { doubts, says, met } = node(at20);
   expect(doubts("n4", 5)).toBe("removed");
   expect(met.size).toBe(0);
   expect(doubts("n4", 20)).toBe("yes");
-  // Its doubt has ended since it was taken in.
+  // The member has lost its data and recovered since it was added.
   expect(says("n4", { incarnation: "later", since: 31, epoch: 20 })).toBe("yes");
 });
 
-test("M8: who was rescued alone is a member anew, whatever the log says of it", () => {
+test("M8: admits a member whose epoch is newer than the log after a forced recovery", () => {
   const rescued = { incarnation: "rescued", since: 12, epoch: 12 };
   for (const since of [0, 2]) {
     const { says } = node({ committed: { voters: ["n1", "n3"] }, at: 4, since: { n3: since } });
@@ -121,7 +121,7 @@ test("M8: who was rescued alone is a member anew, whatever the log says of it", 
   }
 });
 
-test("a stranger that only knows names is neither heard nor answered, whatever it says", () => {
+test("never admits or records a sender with an unverified incarnation", () => {
   const { says, met, heard } = node({ committed: three, at: 9 });
   for (const since of [null, 0, 2 ** 50]) {
     expect(says("n2", { incarnation: "made-up", since, epoch: 0 })).toBe("later");
@@ -130,22 +130,22 @@ test("a stranger that only knows names is neither heard nor answered, whatever i
   expect([met.size, heard.length]).toEqual([0, 0]);
 });
 
-test("another data directory of a name is not listened to, nor answered", () => {
+test("rejects a member's name with a different data directory", () => {
   const { speaks, met, heard } = node({ committed: three, at: 9 });
   expect(speaks("n2", 0, "wrong")).toBe("no");
   expect([met.size, heard.length]).toEqual([0, 0]);
 });
 
-test("an older copy waits until the node that has the newer data is certainly gone", () => {
+test("rejects a rolled-back copy as in use while the newer copy may be running", () => {
   const { speaks, doubts, heard } = node({ committed: three, at: 9 });
   expect(speaks("n2", LATELY_HEARD, "copied")).toBe("in use");
   expect(speaks("n2", 0, "copied")).toBe("older");
-  // It knows by then that it is one, and is in doubt.
+  // By now the node has detected the rollback, and is recovering.
   expect(doubts("n2", LATELY_HEARD)).toBe("in use");
   expect(heard).toEqual([]);
 });
 
-test("a node whose own state is wrong tells nobody that it was removed", () => {
+test("a node with corrupt state never reports a sender as removed", () => {
   expect(node({ committed: { voters: ["n1"] }, at: 9, isWrong: true }).speaks("n2", 5)).toBe(
     "later",
   );

@@ -1,4 +1,4 @@
-/** Where the other nodes are while members come, go and move, and who spoke last (M8, M11, M13). */
+/** Peer addresses and last contact during membership changes (M8, M11, M13). */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { Peers } from "../../src/cluster/peers.ts";
 import { foundingConfiguration } from "../../src/raft/membership.ts";
@@ -23,7 +23,7 @@ function members(found: Readonly<Record<string, string>>) {
   return foundingConfiguration(new Map(Object.entries(found)) as Map<NodeId, string>);
 }
 
-/** What is in force is committed. */
+/** Applies a configuration that is also committed. */
 function follow(found: Readonly<Record<string, string>>): void {
   peers.follow(members(found), members(found));
 }
@@ -32,12 +32,12 @@ function meet(id: string, peerUrl: string, epoch = 0): void {
   peers.meet({ from: id as NodeId, epoch, peerUrl });
 }
 
-test("the other members are where the configuration says", () => {
+test("peer URLs come from the configuration", () => {
   follow({ n1: "http://n1.test", n2: "http://n2.test" });
   expect(urls).toEqual({ n2: "http://n2.test" });
 });
 
-test("who leaves is answered until that is committed", () => {
+test("a removed member keeps its URL until the removal is committed", () => {
   const before = members({ n1: "http://n1.test", n2: "http://n2.test", n3: "http://n3.test" });
   const after = members({ n1: "http://n1.test", n2: "http://n2.test" });
   peers.follow(after, before);
@@ -46,31 +46,31 @@ test("who leaves is answered until that is committed", () => {
   expect(urls).toEqual({ n2: "http://n2.test" });
 });
 
-test("what is in force comes before what was committed", () => {
+test("the current configuration overrides the committed one", () => {
   const before = members({ n1: "http://n1.test", n2: "http://old.test" });
   peers.follow(members({ n1: "http://n1.test", n2: "http://new.test" }), before);
   expect(urls).toEqual({ n2: "http://new.test" });
 });
 
-test("M11: a member that speaks from elsewhere is answered there, until told otherwise", () => {
+test("M11: an advertised address is used until the configured address changes", () => {
   follow({ n1: "http://n1.test", n2: "http://old.test", n3: "http://n3.test" });
   meet("n2", "http://new.test");
   expect(urls).toEqual({ n2: "http://new.test", n3: "http://n3.test" });
-  // Others come and go meanwhile.
+  // An unrelated membership change.
   follow({ n1: "http://n1.test", n2: "http://old.test" });
   expect(urls).toEqual({ n2: "http://new.test" });
   follow({ n1: "http://n1.test", n2: "http://newer.test" });
   expect(urls).toEqual({ n2: "http://newer.test" });
 });
 
-test("a member that has come back to where it was is answered there", () => {
+test("a member that returns to its configured address is reached there", () => {
   follow({ n1: "http://n1.test", n2: "http://n2.test" });
   meet("n2", "http://other.test");
   meet("n2", "http://n2.test");
   expect(urls).toEqual({ n2: "http://n2.test" });
 });
 
-test("nothing is told where nothing changes, however often somebody speaks", () => {
+test("listeners are notified only when an address changes", () => {
   follow({ n1: "http://n1.test", n2: "http://n2.test" });
   expect(told).toBe(1);
   meet("n2", "http://n2.test");
@@ -81,7 +81,7 @@ test("nothing is told where nothing changes, however often somebody speaks", () 
   expect(told).toBe(2);
 });
 
-test("of nodes that are no members, the last sixteen are answered", () => {
+test("only the latest sixteen addresses of non-members are kept", () => {
   follow({ n1: "http://n1.test", n2: "http://n2.test" });
   for (let at = 0; at < 20; at++) meet(`x${at}`, `http://x${at}.test`);
   expect(Object.keys(urls).sort()).toEqual(
@@ -89,7 +89,7 @@ test("of nodes that are no members, the last sixteen are answered", () => {
   );
 });
 
-test("members that have moved are answered, however many they are", () => {
+test("the addresses of moved members are kept without a limit", () => {
   const ids = Array.from({ length: 20 }, (_, at) => `m${at}`);
   follow(Object.fromEntries(ids.map((id) => [id, `http://${id}.old`])));
   for (const id of ids) meet(id, `http://${id}.new`);
@@ -97,7 +97,7 @@ test("members that have moved are answered, however many they are", () => {
   expect(peers.moved.map(({ id }) => id)).toEqual(ids);
 });
 
-describe("a member that may be elsewhere", () => {
+describe("a member with suggested addresses", () => {
   const [old, found, wrong] = ["http://old.test", "http://found.test", "http://wrong.test"];
   const n2 = "n2" as NodeId;
 
@@ -107,7 +107,7 @@ describe("a member that may be elsewhere", () => {
     peers.suggest(n2, found);
   });
 
-  test("is tried at one address after the other, again and again", () => {
+  test("is tried at each address in rotation", () => {
     const tried = Array.from({ length: 5 }, () => {
       const { n2: url } = urls;
       peers.missed(n2);
@@ -116,7 +116,7 @@ describe("a member that may be elsewhere", () => {
     expect(tried).toEqual([old, wrong, found, old, wrong]);
   });
 
-  test("is not looked for where another node has answered, if there is another address", () => {
+  test("loses an address at which a different node responded, unless it is the last", () => {
     peers.missed(n2);
     peers.mistook(n2);
     expect(urls).toEqual({ n2: found });
@@ -128,7 +128,7 @@ describe("a member that may be elsewhere", () => {
     expect(urls).toEqual({ n2: old });
   });
 
-  test("is where it says, as soon as it speaks", () => {
+  test("is reached at its advertised address once it sends a request", () => {
     peers.missed(n2);
     meet("n2", found);
     expect(urls).toEqual({ n2: found });
@@ -137,7 +137,7 @@ describe("a member that may be elsewhere", () => {
     expect(peers.moved).toEqual([{ id: "n2", peerUrl: found }]);
   });
 
-  test("is where the cluster has agreed that it is, whatever was said before", () => {
+  test("is reached at a newly configured address, regardless of suggestions", () => {
     peers.missed(n2);
     follow({ n1: "http://n1.test", n2: "http://agreed.test" });
     peers.missed(n2);
@@ -145,12 +145,12 @@ describe("a member that may be elsewhere", () => {
     expect(peers.moved).toEqual([]);
   });
 
-  test("is not looked for at what is no URL", () => {
+  test("ignores a suggestion that is not a URL", () => {
     peers.suggest(n2, "no URL");
     expect(peers.get(n2)?.candidates).toEqual([old, wrong, found]);
   });
 
-  test("is looked for at a few addresses only, and no stranger is", () => {
+  test("keeps at most four addresses, and non-members get none", () => {
     for (let at = 0; at < 9; at++) peers.suggest(n2, `http://x${at}.test`);
     const tried = Array.from({ length: 9 }, () => {
       peers.missed(n2);
@@ -163,12 +163,12 @@ describe("a member that may be elsewhere", () => {
   });
 });
 
-/** A process of n2, with this data directory; 0: its version does not number its starts. */
+/** A process of n2 with this data directory. Old versions send a start count of 0. */
 function n2(incarnation: string, start = 0) {
   return { from: "n2" as NodeId, incarnation, start };
 }
 
-/** `n2` was made a member by the entry `since`. */
+/** A configuration in which `n2` was added by the entry `since`. */
 function withLife(since: number): Configuration {
   const founded = members({ n1: "http://n1.test", n2: "http://n2.test" });
   const lived = founded.members.map((each) => {
@@ -177,33 +177,33 @@ function withLife(since: number): Configuration {
   return { ...founded, members: lived };
 }
 
-describe("M8: which epoch of a name there is", () => {
+describe("M8: a member's epoch", () => {
   const epoch = () => peers.get("n2" as NodeId)?.epoch ?? null;
   const hear = (since: number) => meet("n2", "http://n2.test", since);
 
-  test("is not known of a name that nobody told of", () => {
+  test("is null for an unknown name", () => {
     follow({ n1: "http://n1.test" });
     expect(epoch()).toBeNull();
   });
 
-  test("is 0 for a founder", () => {
+  test("is 0 for an initial member", () => {
     follow({ n1: "http://n1.test", n2: "http://n2.test" });
     expect(epoch()).toBe(0);
   });
 
-  test("is what the configuration says, and stays when the member is gone", () => {
+  test("comes from the configuration, and is kept after removal", () => {
     peers.follow(withLife(7), withLife(7));
     expect(epoch()).toBe(7);
     follow({ n1: "http://n1.test" });
     expect(epoch()).toBe(7);
   });
 
-  test("is the next one as soon as it is in force, though the earlier one is committed", () => {
+  test("follows the current configuration before it is committed", () => {
     peers.follow(withLife(9), withLife(7));
     expect(epoch()).toBe(9);
   });
 
-  test("is the newest that was heard, in whatever order", () => {
+  test("is the highest value seen, in any order", () => {
     hear(9);
     hear(7);
     expect(epoch()).toBe(9);
@@ -214,7 +214,7 @@ describe("M8: which epoch of a name there is", () => {
   });
 });
 
-test("a node tells its client URL, or is tried at its next address", async () => {
+test("a hello call fetches the client URL, or moves on to the next address", async () => {
   const n2 = "n2" as NodeId;
   follow({ n1: "http://n1.test", n2: "http://old.test" });
   peers.suggest(n2, "http://new.test");
@@ -227,7 +227,7 @@ test("a node tells its client URL, or is tried at its next address", async () =>
   expect(peers.get(n2)?.clientUrl).toBe("http://clients.test");
 });
 
-describe("M13: whether another process uses a name", () => {
+describe("M13: detecting another process with the same name", () => {
   let now = 0;
 
   beforeEach(() => {
@@ -236,12 +236,12 @@ describe("M13: whether another process uses a name", () => {
     peers.listen();
   });
 
-  test("who was never heard has been silent since anybody listened", () => {
+  test("without any request, silence counts from the opening of the peer port", () => {
     now += 70;
     expect(peers.silentMs(n2("new"))).toBe(70);
   });
 
-  test("the incarnation that asks is no other one", () => {
+  test("the sender's own requests do not count", () => {
     now += 70;
     peers.note(n2("new"));
     now += 5;
@@ -249,7 +249,7 @@ describe("M13: whether another process uses a name", () => {
     expect(peers.silentMs(n2("old"))).toBe(5);
   });
 
-  test("of two that speak in turns, each hears that the other one is there", () => {
+  test("two alternating processes each detect the other", () => {
     for (let turn = 0; turn < 3; turn++) {
       peers.note(n2("a"));
       now += 10;
@@ -260,7 +260,7 @@ describe("M13: whether another process uses a name", () => {
     }
   });
 
-  test("a process whose doubt begins or ends is no other one", () => {
+  test("a process that changes its incarnation during recovery is still the same process", () => {
     peers.note(n2("a", 7));
     now += 10;
     expect(peers.silentMs(n2("b", 7))).toBe(10);

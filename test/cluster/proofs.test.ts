@@ -1,4 +1,4 @@
-/** Who speaks is who it says, or nobody listens. */
+/** Verification of a peer's identity. */
 import { expect, test } from "vitest";
 import { Proofs } from "../../src/cluster/proofs.ts";
 import { UNGUARDED } from "../../src/lib/guard.ts";
@@ -12,7 +12,7 @@ function sender(incarnation: string): Sender {
   return { from: n2, incarnation, since: 0, start: 1, epoch: 0, peerUrl: "http://n2.test" };
 }
 
-/** A node that knows one incarnation of n2, and peers that answer when the test says so. */
+/** A node that knows one incarnation of n2. The test controls its peers' responses. */
 function node() {
   const asked: { peer: NodeId; claim: Claim; answer: (isTrue: boolean) => void }[] = [];
   const unknown: string[] = [];
@@ -26,14 +26,14 @@ function node() {
   return { proofs, asked, unknown };
 }
 
-test("whom this node knows needs no proof", async () => {
+test("a known incarnation is accepted without asking peers", async () => {
   const { proofs, asked } = node();
   expect(proofs.has(sender("known"))).toBe(true);
   expect(await proofs.find(sender("known"))).toBe(true);
   expect(asked).toEqual([]);
 });
 
-test("another is asked for where the members are, and believed if one vouches for it", async () => {
+test("an unknown incarnation is accepted once any peer confirms it", async () => {
   const { proofs, asked, unknown } = node();
   expect(proofs.has(sender("new"))).toBe(false);
   const found = proofs.find(sender("new"));
@@ -41,14 +41,14 @@ test("another is asked for where the members are, and believed if one vouches fo
     [n2, "n2", "new"],
     [n3, "n2", "new"],
   ]);
-  // The other one may be gone.
+  // The second peer never responds.
   asked[0]?.answer(true);
   expect(await found).toBe(true);
   expect(proofs.has(sender("new"))).toBe(true);
   expect(unknown).toEqual([]);
 });
 
-test("whom nobody knows is told to the operator, and asked for anew the next time", async () => {
+test("an unconfirmed incarnation is reported, and checked again on the next request", async () => {
   const { proofs, asked, unknown } = node();
   const found = proofs.find(sender("made-up"));
   for (const { answer } of asked) answer(false);
@@ -58,7 +58,7 @@ test("whom nobody knows is told to the operator, and asked for anew the next tim
   expect(asked).toHaveLength(4);
 });
 
-test("many made-up names do not make as many questions", async () => {
+test("a flood of forged incarnations causes a bounded number of calls", async () => {
   const { proofs, asked } = node();
   for (let i = 0; i < 1_000; i++) proofs.has(sender(`made-up-${i}`));
   expect(asked.length).toBeLessThan(100);

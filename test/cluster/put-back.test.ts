@@ -1,4 +1,4 @@
-/** How the only voter learns from a caller that its data directory is an older copy. */
+/** How the only voter detects a rollback of its data directory from a peer's request. */
 import { expect, test } from "vitest";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { asIndex, type NodeId } from "../../src/raft/types.ts";
@@ -25,7 +25,7 @@ interface Case {
   readonly voters?: readonly NodeId[];
 }
 
-/** Whether a request of n2, with its real headers, stops the founder. */
+/** Whether a request from n2, with real headers, makes n1 detect a rollback. */
 function stops({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
   const caller = { ...identityOf(n2), epoch };
   const saved = known && { incarnation: founder.incarnation, start: startIn(2), ...known };
@@ -37,7 +37,7 @@ function stops({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
   return showsPutBack(sender, { ...founder, ...self }, current);
 }
 
-test("a member that joined later, or knows a later start, stops the only voter", () => {
+test("a member that joined later, or has seen a later start, reveals the rollback", () => {
   expect(stops({ epoch: CONFIGURED_AT + 1 })).toBe(true);
   expect(stops({ epoch: 4, known: { start: startIn(5) } })).toBe(true);
 });
@@ -48,8 +48,8 @@ test.each<[string, Case]>([
   ["a caller without a proof", { epoch: 99, known: null }],
   ["a new member, if this node is one of three", { epoch: 99, voters: [n1, n2, n3] }],
   ["a member, while this node recovers", { epoch: 99, self: { since: null } }],
-  ["a member, while this node replays its namesake", { epoch: 99, self: { epoch: 50 } }],
-])("%s does not stop it", (_, each) => {
+  ["a member, while this node replays an earlier member's log", { epoch: 99, self: { epoch: 50 } }],
+])("no rollback is detected from %s", (_, each) => {
   expect(stops(each)).toBe(false);
 });
 

@@ -1,4 +1,4 @@
-/** What a node answers to others: once, from its own knowledge, and never through a third. */
+/** How a node handles forwarded writes and reads. It never forwards them again. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
@@ -24,12 +24,12 @@ function proposal(value: string): Uint8Array {
   return encodeCommand(putOf("k", value));
 }
 
-/** As the follower forwards them. */
+/** Proposals as forwarded by the follower. */
 function asked(...proposals: Uint8Array[]) {
   return { from: follower.id, proposals };
 }
 
-test("the leader takes proposals together, each at a place of its own", async () => {
+test("the leader appends a batch of proposals at consecutive indexes", async () => {
   const { lastIndex, term } = leader.node.status();
   const reply = await acceptForward(leader.node, asked(proposal("1"), proposal("2")));
   const positions = [1, 2].map((offset) => ({ index: lastIndex + offset, term }));
@@ -37,7 +37,7 @@ test("the leader takes proposals together, each at a place of its own", async ()
   await eventually(() => expect(leader.store.get(keyFor("k"))?.version).toBe(2));
 });
 
-test("another node refuses, and names the leader: there is one hop, never two", async () => {
+test("a follower rejects a forwarded request, and names the leader", async () => {
   lab.calls.length = 0;
   const { term } = follower.node.status();
   const refused = { type: "refused", reason: "not_leader", leader: leader.id, term };
@@ -47,7 +47,7 @@ test("another node refuses, and names the leader: there is one hop, never two", 
   expect(leader.store.get(keyFor("k"))).toBeNull();
 });
 
-test("what this version cannot apply never gets into the log (U4)", async () => {
+test("a command that this version cannot apply is never appended (U4)", async () => {
   const { lastIndex } = leader.node.status();
   for (const bytes of [Uint8Array.of(), Uint8Array.of(1, 99), Uint8Array.of(2, 1)]) {
     const error = await failure(acceptForward(leader.node, asked(proposal("1"), bytes)));
@@ -56,7 +56,7 @@ test("what this version cannot apply never gets into the log (U4)", async () => 
   expect(leader.node.status().lastIndex).toBe(lastIndex);
 });
 
-test("the leader confirms a read with what is committed by then", async () => {
+test("the read index is the leader's commit index", async () => {
   const write = await leader.service.write(putOf("k", "v"), within());
   expect(write.ok).toBe(true);
   const { term, committed } = leader.node.status();

@@ -36,7 +36,7 @@ test("periodic compaction keeps between one and two periods", () => {
   }
 });
 
-test("it goes on while nothing is written, as in a cluster that is full", () => {
+test("periodic compaction continues without writes, as in a full cluster", () => {
   const { store, pass } = nodeWith({ mode: "periodic", keep: MINUTE * 1_000 });
   pass(10);
   pass(3 * MINUTE, false);

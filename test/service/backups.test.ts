@@ -1,4 +1,4 @@
-/** Copies of the whole state, of any node, and snapshots by hand (http-api.md, section 2). */
+/** Backups from any node, and snapshots on request. */
 import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
 import type { ServiceError } from "../../src/request/errors.ts";
@@ -13,7 +13,7 @@ afterEach(async () => {
 });
 
 describe("a backup", () => {
-  test("of any node has every write acknowledged before, and none that came later", async () => {
+  test("of any node has every earlier acknowledged write, and no later one", async () => {
     lab = await Lab.start(["n1", "n2", "n3"]);
     const leader = await lab.leader();
     for (const node of lab.nodes) {
@@ -29,7 +29,7 @@ describe("a backup", () => {
       expect(Buffer.from(store.get(keyFor("k"))?.value ?? []).toString()).toBe(value);
       expect(meta.configuration.voters).toEqual(["n1", "n2", "n3"]);
       expect(meta.index).toBeLessThan(node.node.status().applied);
-      // The clock that leases live by goes on from here, and must not have run ahead.
+      // Cluster time resumes from this value after a restore, so it must not be in the future.
       expect(meta.time).toBeGreaterThanOrEqual(store.clusterTime);
       // Another node may lead by now.
       const times = lab.nodes.map((one) => one.node.status().clusterTime);
@@ -37,7 +37,7 @@ describe("a backup", () => {
     }
   });
 
-  test("is of the state at its place in the log, also right behind a snapshot", async () => {
+  test("matches the state at its log index, also directly after a snapshot", async () => {
     lab = await Lab.start(["n1"]);
     const { node, store, service } = await lab.leader();
     await service.write(putOf("k", "v"), within());
@@ -50,7 +50,7 @@ describe("a backup", () => {
     expect(sums(chunksOf(copy))).toEqual(sums(chunksOf(store)));
   });
 
-  test("is refused where there are as many as may be, until one of them ends", async () => {
+  test("is rejected at the concurrency limit until another backup ends", async () => {
     lab = await Lab.start(["n1"]);
     const { store, service } = await lab.leader();
     const views = watchViews(store);
@@ -59,7 +59,7 @@ describe("a backup", () => {
       open.push(await service.backups.begin(stale()));
     const error = (await failure(service.backups.begin(stale()))) as ServiceError;
     expect(error).toMatchObject({ code: "OVERLOADED", outcome: "not_applied", retryable: true });
-    // One client cannot have them all.
+    // One client cannot use all slots.
     const another = await service.backups.begin({ ...stale(), client: "another" });
     expect(await failure(service.backups.begin({ ...stale(), client: "third" }))).toMatchObject({
       code: "OVERLOADED",
@@ -75,7 +75,7 @@ describe("a backup", () => {
     expect(views.open).toBe(0);
   });
 
-  test("that cannot begin is none of them", async () => {
+  test("that fails to start does not occupy a slot", async () => {
     lab = await Lab.start(["n1", "n2", "n3"]);
     const follower = await lab.follower();
     const views = watchViews(follower.store);
@@ -92,8 +92,8 @@ describe("a backup", () => {
   });
 });
 
-describe("a snapshot by hand", () => {
-  test("has all that was applied before, and there are never two at a time", async () => {
+describe("a requested snapshot", () => {
+  test("includes everything applied before, and never runs concurrently with another", async () => {
     lab = await Lab.start(["n1"]);
     const { node, store, service } = await lab.leader();
     const views = watchViews(store);
@@ -114,7 +114,7 @@ describe("a snapshot by hand", () => {
     expect(views).toEqual({ open: 0, most: 1 });
   });
 
-  test("is the one that is there, where nothing has changed since", async () => {
+  test("reuses the existing snapshot if nothing has changed", async () => {
     lab = await Lab.start(["n1"]);
     const { store, service } = await lab.leader();
     const first = await service.backups.save(within());

@@ -7,7 +7,7 @@ import { hashPassword } from "../../src/service/auth/node-secrets.ts";
 import { startEtcdSite } from "../etcd/etcd-site.ts";
 import { within } from "./lab.ts";
 
-test("a password of an earlier release gets it at the next sign-in", async () => {
+test("a password from an earlier release gets a bcrypt hash at the next sign-in", async () => {
   const site = await startEtcdSite();
   onTestFinished(() => site.close());
   const { users } = site.service;

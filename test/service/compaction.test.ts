@@ -1,4 +1,4 @@
-/** Forgetting, by real nodes. */
+/** Compaction of the history on real nodes. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
 import { Guard } from "../../src/lib/guard.ts";
@@ -9,10 +9,10 @@ import { keyFor, Lab, within } from "./lab.ts";
 import { eventually } from "../support/eventually.ts";
 
 const TIMEOUT_MS = 10_000;
-/** More than all commands together free by themselves. */
+/** More keys than the test's commands purge as a side effect. */
 const KEYS = 20_000;
 
-test("what is compacted is freed soon on every node, though nobody writes any more", async () => {
+test("every node frees compacted history without further writes", async () => {
   const lab = await Lab.start(["n1", "n2", "n3"]);
   onTestFinished(() => lab.close());
   const { service } = await lab.leader();
@@ -40,7 +40,7 @@ test("what is compacted is freed soon on every node, though nobody writes any mo
   }
 });
 
-test("an exception in one check for old history does not end the checks", () => {
+test("an exception in one compaction check does not stop later checks", () => {
   const clock = new ManualClock();
   const report = vi.fn();
   const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));

@@ -1,4 +1,4 @@
-/** The number that nodes are compared by: it says what is there at a revision, and no more. */
+/** The content hash depends only on the keys at its revision. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
@@ -9,7 +9,7 @@ import { KvStore } from "../../src/kv/store.ts";
 import { ContentHash } from "../../src/service/node-content-hash.ts";
 import { apply, chunksOf, compact, del, put, restored } from "../kv/fixtures.ts";
 
-/** Does all the slices, with `between` after each but the last. */
+/** Runs all slices, and calls `between` after each but the last. */
 function run<Result>(slices: IncrementalRead<Result>, between = () => {}): Result {
   for (;;) {
     const step = slices.next();
@@ -46,7 +46,7 @@ const anyCommand: fc.Arbitrary<Command> = fc
   );
 
 describe("the hash of a revision", () => {
-  test("is the same later on, after a compaction there, and after a restore", () => {
+  test("is unchanged by later writes, compaction and restore", () => {
     fc.assert(
       fc.property(fc.array(anyCommand, { minLength: 1 }), fc.array(anyCommand), (first, then) => {
         const store = new KvStore();
@@ -62,7 +62,7 @@ describe("the hash of a revision", () => {
     );
   });
 
-  test("is another where anything that is known of a key is", () => {
+  test("changes with any key, value or metadata", () => {
     const histories: Command[][] = [
       [],
       [put("k", "v")],
@@ -86,13 +86,13 @@ describe("the hash of a revision", () => {
     for (const hash of hashes) expect(hash).toMatch(/^[0-9a-f]{64}$/);
   });
 
-  test("is that of its revision though much is written and compacted while it is read", () => {
+  test("is unaffected by concurrent writes and compactions", () => {
     const store = new KvStore();
     for (let at = 0; at < 2_000; at++) apply(store, put(`k${at}`, "x".repeat(600)));
     const { revision } = store;
     const hash = hashOf(store);
     let count = 0;
-    // Enough of it for all that is compacted to be freed, but for what the reading needs.
+    // Enough writes to purge all compacted versions, except those that the read still needs.
     const meddle = () => {
       for (const end = count + 100; count < end; count++) {
         apply(store, put(`k${count % 2_000}`, "other"), compact(store.revision + 1));
@@ -104,7 +104,7 @@ describe("the hash of a revision", () => {
     expect(hashOf(store)).not.toBe(hash);
   });
 
-  test("reads every key once, in bytewise order, a part at a time", () => {
+  test("reads every key once, in bytewise order, in bounded pages", () => {
     const store = new KvStore();
     for (let at = 0; at < 700; at++) apply(store, put(`${at}`, "v"));
     apply(store, put("large", "x".repeat(1_000_000)));

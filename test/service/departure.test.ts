@@ -1,4 +1,4 @@
-/** Writes of a node that the cluster removes: each ends at once, with what is certain (X3, M8). */
+/** Requests on a removed node fail promptly, with an accurate outcome (X3, M8). */
 import { afterEach, expect, test, vi } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { acceptForward } from "../../src/cluster/leader-rpc.ts";
@@ -7,7 +7,7 @@ import type { NodeId } from "../../src/raft/types.ts";
 import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** Longer than a test may take, so only the departure can end a request. */
+/** Longer than the test timeout, so only the removal can end a request. */
 const PATIENT_MS = 3_600_000;
 
 let lab: Lab;
@@ -24,7 +24,7 @@ async function outcomeOf(write: Promise<unknown>): Promise<unknown> {
   return { code: error.code, outcome: error.outcome };
 }
 
-test("what waits for a leader was not applied, nor is what comes later", async () => {
+test("writes waiting for a leader, and later writes, fail as not applied", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const node = await lab.follower();
   for (const { id } of lab.nodes) lab.cut(id);
@@ -38,7 +38,7 @@ test("what waits for a leader was not applied, nor is what comes later", async (
   );
 });
 
-test("of what is in the leader's log nobody knows, and nobody waits in vain", async () => {
+test("appended writes fail promptly with outcome unknown", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   await lab.leader();
   const node = await lab.follower();
@@ -50,7 +50,7 @@ test("of what is in the leader's log nobody knows, and nobody waits in vain", as
   expect(await taken).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
 });
 
-test("who waits for a lock is told at once to ask another node", async () => {
+test("a lock waiter fails promptly with outcome unknown", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const { locks } = leader.service;
@@ -63,11 +63,11 @@ test("who waits for a lock is told at once to ask another node", async () => {
     expect(await locks.state("l", within())).toMatchObject({ waiting: 1 });
   });
   leave(node);
-  // Its key stays in the queue, as this node can delete nothing any more.
+  // Its key stays in the queue, because a removed node cannot delete it.
   expect(await waiting).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
 });
 
-test("a leader takes nothing of the clients of a node that is no member", async () => {
+test("the leader rejects writes forwarded by a non-member", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const proposals = [encodeCommand(putOf("k", "v"))];

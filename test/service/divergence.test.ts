@@ -1,4 +1,4 @@
-/** The examination of members, with real states: who is found wrong, by whom, and who never is. */
+/** The consistency check on real stores: which members it marks as corrupt. */
 import { expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
 import { KvStore } from "../../src/kv/store.ts";
@@ -27,7 +27,7 @@ const [n1, n2, n3, n4, n5] = ["n1", "n2", "n3", "n4", "n5"] as NodeId[] as [
   NodeId,
 ];
 
-/** Time goes on where a test says so; work that is deferred is done soon. */
+/** Time advances only through `tick`. Deferred work runs normally. */
 class TestClock implements Clock {
   #now = 0;
   #timer: (() => void) | null = null;
@@ -52,7 +52,7 @@ class TestClock implements Clock {
     setImmediate(run);
   }
 
-  /** Lets the timer run out, and waits for the next one to be set. */
+  /** Fires the timer, and waits until the next one is set. */
   async tick(): Promise<void> {
     const timer = must(this.#timer, "a timer is set");
     const next = new Promise<void>((resolve) => {
@@ -74,7 +74,7 @@ interface Plan {
   readonly learners?: readonly NodeId[];
 }
 
-/** Members with equal states, the first of which leads. */
+/** Members with identical state. The first is the leader. */
 class Members {
   readonly nodes: readonly Node[];
   readonly wrong: NodeId[] = [];
@@ -119,7 +119,7 @@ class Members {
     return must(this.nodes.find((node) => node.id === id) ?? null, `no ${id}`);
   }
 
-  /** On all nodes, or on some. */
+  /** Applies a put on the given nodes, by default all. */
   write(name: string, value: string, ids: readonly NodeId[] = this.nodes.map(({ id }) => id)) {
     for (const id of ids) apply(this.node(id).store, put(name, value));
   }
@@ -128,7 +128,7 @@ class Members {
     for (let left = count; left > 0; left--) await this.#clock.tick();
   }
 
-  /** Rounds until somebody is wrong, at most so many. */
+  /** Runs up to `max` rounds, until a node is marked as corrupt. Returns the number of rounds. */
   async roundsUntilWrong(max: number): Promise<number> {
     for (let round = 1; round <= max; round++) {
       await this.rounds(1);
@@ -137,7 +137,7 @@ class Members {
     return Number.POSITIVE_INFINITY;
   }
 
-  /** As over the wire. */
+  /** Passes the request and reply through the real codecs. */
   async #ask(peer: NodeId, asked: DigestQuestion) {
     const { request, reply } = PEER_CALLS.digest;
     const question = request.decode(request.encode(asked));
@@ -149,10 +149,10 @@ class Members {
 }
 
 const THREE: Plan = { voters: [n1, n2, n3] };
-/** Four a second: with a node that fails in between, less than five seconds in all. */
+/** At four rounds per second, this is under five seconds, with time for one node failure. */
 const ROUNDS_MAX = 16;
 
-test("equal states: nobody is wrong, whatever is written and compacted meanwhile", async () => {
+test("identical states never diverge during writes and compactions", async () => {
   const members = new Members(THREE);
   for (let i = 0; i < 40; i++) {
     for (let j = 0; j < 30 * (i % 20); j++) members.write(`key/${j}`, `value ${i}`);
@@ -167,7 +167,7 @@ test("equal states: nobody is wrong, whatever is written and compacted meanwhile
     expect(consistencyCheck.agreed).toBe(store.commands);
 });
 
-test.each([n1, n2])("a value that nobody writes is changed in %s: it is wrong (D4)", async (id) => {
+test.each([n1, n2])("detects a corrupted value of an idle key on %s (D4)", async (id) => {
   const members = new Members(THREE);
   for (let i = 0; i < 100; i++) members.write(`key/${i}`, "a");
   await members.rounds(4);
@@ -178,22 +178,19 @@ test.each([n1, n2])("a value that nobody writes is changed in %s: it is wrong (D
   expect(members.stalemates).toEqual([]);
 });
 
-test.each([n1, n3])(
-  "what a write came to was another thing in %s: it is wrong (D4)",
-  async (id) => {
-    const members = new Members(THREE);
-    members.write("key", "a");
-    await members.rounds(4);
-    patch(members.node(id).store, "key", { version: 7 });
-    members.write("key", "b");
-    expect(await members.roundsUntilWrong(ROUNDS_MAX)).toBeLessThanOrEqual(ROUNDS_MAX);
-    await members.rounds(4);
-    expect(members.wrong).toEqual([id]);
-  },
-);
+test.each([n1, n3])("detects a different write result on %s (D4)", async (id) => {
+  const members = new Members(THREE);
+  members.write("key", "a");
+  await members.rounds(4);
+  patch(members.node(id).store, "key", { version: 7 });
+  members.write("key", "b");
+  expect(await members.roundsUntilWrong(ROUNDS_MAX)).toBeLessThanOrEqual(ROUNDS_MAX);
+  await members.rounds(4);
+  expect(members.wrong).toEqual([id]);
+});
 
 test.each(["key/00000", "key/08999"])(
-  "the walk comes to every key, and begins anew, while others are written over: %s (D4)",
+  "the page scan wraps around and reaches %s while other keys change (D4)",
   async (victim) => {
     const members = new Members(THREE);
     const name = (i: number) => `key/${String(i).padStart(5, "0")}`;
@@ -211,7 +208,7 @@ test.each(["key/00000", "key/08999"])(
   },
 );
 
-test("two against one another, and the third silent: nobody is wrong, and it is told", async () => {
+test("a one-to-one mismatch with the third node down is reported as a stalemate", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   members.silent.add(n3);
@@ -226,7 +223,7 @@ test("two against one another, and the third silent: nobody is wrong, and it is 
   expect(members.wrong).toEqual([n2]);
 });
 
-test("of five, two that agree are no majority, whoever is silent", async () => {
+test("two matching digests out of five are not a majority", async () => {
   const members = new Members({ voters: [n1, n2, n3, n4, n5] });
   members.write("key", "a");
   members.silent.add(n4);
@@ -239,7 +236,7 @@ test("of five, two that agree are no majority, whoever is silent", async () => {
   expect(members.wrong).toEqual([n3]);
 });
 
-test("three states: nobody is wrong", async () => {
+test("three different states are a stalemate, and no node is marked", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   patch(members.node(n2).store, "key", { stored: "b" });
@@ -249,7 +246,7 @@ test("three states: nobody is wrong", async () => {
   expect(members.stalemates.length).toBeGreaterThan(0);
 });
 
-test("learners do not decide what is right, and can be wrong", async () => {
+test("learners do not count toward the majority, but are checked", async () => {
   const members = new Members({ voters: [n1, n2], learners: [n3, n4, n5] });
   members.write("key", "a");
   patch(members.node(n2).store, "key", { stored: "b" });
@@ -261,7 +258,7 @@ test("learners do not decide what is right, and can be wrong", async () => {
   expect(members.wrong).toEqual([n4]);
 });
 
-test("who is behind, or has begun with a snapshot, is compared as soon as it can be", async () => {
+test("a lagging or restored node is compared once it has caught up", async () => {
   const members = new Members(THREE);
   for (let i = 0; i < 1_000; i++) members.write("key", String(i), [n1, n2]);
   await members.rounds(8);
@@ -280,7 +277,7 @@ test("who is behind, or has begun with a snapshot, is compared as soon as it can
   expect(members.wrong).toEqual([n3]);
 });
 
-test("a verdict about another question, or of another leader, means nothing", async () => {
+test("majority digests from another round or term are ignored", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   const { consistencyCheck } = members.node(n2);
@@ -299,12 +296,12 @@ test("a verdict about another question, or of another leader, means nothing", as
   await say({ majority: { round: 2, chain: null, page: null } }, 2);
   await say({}, 2);
   expect(members.wrong).toEqual([n2]);
-  // It says nothing any more, and is condemned once.
+  // A corrupt node sends no more digests, and is reported only once.
   expect(await say({}, 2)).toEqual({ chain: null, page: null, next: null, capacity: null });
   expect(members.wrong).toEqual([n2]);
 });
 
-test("only who leads asks, and a new leader begins anew", async () => {
+test("only the leader requests digests, and a new term restarts the rounds", async () => {
   const members = new Members(THREE);
   members.write("key", "a");
   await members.rounds(3);

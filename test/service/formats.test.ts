@@ -1,4 +1,4 @@
-/** What clients may write while some members run an older version, and what never fits. */
+/** Which writes are allowed while members run older versions, and the size limits on writes. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { decodeCommand, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
 import { FORMAT } from "../../src/kv/format.ts";
@@ -24,7 +24,7 @@ async function refusalOf(asked: Promise<unknown>) {
   return { code, outcome, retryable };
 }
 
-test("what older members cannot read waits until all are upgraded", async () => {
+test("commands in a newer format are rejected until all members are upgraded", async () => {
   const { service, store } = node;
   const { commands } = store;
   const grant: PlainCommand = { type: "grant", id: LARGEST_ID, ttlMs: 60_000 };
@@ -52,7 +52,7 @@ test("a value larger than the operator allows is refused, also in transactions",
   }
 });
 
-test("a transaction that no request to another node has room for is refused", async () => {
+test("a transaction that is too large for a peer request is rejected", async () => {
   const { service, store } = node;
   const { commands } = store;
   const value = new Uint8Array(1024 * 1024);
@@ -66,7 +66,7 @@ test("a transaction that no request to another node has room for is refused", as
   expect(store.commands).toBe(commands);
 });
 
-test("keys with a TTL and locks are written as the first release reads them", async () => {
+test("TTL keys and locks use the first release's encoding in format 1", async () => {
   const { service, store } = node;
   const applied = vi.spyOn(store, "apply");
   const put = { ...putOf("ttl", "v"), lease: { kind: "ttl", ttlMs: 60_000 } } as const;
@@ -91,7 +91,7 @@ test("a key with a TTL can be the first write to an empty cluster in format 1", 
   expect(await service.write(put, within())).toMatchObject({ current: { lease: 1 } });
 });
 
-test("a password hash of etcd waits until all members can check it", async () => {
+test("a bcrypt password hash is rejected until all members can verify it", async () => {
   const { service, store } = node;
   const raise = async (format: number) => {
     node.node.submit([encodeCommand({ type: "format", format })], () => {});

@@ -1,17 +1,17 @@
-/** Backups as the tests look at them: what is in them, and what is frozen for them. */
+/** Helpers to read backups, and to count the frozen store views that they hold. */
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import type { SnapshotMeta } from "../../src/raft/types.ts";
 import type { Backup } from "../../src/service/backups.ts";
 import { SnapshotScanner } from "../../src/storage/snapshot-format.ts";
 
-/** How many views of a store are frozen now, and were at most. */
+/** The current and peak number of frozen views. */
 export interface Views {
   open: number;
   most: number;
 }
 
-/** Counts from now on. */
+/** Starts counting the store's frozen views. */
 export function watchViews(store: KvStore): Views {
   const views = { open: 0, most: 0 };
   const freeze = store.freeze.bind(store);
@@ -28,12 +28,11 @@ export function watchViews(store: KvStore): Views {
   return views;
 }
 
-/** All the bytes of a backup. */
 export async function bytesOfBackup(backup: Backup): Promise<Uint8Array> {
   return Buffer.concat(await Array.fromAsync(backup.pieces()));
 }
 
-/** What is in a backup. Throws MalformedError where it is not whole. */
+/** Decodes a backup. Throws MalformedError if it is incomplete. */
 export function contentOf(bytes: Uint8Array): { meta: SnapshotMeta; store: KvStore } {
   const store = new KvStore();
   const restorer = store.restorer();
@@ -44,7 +43,7 @@ export function contentOf(bytes: Uint8Array): { meta: SnapshotMeta; store: KvSto
   return { meta, store };
 }
 
-/** Whether these bytes are a whole backup. */
+/** Whether these bytes are a complete backup. */
 export function isWhole(bytes: Uint8Array): boolean {
   try {
     contentOf(bytes);

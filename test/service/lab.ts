@@ -30,13 +30,13 @@ import type { ForwardReply, MemberQuestion } from "../../src/transport/call-sche
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** Long enough for a busy machine: a test that wants an election cuts somebody off. */
+/** Long enough for a busy machine. Tests force an election by partitioning a node. */
 const ELECTION_MS = 300;
-/** Nobody else can be elected. */
+/** A single node has no competitor, so its election can be fast. */
 const LONELY_ELECTION_MS = 50;
 const MIB = 1024 * 1024;
 
-/** A node that runs. */
+/** A running node. */
 export interface LabNode {
   readonly id: NodeId;
   readonly node: RaftNode<KvResult>;
@@ -45,7 +45,7 @@ export interface LabNode {
   readonly leaders: LeaderWatch;
 }
 
-/** A call between nodes, as it went over the network. */
+/** A recorded call between nodes. */
 export interface PeerCall {
   readonly type: "forward" | "readIndex" | "members" | "catchUp";
   readonly from: NodeId;
@@ -56,26 +56,26 @@ export interface PeerCall {
 export interface LabOptions {
   readonly limits?: Partial<ServiceLimits>;
   readonly unappliedEntriesMax?: number;
-  /** For how long a leader may answer reads by itself; none otherwise. */
+  /** The duration of the leader's read lease. By default there is none. */
   readonly leaseMs?: number;
-  /** For how long the machine of all nodes has slept. */
+  /** The total time that the simulated machine has been suspended. */
   readonly sleptMs?: () => number;
-  /** Take a snapshot after so many entries, and keep no others. */
+  /** Take a snapshot after this many entries, and keep no trailing entries. */
   readonly snapshotEntries?: number;
-  /** What all members can read: see format.ts. The newest, unless it says otherwise. */
+  /** The format that all members can read (see format.ts). Defaults to the newest. */
   readonly format?: number;
-  /** How much data each node can hold; without it, any. */
+  /** Each node's capacity. Unlimited by default. */
   readonly capacityOf?: (id: NodeId) => Quota;
 }
 
-/** A cluster, and what can happen to its network. */
+/** A cluster with network fault injection. */
 export class Lab {
   readonly calls: PeerCall[] = [];
-  /** Called when a call reaches its node, which waits for it before it looks at the call. */
+  /** Awaited when a call arrives, before the receiver handles it. */
   onCall: (call: PeerCall) => Promise<void> = () => Promise.resolve();
-  /** Called when a node has answered a forward, before the answer goes back. */
+  /** Awaited after a node has handled a forward, before the reply is delivered. */
   onForwarded: (reply: ForwardReply, call: PeerCall) => Promise<void> = () => Promise.resolve();
-  /** Which messages of Raft are lost. */
+  /** Selects the Raft messages to drop. */
   isLost: (message: Message) => boolean = () => false;
   readonly #options: LabOptions;
   readonly #nodes = new Map<NodeId, LabNode>();
@@ -93,7 +93,7 @@ export class Lab {
     this.#options = options;
   }
 
-  /** Starts the nodes. Close the lab in the end. */
+  /** Starts the nodes. The caller must call `close`. */
   static async start(names: readonly string[], options: LabOptions = {}): Promise<Lab> {
     const lab = new Lab(options);
     const ids = names as readonly NodeId[];
@@ -130,14 +130,14 @@ export class Lab {
     return leader;
   }
 
-  /** One that does not lead and is not cut off. */
+  /** A connected follower. */
   async follower(): Promise<LabNode> {
     const leader = await this.leader();
     const others = this.nodes.filter(({ id }) => id !== leader.id && !this.#cut.has(id));
     return must(others[0], "a follower");
   }
 
-  /** Nothing reaches the node any more, nor does anything from it reach others. */
+  /** Partitions the node from all others, in both directions. */
   cut(id: NodeId): void {
     this.#cut.add(id);
   }
@@ -237,7 +237,7 @@ export class Lab {
     const disk = await openNodeDisk({
       path,
       fail: (error) => {
-        // What was under way when the directory was removed does not matter.
+        // Ignore I/O that was in flight when the directory was removed.
         if (!isClosing) throw error;
       },
     });
@@ -247,7 +247,7 @@ export class Lab {
     this.#closers.push(async () => {
       isClosing = true;
       await disk.close();
-      // A node that is not closed yet may still send something to write.
+      // Retry, because a node that is still closing may create files.
       await rm(path, { recursive: true, maxRetries: 10 });
     });
     return disk;
@@ -275,7 +275,7 @@ export class Lab {
     };
   }
 
-  /** As over a real network: what was sent to a node that is then cut off is never answered. */
+  /** As on a real network, a call gets no reply if its receiver is partitioned meanwhile. */
   #callsOf(from: NodeId) {
     const ask = async <Reply>(
       about: Omit<PeerCall, "from">,
@@ -359,7 +359,7 @@ export function putOf(key: string, value: string) {
   return { type: "put", ...change } as const;
 }
 
-/** A call that says no more than how long it may take. */
+/** A call with only a timeout. */
 export function within(timeoutMs = 5_000): Call {
   return callWithin(timeoutMs);
 }
@@ -373,7 +373,7 @@ export function stale(maxStaleMs: number | null = null): ReadCall {
   return { ...within(1_000), consistency: "stale", maxStaleMs, minRevision: null };
 }
 
-/** What a request failed with. */
+/** Resolves to the request's error, and rejects if it succeeds. */
 export async function failure(request: Promise<unknown>): Promise<unknown> {
   return request.then(
     (value) => {

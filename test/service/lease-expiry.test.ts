@@ -1,4 +1,4 @@
-/** When the leader ends leases. */
+/** Lease expiry on the leader. */
 import { expect, onTestFinished, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { keyFor, Lab, putOf, within } from "./lab.ts";

@@ -1,4 +1,4 @@
-/** What a new front end gets from the service without a line of its own: see line-server.ts. */
+/** The behavior that a new front end inherits from the service. See line-server.ts. */
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -27,7 +27,7 @@ afterAll(async () => {
   await lab.close();
 });
 
-/** Serves a node, or one that has not started. Returns how to send it a line. */
+/** Serves a node, or null for one that has not started. `ask` sends a line. */
 async function serve(node: LabNode | null, options = PATIENT) {
   const gate = new Gate();
   if (node !== null) gate.serve(node.service);
@@ -47,7 +47,7 @@ async function serve(node: LabNode | null, options = PATIENT) {
   return { gate, ask };
 }
 
-test("what one node writes, every node reads", async () => {
+test("a write on one node is readable on every node", async () => {
   await lab.leader();
   const [first, ...others] = await Promise.all(lab.nodes.map((node) => serve(node)));
   expect(await first?.ask("GET color")).toBe("NONE");
@@ -55,14 +55,14 @@ test("what one node writes, every node reads", async () => {
   for (const { ask } of others) expect(await ask("GET color")).toBe("VALUE dark blue");
 });
 
-test("a follower names the leader where it may not ask for the client", async () => {
+test("a follower redirects to the leader if forwarding is off", async () => {
   const { id } = await lab.leader();
   const { ask } = await serve(await lab.follower(), { ...PATIENT, mayForward: false });
   expect(await ask("SET color blue")).toBe(`ASK http://${id}.test:4001`);
   expect(await ask("GET color")).toBe(`ASK http://${id}.test:4001`);
 });
 
-test("refusals say what is wrong, and that nothing was written", async () => {
+test("errors have a code, a message and the outcome not_applied", async () => {
   const { ask } = await serve(await lab.leader());
   expect(await ask("SET")).toMatch(/^ERROR INVALID_KEY not_applied: a key has 1 to 4096 bytes/);
   expect(await ask(`SET ${"k".repeat(4097)} v`)).toMatch(/^ERROR KEY_TOO_LONG not_applied: /);
@@ -70,7 +70,7 @@ test("refusals say what is wrong, and that nothing was written", async () => {
   expect(await ask("DROP all")).toMatch(/^ERROR INVALID_REQUEST not_applied: send GET key/);
 });
 
-test("a node without a leader says so by the deadline, and is not ready", async () => {
+test("a node without a leader fails requests with NO_LEADER, and is not ready", async () => {
   const node = await lab.follower();
   const { ask } = await serve(node, { ...PATIENT, timeoutMs: 200 });
   expect(await ask("READY")).toBe("YES");
@@ -80,7 +80,7 @@ test("a node without a leader says so by the deadline, and is not ready", async 
   expect(await ask("SET color blue")).toMatch(/^ERROR NO_LEADER not_applied: /);
 });
 
-test("a node that starts or stops serves nobody", async () => {
+test("a starting or stopping node rejects requests", async () => {
   const { gate, ask } = await serve(null);
   expect(await ask("GET color")).toBe("ERROR NOT_READY not_applied: this node is starting");
   expect(await ask("READY")).toBe("NO started");
@@ -90,7 +90,7 @@ test("a node that starts or stops serves nobody", async () => {
   expect(await ask("SET color blue")).toMatch(/^ERROR SHUTTING_DOWN not_applied: /);
 });
 
-test("the front end has at most 100 lines, and knows only the service and its keys", () => {
+test("the front end has at most 100 lines, and imports only the service, requests and keys", () => {
   const source = readFileSync(join(import.meta.dirname, "line-server.ts"), "utf8");
   const imported = [...source.matchAll(/from "\.\.\/\.\.\/src\/(.*)\.ts"/g)].map(
     ([, name]) => name,

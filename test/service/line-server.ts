@@ -1,6 +1,6 @@
 /**
- * A front end in 100 lines, as an example: `GET key` and `SET key value` over TCP, a line each. All
- * rules come from the service: what is refused, how long a request takes, who leads, who is ready.
+ * An example front end in 100 lines: a line-based TCP protocol with `GET key` and `SET key value`.
+ * Validation, timeouts, leader forwarding and readiness all come from the service.
  */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
@@ -12,7 +12,7 @@ import type { Gate } from "../../src/service/gate.ts";
 
 export interface LineServerOptions {
   readonly timeoutMs: number;
-  /** Whether a follower answers too. If not, it names the leader. */
+  /** Whether a follower forwards requests. If not, it redirects to the leader. */
   readonly mayForward: boolean;
 }
 

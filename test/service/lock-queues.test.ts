@@ -1,4 +1,4 @@
-/** Who waits for a lock is woken by its queue, and by nothing else (http-api.md, section 2). */
+/** Lock waiters are woken only by changes to their own queue. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { HeldLock } from "../../src/service/locks/locks.ts";
 import { TXN_LENGTH_MAX } from "../../src/kv/commands/operation.ts";
@@ -31,12 +31,12 @@ async function waiting(node: LabNode): Promise<number> {
   return (await node.service.locks.state("job", within())).waiting;
 }
 
-/** One by one, so that each is a change of its own. */
+/** Writes sequentially, so that each write gets its own revision. */
 async function write(node: LabNode, count: number): Promise<void> {
   for (let at = 0; at < count; at++) await node.service.write(putOf("other", "v"), within());
 }
 
-test("500 who wait for a lock cost the writes elsewhere nothing", async () => {
+test("500 lock waiters add no work to unrelated writes", async () => {
   lab = await Lab.start(["n1"]);
   const node = await lab.leader();
   const held = await take(node, { owner: "first" });
@@ -66,7 +66,7 @@ test("500 who wait for a lock cost the writes elsewhere nothing", async () => {
   expect(order).toEqual(owners);
 });
 
-describe("a queue with more keys than want the lock, as anybody can put them there", () => {
+describe("a queue filled with keys that are not lock requests", () => {
   let node: LabNode;
   beforeEach(async () => {
     lab = await Lab.start(["n1"]);
@@ -87,7 +87,7 @@ describe("a queue with more keys than want the lock, as anybody can put them the
     }
   }
 
-  test("nobody else enters, and who holds the lock goes on", async () => {
+  test("rejects new waiters, and still serves the holder", async () => {
     const held = await take(node, { owner: "first" });
     await fill(QUEUE_MAX - 1);
     const refused = { code: "OVERLOADED", outcome: "not_applied" };
@@ -97,7 +97,7 @@ describe("a queue with more keys than want the lock, as anybody can put them the
     expect(await release(node, held)).toBe(true);
   });
 
-  test("its keys are not all looked at, and who asks is told so at once", async () => {
+  test("fails requests without scanning all of its keys", async () => {
     await fill(40_000);
     const scan = vi.spyOn(node.store, "read");
     for (let times = 0; times < 20; times++) {
@@ -110,7 +110,7 @@ describe("a queue with more keys than want the lock, as anybody can put them the
   });
 });
 
-test("a queue is looked at once, however many ask before it changes", async () => {
+test("concurrent requests share one read of an unchanged queue", async () => {
   lab = await Lab.start(["n1"]);
   const node = await lab.leader();
   await take(node, { owner: "first" });
@@ -121,7 +121,7 @@ test("a queue is looked at once, however many ask before it changes", async () =
   expect(scan).toHaveBeenCalledTimes(1);
 });
 
-describe("who waits is woken", () => {
+describe("a waiter is woken", () => {
   const waitMs = LONG_MS;
 
   test("by a release on another node", async () => {
@@ -135,7 +135,7 @@ describe("who waits is woken", () => {
     expect(await wait).toMatchObject({ owner: "b" });
   });
 
-  test("by the end of the holder's time", async () => {
+  test("by the expiry of the holder's TTL", async () => {
     lab = await Lab.start(["n1", "n2", "n3"]);
     const held = await take(await lab.leader(), { owner: "a", ttlMs: 200 });
     const follower = await lab.follower();
@@ -143,7 +143,7 @@ describe("who waits is woken", () => {
     expect(token).toBeGreaterThan(held.token);
   });
 
-  test("when its own place is gone: it stands in the queue again, as the last", async () => {
+  test("by the deletion of its key, and queues again at the end", async () => {
     lab = await Lab.start(["n1"]);
     const node = await lab.leader();
     const held = await take(node, { owner: "a" });
@@ -179,7 +179,7 @@ describe("who waits is woken", () => {
     });
 
     test.each([{ forgets: false }, { forgets: true }])(
-      "history forgotten: $forgets",
+      "history compacted: $forgets",
       async ({ forgets }) => {
         const held = await take(leader, { owner: "a" });
         const wait = take(follower, { owner: "b", waitMs });

@@ -52,7 +52,7 @@ test("while the first release may be a member, a put renews the waiter's key", a
   expect(await waiting).toMatchObject({ token });
 });
 
-test("an owner that keeps its place continues there, until it disconnects", async () => {
+test("a keepsPlace waiter resumes at its position, and loses it on disconnect", async () => {
   await start();
   const request = { owner: "b", waitMs: 1, keepsPlace: true };
   expect(await failure(acquire(request))).toMatchObject({ code: "LOCK_HELD" });
@@ -67,7 +67,7 @@ test("an owner that keeps its place continues there, until it disconnects", asyn
   expect(keyOfB()).toBeNull();
 });
 
-test("deleting the key of an owner that keeps its place ends its request", async () => {
+test("deleting the key of a keepsPlace waiter ends its request", async () => {
   await start();
   const waiting = failure(acquire({ owner: "b", waitMs: LONG_MS, keepsPlace: true }));
   await eventually(() => expect(keyOfB()).not.toBeNull());

@@ -1,4 +1,4 @@
-/** Changes of the members, as the node answers that was asked: done is what is done (M3, X3). */
+/** The outcome that a node reports for a membership change is accurate (M3, X3). */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test, vi } from "vitest";
 import type { MemberChange } from "../../src/raft/change.ts";
@@ -8,7 +8,7 @@ import { ServiceError } from "../../src/request/errors.ts";
 import { failure, Lab, type LabNode, type LabOptions, putOf, within } from "./lab.ts";
 import { eventually } from "../support/eventually.ts";
 
-/** Much longer than anything takes here. */
+/** A timeout that no test should reach. */
 const PATIENT_MS = 15_000;
 const FIVE = ["n1", "n2", "n3", "n4", "n5"];
 
@@ -43,11 +43,11 @@ async function outcomeOf(change: Promise<unknown>): Promise<unknown> {
 interface Asked {
   readonly asker: LabNode;
   readonly leader: LabNode;
-  /** What the asker answers, when it does. */
+  /** The result of the change on the requesting node. */
   readonly answer: Promise<boolean>;
 }
 
-/** A change that stays in the log of its leader, of which the asker knows where it is. */
+/** Starts a change that the leader appends but cannot replicate. The requester knows its index. */
 async function asked(...changes: readonly MemberChange[]): Promise<Asked> {
   const leader = await lab.leader();
   const asker = await lab.follower();
@@ -61,7 +61,7 @@ async function asked(...changes: readonly MemberChange[]): Promise<Asked> {
   return { asker, leader, answer };
 }
 
-/** The others go on without the leader and the asker, with a change of their own. */
+/** Partitions the leader and the requester. The other nodes then commit a different change. */
 async function lost(options: LabOptions = {}): Promise<Asked> {
   lab = await Lab.start(FIVE, options);
   const all = await asked(learner("n8"));
@@ -72,14 +72,14 @@ async function lost(options: LabOptions = {}): Promise<Asked> {
   return all;
 }
 
-test("a change that is lost with its leader is asked for again, and made", async () => {
+test("a change that is lost in a leader change is retried and applied", async () => {
   const { asker, answer } = await lost();
   lab.heal();
   await answer;
   expect([isMember(asker, "n8"), isMember(asker, "n9")]).toEqual([true, true]);
 });
 
-test("where a snapshot stands for its place, nobody knows what became of it", async () => {
+test("the outcome is unknown if a snapshot covers the change's index", async () => {
   const { asker, answer } = await lost({ snapshotEntries: 20 });
   const outcome = outcomeOf(answer);
   const next = await lab.leader();
@@ -93,7 +93,7 @@ test("where a snapshot stands for its place, nobody knows what became of it", as
   expect(isMember(asker, "n8")).toBe(false);
 });
 
-test("what is so already is answered at once, at every node", async () => {
+test("a change that is already in effect succeeds on every node without a new entry", async () => {
   lab = await Lab.start(["n1", "n2", "n3"], { snapshotEntries: 20 });
   const leader = await lab.leader();
   const move = { type: "move", id: "n1" as NodeId, peerUrl: "http://n1.test:5009" } as const;
@@ -108,7 +108,7 @@ test("what is so already is answered at once, at every node", async () => {
   expect(leader.node.status().configurationIndex).toBe(configurationIndex);
 });
 
-test("a node that is behind asks for no change that may not be made any more", async () => {
+test("a lagging node catches up on permissions before it requests a change", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const [leader, asker] = [await lab.leader(), await lab.follower()];
   lab.isLost = ({ to, type }) => to === asker.id && type === "append";
@@ -126,14 +126,14 @@ function leave({ node, service }: LabNode): void {
   service.depart();
 }
 
-test("a node that is removed does not know what became of what it had asked for", async () => {
+test("a pending change has an unknown outcome when the requester is removed", async () => {
   lab = await Lab.start(FIVE);
   const { asker, answer } = await asked(learner("n8"));
   leave(asker);
   expect(await outcomeOf(answer)).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
 });
 
-test("nor of more than its own removal, though that is through", async () => {
+test("the outcome is unknown if the change does more than remove the requester", async () => {
   lab = await Lab.start(FIVE);
   const asker = await lab.follower();
   const own = { type: "remove", id: asker.id } as const;
@@ -142,7 +142,7 @@ test("nor of more than its own removal, though that is through", async () => {
   expect(await outcomeOf(answer)).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
 });
 
-test("its own removal is through, whoever has removed it", async () => {
+test("a request for the node's own removal succeeds when the node is removed", async () => {
   lab = await Lab.start(FIVE);
   const asker = await lab.follower();
   const { answer } = await asked({ type: "remove", id: asker.id });
@@ -150,11 +150,11 @@ test("its own removal is through, whoever has removed it", async () => {
   await answer;
 });
 
-test("a change that it knows to be committed was through before it could be removed", async () => {
+test("a change known to be committed succeeds when the requester is removed", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const isLeaving = () => !isMember(leader, leader.id);
-  // The last step is in its log, and it is not told that this is committed.
+  // The leader has appended the final configuration, but never learns that it is committed.
   lab.isLost = ({ to, type }) => to === leader.id && type === "appended" && isLeaving();
   const answer = ask(leader, { type: "remove", id: leader.id }, learner("n8"));
   await eventually(() => expect(isLeaving()).toBe(true));
@@ -165,7 +165,7 @@ test("a change that it knows to be committed was through before it could be remo
   await lab.leader();
 });
 
-test("who leaves by a change that it has asked for is told that it is committed", async () => {
+test("a follower that removes itself learns that the change is committed", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const asker = await lab.follower();
   const leader = await lab.leader();
@@ -179,12 +179,12 @@ test("who leaves by a change that it has asked for is told that it is committed"
   await answer;
 });
 
-test("whoever is removed passes no change on any more", async () => {
+test("a change waiting for a leader fails as not applied when the node is removed", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const asker = await lab.follower();
   for (const { id } of lab.nodes) lab.cut(id);
   await eventually(() => expect(asker.service.leadership.leader).toBeNull());
-  // Longer than a test may take, so only the departure can end the request.
+  // Longer than the test timeout, so only the removal can end the request.
   const waiting = outcomeOf(asker.service.members.change([learner("n8")], within(3_600_000)));
   leave(asker);
   expect(await waiting).toEqual({ code: "MEMBER_REMOVED", outcome: "not_applied" });

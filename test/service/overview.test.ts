@@ -1,4 +1,4 @@
-/** The overview of the cluster, which every node can give. */
+/** The cluster overview, which every node can serve. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { encodeCommand, type Quota } from "../../src/kv/commands/command.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
@@ -13,9 +13,9 @@ import { overviewsOf } from "./overviews.ts";
 let lab: Lab;
 let leader: LabNode;
 let asked: NodeId[];
-/** They answer nobody. */
+/** Nodes that do not respond to report calls. */
 let silent: readonly NodeId[];
-/** So much fits on n2, and all on the others. */
+/** The capacity of n2. The other nodes are unlimited. */
 const QUOTA: Quota = { bytes: 1_000, isDiskLow: false };
 let overviews: ReadonlyMap<NodeId, Overviews>;
 
@@ -42,7 +42,7 @@ function others(): readonly LabNode[] {
 }
 
 describe("a healthy cluster", () => {
-  test("is told alike by all nodes", async () => {
+  test("has the same overview on all nodes", async () => {
     for (const node of lab.nodes) {
       const overview = await look(node);
       expect(overview.health).toEqual({
@@ -61,7 +61,7 @@ describe("a healthy cluster", () => {
     }
   });
 
-  test("asks each member once for all who look at the same time", async () => {
+  test("gets one report call per member for concurrent requests", async () => {
     await Promise.all(Array.from({ length: 5 }, () => look(leader)));
     expect(asked.toSorted()).toEqual(
       others()
@@ -71,8 +71,8 @@ describe("a healthy cluster", () => {
   });
 });
 
-describe("where voters are silent", () => {
-  test("one is named, and none more may fail", async () => {
+describe("with unreachable voters", () => {
+  test("the overview names the unreachable voter, and reports no failure tolerance", async () => {
     const [follower] = others().map(({ id }) => id);
     silent = [follower as NodeId];
     const { health, members } = await look(leader);
@@ -87,7 +87,7 @@ describe("where voters are silent", () => {
     });
   });
 
-  test("a leader that has never heard a member does not know its lag", async () => {
+  test("the lag of a member that never responded to the leader is null", async () => {
     const dead = leader.id;
     lab.cut(dead);
     silent = [dead];
@@ -99,7 +99,7 @@ describe("where voters are silent", () => {
     });
   });
 
-  test("most: the node says that it sees no majority", async () => {
+  test("a node that reaches no majority reports no_majority", async () => {
     const [follower] = others();
     silent = lab.nodes.map(({ id }) => id).filter((id) => id !== follower?.id);
     const { health } = await look(follower as LabNode);
@@ -108,7 +108,7 @@ describe("where voters are silent", () => {
   });
 });
 
-test("the member is named whose quota is nearly used up", async () => {
+test("the overview names the member whose quota is nearly used up", async () => {
   const quota = encodeCommand({ type: "quota", ...QUOTA });
   await new Promise((resolve) => leader.node.submit([quota], resolve));
   await leader.service.write(putOf("k", "x".repeat(850)), within());
@@ -120,7 +120,7 @@ test("the member is named whose quota is nearly used up", async () => {
   });
 });
 
-test("rates are of writes and reads that were done", async () => {
+test("a completed write counts toward the write rate", async () => {
   const [follower] = others();
   const { service } = must(follower, "there are followers");
   await service.write(putOf("k", "v"), within());

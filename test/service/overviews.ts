@@ -1,4 +1,4 @@
-/** The overviews of nodes in one process, which tell each other how they are doing. */
+/** Builds overviews for in-process nodes, which exchange their reports directly. */
 import { nodeClock } from "../../src/lib/node-clock.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { Overviews } from "../../src/cluster/overview.ts";

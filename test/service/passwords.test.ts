@@ -1,4 +1,4 @@
-/** How many passwords are checked, and in which order. */
+/** Rate limits and fair ordering of password checks. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { Clock, Millis } from "../../src/lib/clock.ts";
@@ -11,7 +11,7 @@ const ofAnn = (password: string) => ({ user: "ann", password });
 
 const hashOf = (password: string) => `the hash of ${password}`;
 
-/** Without real hashes, each of which takes a tenth of a second. */
+/** Uses a fake hash, because a real one takes 100 ms. */
 function passwordsBy(clock: Clock): Passwords {
   return new Passwords(clock, (password, hash) => turn(hash === hashOf(password)));
 }
@@ -22,7 +22,7 @@ function stopClock(): void {
   onTestFinished(() => now.mockRestore());
 }
 
-test("who guesses does not hold up those who sign in from elsewhere", async () => {
+test("an address that guesses passwords does not delay other addresses", async () => {
   const passwords = passwordsBy({ ...nodeClock, after: (_, run) => nodeClock.after(0, run) });
   const hash = hashOf("right");
   const order: string[] = [];
@@ -32,13 +32,13 @@ test("who guesses does not hold up those who sign in from elsewhere", async () =
   };
   const guesses = Array.from({ length: 8 }, (_, at) => check(`wrong ${at}`, "guesser"));
   await Promise.all([...guesses, check("right", "ann"), check("right", "bob")]);
-  // The first one began at once, and the second one came before the others.
+  // The first guess started immediately, and the second was queued before the other clients.
   const guess = "guesser: false";
   expect(order.slice(0, 4)).toEqual([guess, guess, "ann: true", "bob: true"]);
 });
 
-test("an address has ten guesses, also if it makes them all at once", async () => {
-  // The time stands still, as each second would allow one more guess.
+test("an address gets ten guesses, even if they are concurrent", async () => {
+  // Stop the clock, because each second would allow one more guess.
   const passwords = passwordsBy({ ...nodeClock, now: () => 0 as Millis });
   const guesses = Array.from({ length: 30 }, (_, at) =>
     passwords.check(ofAnn(`${at}`), null, "guesser"),
@@ -47,7 +47,7 @@ test("an address has ten guesses, also if it makes them all at once", async () =
   expect(ends.filter(({ status }) => status === "fulfilled")).toHaveLength(10);
 });
 
-test("many requests of one client at once need one check, and none is refused", async () => {
+test("concurrent requests with the same password all succeed", async () => {
   const passwords = passwordsBy(nodeClock);
   const hash = hashOf("right");
   const requests = Array.from({ length: 1_000 }, () =>
@@ -60,7 +60,7 @@ test("many requests of one client at once need one check, and none is refused", 
   expect([await before, await after]).toEqual([false, true]);
 });
 
-test("guesses for unknown users count one by one, or they would tell who is a user", async () => {
+test("guesses for unknown users are rate limited like those for real users", async () => {
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { authenticator } = (await lab.leader()).service;
@@ -73,7 +73,7 @@ test("guesses for unknown users count one by one, or they would tell who is a us
   expect(ends.at(-1)).toMatchObject({ reason: { code: "TOO_MANY_REQUESTS" } });
 });
 
-test("a password that is in use elsewhere cannot be guessed faster", async () => {
+test("a password cached for another address does not bypass the rate limit", async () => {
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { authenticator, users } = (await lab.leader()).service;
@@ -93,7 +93,7 @@ test("a password that is in use elsewhere cannot be guessed faster", async () =>
 const STILL = { ...nodeClock, now: () => 0 as Millis };
 const LIMITED = { code: "TOO_MANY_REQUESTS" };
 
-test("a repeated outdated password is limited, and locks nobody else out", async () => {
+test("a repeated outdated password is rate limited, and locks out no other password", async () => {
   const passwords = passwordsBy(STILL);
   const hash = hashOf("new");
   for (let count = 0; count < 10; count++) {
@@ -104,7 +104,7 @@ test("a repeated outdated password is limited, and locks nobody else out", async
   expect(await passwords.check(ofAnn("old"), hashOf("old"), "proxy")).toBe(true);
 });
 
-test("guesses at one user lock out no other, and an address has twenty in all", async () => {
+test("guesses are limited per user, and to twenty per address", async () => {
   const passwords = passwordsBy(STILL);
   const guess = async (userOf: (at: number) => string) => {
     const guesses = Array.from({ length: 15 }, (_, at) =>
@@ -117,7 +117,7 @@ test("guesses at one user lock out no other, and an address has twenty in all", 
   expect(await guess((at) => `user ${at}`)).toHaveLength(10);
 });
 
-test("a password that was used before signs in during a flood, until it is changed", async () => {
+test("a cached password signs in during a flood of guesses, until it is changed", async () => {
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { users } = (await lab.leader()).service;
@@ -134,7 +134,7 @@ test("a password that was used before signs in during a flood, until it is chang
   await expect(login("right")).rejects.toMatchObject(LIMITED);
 });
 
-test("a failed attempt does not keep the name of its user", async () => {
+test("a failed attempt does not retain the user name", async () => {
   const take = vi.spyOn(RateLimit.prototype, "take");
   onTestFinished(() => take.mockRestore());
   await passwordsBy(nodeClock).check({ user: "\0".repeat(256), password: "" }, null, "a");

@@ -1,4 +1,4 @@
-/** How long a change of rights waits for the other members. */
+/** How long a permission change waits for the other members. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { UNGUARDED } from "../../src/lib/guard.ts";
@@ -12,7 +12,7 @@ import { PeerCallError } from "../../src/transport/peer-link.ts";
 const CATCH_UP_MS = 7_000;
 const [n1, n2] = ["n1", "n2"] as [NodeId, NodeId];
 
-/** `change` resolves to the simulated time that a change waits if n2 responds like this. */
+/** `change` takes n2's response, and resolves to the simulated time that the change waited. */
 function twoMembers() {
   const timers = new Set<{ readonly ms: number; readonly run: () => void }>();
   let reply = Promise.withResolvers<boolean>();
@@ -50,7 +50,7 @@ function twoMembers() {
   return { change };
 }
 
-test("a silent member delays one change fully, and the next ones briefly", async () => {
+test("an unresponsive member delays one change fully, and later ones briefly", async () => {
   const { change } = twoMembers();
   expect(await change("silent")).toBe(CATCH_UP_MS);
   expect(await change("silent")).toBe(SHORT_PROPAGATION_MS);
@@ -58,7 +58,7 @@ test("a silent member delays one change fully, and the next ones briefly", async
   expect(await change("silent")).toBe(CATCH_UP_MS);
 });
 
-test("a member of an older version gets the time that a commit index takes", async () => {
+test("a member of an older version causes only the short wait", async () => {
   expect(await twoMembers().change("unknown path")).toBe(SHORT_PROPAGATION_MS);
 });
 

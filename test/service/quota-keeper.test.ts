@@ -14,11 +14,11 @@ const SILENCE_MS = 60_000;
 const term = 3 as Term;
 const capacity = (bytes: number, isDiskLow = false): Quota => ({ bytes, isDiskLow });
 
-/** One who is told what n1, n2 and n3 have capacity for. */
+/** A leader's quota keeper. The test supplies the capacities of n1, n2 and n3. */
 class World {
   now = 0;
   readonly store = new KvStore();
-  /** Of n1, n2 and n3; null: not heard. */
+  /** The formats of n1, n2 and n3; null if a member has not responded. */
   formats: readonly (number | null)[] = [1, 1, 1];
   readonly members = ["n1", "n2", "n3"] as NodeId[];
   readonly deps: QuotaKeeperDeps = {
@@ -54,7 +54,7 @@ class World {
   }
 }
 
-test("it is the least of all members, and follows them", () => {
+test("the quota tracks the smallest capacity of all members", () => {
   const world = new World();
   expect(world.hear([NO_QUOTA, NO_QUOTA, NO_QUOTA])).toBe(NO_QUOTA);
   expect(world.hear([capacity(9), capacity(5), capacity(7)])).toEqual(capacity(5));
@@ -65,7 +65,7 @@ test("it is the least of all members, and follows them", () => {
   expect(world.hear([capacity(9), capacity(8), capacity(7)])).toEqual(capacity(7));
 });
 
-test("a member that does not answer counts for a minute, and then no more", () => {
+test("an unresponsive member's last capacity counts for one minute", () => {
   const world = new World();
   world.hear([capacity(9), capacity(5, true), capacity(7)]);
   world.now = SILENCE_MS - 1;
@@ -74,20 +74,20 @@ test("a member that does not answer counts for a minute, and then no more", () =
   expect(world.hear([capacity(9), null, capacity(7)])).toEqual(capacity(7));
 });
 
-test("where nobody says anything, all stays as it is", () => {
+test("the quota is unchanged if no member responds", () => {
   const world = new World();
   world.hear([capacity(9), capacity(5), capacity(7)]);
   world.now = 2 * SILENCE_MS;
   expect(world.hear([null, null, null])).toEqual(capacity(5));
 });
 
-test("a new leader gives no more than there was before it has heard all", () => {
+test("a new leader does not raise the quota until all members have responded", () => {
   const world = new World();
   world.store.apply(encodeCommand({ type: "quota", ...capacity(5) }), 1);
   world.now = 2 * SILENCE_MS;
   expect(world.hear([capacity(9), null, capacity(7)])).toEqual(capacity(5));
   expect(world.hear([capacity(9), capacity(8), capacity(7)])).toEqual(capacity(7));
-  // The next one knows nothing of what this one has heard.
+  // The next leader does not know the capacities that this one collected.
   expect(world.hear([capacity(9), null, capacity(9)], 4 as Term)).toEqual(capacity(7));
   expect(world.hear([capacity(9), null, capacity(6)], 4 as Term)).toEqual(capacity(6));
 });
@@ -117,7 +117,7 @@ test("only a new cluster whose members can read them gets ids, and snapshots kee
   expect(copies.map((copy) => copy.clusterIds)).toEqual([clusterIds, null, null]);
 });
 
-test("the format is raised once all members have answered, and know it", () => {
+test("the format is raised once all members have responded and support it", () => {
   const here = capacity(9);
   const world = new World(1);
   const hear = (formats: World["formats"], capacities: readonly (Quota | null)[]) => {
@@ -141,7 +141,7 @@ test("the format is raised once all members have answered, and know it", () => {
   expect(hear([3, 3, 3], [here, here, here])).toBe(3);
 });
 
-test("it keeps history as the leader's setting says, once all members can read that", () => {
+test("keepsHistory follows the leader's setting once all members support format 2", () => {
   const world = new World(1);
   world.store.apply(encodeCommand({ type: "quota", ...capacity(9) }), 1);
   const all = [capacity(9), capacity(9), capacity(9)];
@@ -163,7 +163,7 @@ test("no quota is written while a member may run the first release", () => {
   expect(world.store.commands).toBe(0);
 });
 
-describe("a cluster that holds more than the default quota before it has one", () => {
+describe("an upgraded cluster whose data exceeds the default quota", () => {
   const all = (bytes: number) => [capacity(bytes), capacity(bytes), capacity(bytes)];
   const INHERITED = { ...capacity(15_000), isInherited: true };
 
@@ -196,7 +196,7 @@ describe("a cluster that holds more than the default quota before it has one", (
     expect(world.hear(all(5_000))).toEqual(capacity(5_000));
   });
 
-  test("gets a greater capacity of its members, or a quota that the operator sets", () => {
+  test("adopts a larger member capacity, or a quota that the operator sets", () => {
     expect(upgraded().hear(all(16_000))).toEqual(capacity(16_000));
     const world = upgraded();
     world.keeper = new QuotaKeeper({ ...world.deps, isQuotaSet: true });

@@ -1,4 +1,4 @@
-/** Reads on any node: how new what they see must be. */
+/** The consistency guarantees of reads on any node. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -42,7 +42,7 @@ describe("linearizable", () => {
     }
   });
 
-  test("reads of a follower share calls, but none that is already sent", async () => {
+  test("a follower batches reads, but never adds one to a call in flight", async () => {
     await start();
     const follower = await lab.follower();
     lab.calls.length = 0;
@@ -77,7 +77,7 @@ describe("linearizable", () => {
     expect((await isRead).value).toBe("new");
   });
 
-  test("without a leader a read waits, then says so", async () => {
+  test("without a leader, a read waits and then fails with NO_LEADER", async () => {
     await start();
     const follower = await lab.follower();
     for (const { id } of lab.nodes) lab.cut(id);
@@ -91,7 +91,7 @@ describe("linearizable", () => {
     expect((await waiting).value).toBeNull();
   });
 
-  test("a leader that does not answer: the read ends at its deadline", async () => {
+  test("a read times out if the leader does not respond", async () => {
     await start();
     const follower = await lab.follower();
     lab.onCall = () => new Promise(() => {});
@@ -101,7 +101,7 @@ describe("linearizable", () => {
 });
 
 describe("stale", () => {
-  test("answers at once from the node's own state, whoever leads", async () => {
+  test("reads the node's own state, even on a deposed leader", async () => {
     await start();
     const old = await lab.leader();
     await old.service.write(putOf("k", "old"), within());
@@ -112,11 +112,11 @@ describe("stale", () => {
     expect((await read(old, stale())).value).toBe("old");
     const { value, lastContactMs } = await read(next, stale());
     expect(value).toBe("new");
-    // A leader is as fresh as its quorum.
+    // A leader's last contact is its last contact with a quorum.
     expect(lastContactMs).toBeLessThan(performance.now() - cutAt);
   });
 
-  test("is refused when the leader was last heard too long ago", async () => {
+  test("is rejected if the last leader contact is too old", async () => {
     await start();
     const follower = await lab.follower();
     expect((await read(follower, stale(300_000))).lastContactMs).toBeLessThan(300_000);
@@ -129,7 +129,7 @@ describe("stale", () => {
     await eventually(() => read(follower, stale(100)));
   });
 
-  test("with a revision to wait for, sees what was written elsewhere", async () => {
+  test("with a minimum revision, sees a write made through another node", async () => {
     await start();
     await lab.leader();
     for (let round = 0; round < 20; round++) {
@@ -142,7 +142,7 @@ describe("stale", () => {
     }
   });
 
-  test("a revision is waited for by a node that lags, and refused where none has it", async () => {
+  test("a lagging node waits for the minimum revision, unless it is far ahead", async () => {
     await start();
     const leader = await lab.leader();
     const follower = await lab.follower();
@@ -166,13 +166,13 @@ describe("stale", () => {
   });
 });
 
-describe("the past", () => {
-  test("is read at its revision, as long as it is kept", async () => {
+describe("an old revision", () => {
+  test("is readable until it is compacted", async () => {
     lab = await Lab.start(["n1"], {
       limits: { retention: { ageMs: 3_600_000, bytesMax: 10_000 } },
     });
     const { service, store } = await lab.leader();
-    // The leader looks every second, and the writes may take longer.
+    // Suspend the leader's compaction check, which could run during the writes.
     const compactionDue = vi.spyOn(store, "compactionDue").mockReturnValue(null);
     for (let at = 1; at <= 100; at++) await service.write(putOf("k", `v${at}`), within());
     const key = keyFor("k");
@@ -182,7 +182,7 @@ describe("the past", () => {
       code: "REVISION_IN_FUTURE",
       details: { current: 101 },
     });
-    // The history is larger than it may be, and the leader sees to it.
+    // The history exceeds its size limit, so the leader compacts it.
     compactionDue.mockRestore();
     await eventually(() => expect(store.historyBytes).toBeLessThanOrEqual(10_000));
     expect(await errorOf(service.reads.get(key, 2, linearizable()))).toMatchObject({
@@ -210,7 +210,7 @@ test("a node is ready when it knows a leader and has caught up with it", async (
   await eventually(() => expect(isReady()).toBe(false));
 });
 
-test("leases are listed a part at a time, as any user may have very many", async () => {
+test("leases are listed in slices, because there may be very many", async () => {
   lab = await Lab.start(["n1"]);
   const { store, service } = await lab.leader();
   const ids = [...Array.from({ length: 600 }, (_, at) => 2 * at + 1), 2n ** 60n, 2n ** 64n - 1n];

@@ -1,4 +1,4 @@
-/** What a node remembers of passwords and signed tokens that were right. */
+/** The cache of verified passwords and signed tokens. */
 import { expect, test } from "vitest";
 import type { Millis } from "../../src/lib/clock.ts";
 import { RememberedProofs } from "../../src/service/auth/remembered.ts";
@@ -6,7 +6,7 @@ import { RememberedProofs } from "../../src/service/auth/remembered.ts";
 const ann = { user: "ann", authRevision: 1 };
 const eve = { user: "eve", authRevision: 1 };
 
-test("one user with very many tokens does not make a node forget the others", () => {
+test("one user with many tokens does not evict other users", () => {
   const proofs = new RememberedProofs({ now: () => 0 as Millis });
   proofs.add("ann's", ann);
   for (let at = 0; at < 10_500; at++) proofs.add(`eve's ${at}`, eve);
@@ -15,7 +15,7 @@ test("one user with very many tokens does not make a node forget the others", ()
   expect(proofs.find("eve's 0")).toBe(undefined);
 });
 
-test("a token is forgotten when its time is over", () => {
+test("an entry expires at the end of its TTL", () => {
   let now = 0;
   const proofs = new RememberedProofs({ now: () => now as Millis });
   proofs.add("ann's", ann, 10);

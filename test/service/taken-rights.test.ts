@@ -1,4 +1,4 @@
-/** Rights that are taken while a request is under way, or where a node does not know it yet. */
+/** Permissions that are revoked during a request, or that a lagging node has not applied yet. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Author } from "../../src/kv/auth/users.ts";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
@@ -26,7 +26,7 @@ function byRoot({ store }: LabNode): Call {
   return by({ user: "root", authRevision: store.users.revision });
 }
 
-/** The user eve, who is an operator and may read and write keys with this prefix. */
+/** Creates the user eve, an operator who may read and write keys with this prefix. */
 async function withEve(node: LabNode, prefix: string): Promise<Author> {
   const key = keyFor(prefix);
   const permissions = [{ right: "readwrite", key, end: prefixEnd(key) }] as const;
@@ -43,7 +43,7 @@ async function takeRights(node: LabNode): Promise<void> {
   await node.service.users.change({ type: "deleteRole", role: "r" }, byRoot(node));
 }
 
-/** The node gets no entries, and nobody can make it catch up, so changes of rights pass it by. */
+/** Blocks appends and catch-up calls to the node, so that it misses permission changes. */
 function leaveBehind(behind: NodeId): void {
   lab.isLost = ({ to, type }) => to === behind && type === "append";
   lab.onCall = async ({ to, type }) => {
@@ -55,7 +55,7 @@ const DENIED = { code: "PERMISSION_DENIED" };
 
 const QUERY = { key: keyFor("s/"), end: keyFor("s0"), limit: 0, keysOnly: false, countOnly: false };
 type Request = (node: LabNode, call: ReadCall) => Promise<unknown>;
-/** All of these wait for their turn after they have found out who asks. */
+/** Requests that are queued in the scheduler after they are authenticated. */
 const waiting: Readonly<Record<string, Request>> = {
   "a list": ({ service }, call) => service.reads.list(QUERY, 1_000, call),
   "a query": ({ service }, call) => service.reads.query(QUERY, 1_000, call),
@@ -63,7 +63,7 @@ const waiting: Readonly<Record<string, Request>> = {
     service.reads.getMany({ keys: [keyFor("s/a")], revision: null, bytesMax: 1_000 }, call),
   "a hash": ({ service }, call) => service.reads.hash(null, call),
   "a backup": ({ store, service }, call) => {
-    // The store has postponed work until the backup has waited for it once.
+    // The store reports deferred work until the backup has yielded once.
     const { calls } = vi.mocked(nodeClock).defer.mock;
     let hasWaited = false;
     vi.spyOn(store, "settle").mockImplementation(() => (hasWaited ||= calls.length > 0));
@@ -72,7 +72,7 @@ const waiting: Readonly<Record<string, Request>> = {
 };
 
 test.each(Object.entries(waiting))(
-  "%s shows nothing that was written after its right was taken",
+  "%s is denied if its permission is revoked while it is queued",
   async (_, ask) => {
     lab = await Lab.start(["n1"]);
     const node = await lab.leader();
@@ -93,7 +93,7 @@ describe("a lock", () => {
   const LONG_MS = 60_000;
   const wanted = (owner: string, waitMs: number) => ({ name: "l", owner, ttlMs: LONG_MS, waitMs });
 
-  test("is not said to be somebody's, after a wait", async () => {
+  test("does not reveal its holder to a waiter whose permission was revoked", async () => {
     lab = await Lab.start(["n1"]);
     const node = await lab.leader();
     const { locks } = node.service;
@@ -104,7 +104,7 @@ describe("a lock", () => {
     await eventually(async () => {
       expect(await locks.state("l", byRoot(node))).toMatchObject({ waiting: 1 });
     });
-    // The key is that of the first request, so this one need not delete it.
+    // The first request owns the key, so this one ends without a write.
     const call = { ...by(author), scope };
     const second = failure(locks.acquire(wanted("eve", LONG_MS), call));
     await eventually(() => expect(node.store.get(keyFor("locks/l/eve"))?.version).toBe(2));
@@ -118,7 +118,7 @@ describe("a lock", () => {
     expect(JSON.stringify(await first)).not.toContain("secret");
   });
 
-  test("list begins at no key that the user may not see", async () => {
+  test("list rejects a start key that the user may not read", async () => {
     lab = await Lab.start(["n1"]);
     const node = await lab.leader();
     const author = await withEve(node, "locks/");
@@ -128,7 +128,7 @@ describe("a lock", () => {
   });
 });
 
-test("a lease is renewed by the rights of now, also by a node that is behind", async () => {
+test("a lagging node checks current permissions before it renews a lease", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const { id: behind, service } = await lab.follower();
@@ -145,7 +145,7 @@ test("a lease is renewed by the rights of now, also by a node that is behind", a
   expect(await renewed).toMatchObject(DENIED);
 });
 
-describe("a node that is behind", () => {
+describe("a lagging node", () => {
   async function withOneBehind() {
     lab = await Lab.start(["n1", "n2", "n3"]);
     const leader = await lab.leader();
@@ -160,7 +160,7 @@ describe("a node that is behind", () => {
     return { leader, service, fallBack, catchUpOnceAsked };
   }
 
-  test("compacts for nobody without a name, once users are needed", async () => {
+  test("rejects an anonymous compaction once authentication is enabled", async () => {
     const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
     fallBack();
     await withEve(leader, "s/");
@@ -199,7 +199,7 @@ describe("a node that is behind", () => {
     expect(await refused).toMatchObject(DENIED);
   });
 
-  test("knows a certificate also if the user has a new password", async () => {
+  test("accepts a certificate after the user's password has changed", async () => {
     const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
     await withEve(leader, "s/");
     await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author: "node" });
@@ -214,7 +214,7 @@ describe("a node that is behind", () => {
   });
 });
 
-test("every member has applied a change of rights when it is acknowledged", async () => {
+test("every member has applied a permission change when it is acknowledged", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const [leader, follower] = [await lab.leader(), await lab.follower()];
   const everything = { right: "read", key: keyFor("a"), end: null } as const;

@@ -1,4 +1,4 @@
-/** Tokens end in time on every node, also while nobody writes. */
+/** Tokens expire on time on every node, even without writes. */
 import { afterEach, expect, test, vi } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import { Lab, within } from "./lab.ts";
@@ -6,7 +6,7 @@ import { Lab, within } from "./lab.ts";
 let lab: Lab;
 afterEach(() => lab.close());
 
-test("a token ends on a follower, although nothing else is written (X15)", async () => {
+test("a token expires on a follower without other writes (X15)", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const { users, authenticator } = (await lab.follower()).service;
   await users.enable("secret", within());

@@ -1,4 +1,4 @@
-/** Writes through any node, and what is said of those that fail (X3). */
+/** Writes through any node, and the outcomes reported for failed writes (X3). */
 import { ABSENT } from "../../src/kv/commands/compare.ts";
 import { afterEach, describe, expect, test } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -39,8 +39,8 @@ async function outcomeOf(write: Promise<unknown>) {
   return { code, outcome };
 }
 
-describe("in good order", () => {
-  test("a write through each node is applied once, and is there on that node at once", async () => {
+describe("in a healthy cluster", () => {
+  test("a write through each node is applied once, and is immediately visible there", async () => {
     await start();
     await lab.leader();
     for (const [at, { service, store, id }] of lab.nodes.entries()) {
@@ -58,7 +58,7 @@ describe("in good order", () => {
     expect(last.store.get(key)).toBeNull();
   });
 
-  test("what there is no room for is refused by each node, and not in the log", async () => {
+  test("every node rejects a write over the quota without appending it", async () => {
     await start();
     const { service, store } = await lab.leader();
     await service.write({ type: "quota", bytes: 0, isDiskLow: false }, within());
@@ -76,7 +76,7 @@ describe("in good order", () => {
     expect(store.commands).toBe(commands + 2);
   });
 
-  test("a node that is behind refuses nothing for a lack of space that has ended", async () => {
+  test("a lagging node does not reject a write because of an outdated quota", async () => {
     await start();
     const { service } = await lab.leader();
     const follower = await lab.follower();
@@ -93,7 +93,7 @@ describe("in good order", () => {
     expect(await retried).toMatchObject({ ok: true, isReplay: true });
   });
 
-  test("writes that wait for a call to the leader share the next one", async () => {
+  test("forwarded writes are batched", async () => {
     await start();
     const { service } = await lab.follower();
     lab.calls.length = 0;
@@ -108,7 +108,7 @@ describe("in good order", () => {
     expect(lab.calls.reduce((sum, { proposals }) => sum + proposals, 0)).toBe(500);
   });
 
-  test("conditions are judged when a write is applied: of ten, one creates the key", async () => {
+  test("exactly one of ten concurrent conditional creates succeeds", async () => {
     await start();
     await lab.leader();
     const conditions = [ABSENT];
@@ -126,13 +126,13 @@ describe("in good order", () => {
 describe("without a leader", () => {
   test("a write waits for one, and then is applied", async () => {
     await start();
-    const [first] = lab.nodes; // Nobody leads yet.
+    const [first] = lab.nodes; // No leader is elected yet.
     const { service } = must(first, "n1");
     expect(service.leadership.leader).toBeNull();
     await expect(service.write(putOf("k", "v"), within())).resolves.toMatchObject({ ok: true });
   });
 
-  test("a write that finds none was not applied, and never will be", async () => {
+  test("a write that times out is not applied, then or later", async () => {
     await start();
     const leader = await lab.leader();
     const follower = await lab.follower();
@@ -150,8 +150,8 @@ describe("without a leader", () => {
   });
 });
 
-describe("a leader that is lost", () => {
-  test("with the write in its log alone: unknown, if no other leader tells in time", async () => {
+describe("when the leader is lost", () => {
+  test("an unreplicated write times out with outcome unknown", async () => {
     await start();
     const leader = await lab.leader();
     lab.cut(leader.id);
@@ -161,7 +161,7 @@ describe("a leader that is lost", () => {
     });
   });
 
-  test("with the write in its log alone: offered again when another takes its place", async () => {
+  test("an unreplicated write is retried once its entry is overwritten", async () => {
     await start();
     const leader = await lab.leader();
     lab.cut(leader.id);
@@ -169,13 +169,13 @@ describe("a leader that is lost", () => {
     const next = await lab.leader();
     await next.service.write(putOf("k", "new"), within());
     lab.heal();
-    // It was never applied in its first place, so it is applied now, after the other, and once.
+    // The first entry was never applied, so the write is applied once, after the other write.
     await expect(write).resolves.toMatchObject({ ok: true, current: { version: 2 } });
     expect(await valueAt(await lab.leader(), "k")).toBe("old");
   });
 
   test.each(["leader", "follower"] as const)(
-    "after others have the write of its %s in their logs: the true result, from its successor",
+    "a replicated write through the %s succeeds under the next leader",
     async (where) => {
       await start();
       const leader = await lab.leader();
@@ -195,7 +195,7 @@ describe("a leader that is lost", () => {
     },
   );
 
-  test("before it answers to a forward: unknown, whether or not it took the write", async () => {
+  test("a forwarded write without a reply has outcome unknown", async () => {
     await start();
     const leader = await lab.leader();
     const follower = await lab.follower();
@@ -209,7 +209,7 @@ describe("a leader that is lost", () => {
     });
   });
 
-  test("before a forward is sent: sent to its successor", async () => {
+  test("a write that was not forwarded yet goes to the next leader", async () => {
     await start();
     const leader = await lab.leader();
     const follower = await lab.follower();
@@ -221,7 +221,7 @@ describe("a leader that is lost", () => {
     });
   });
 
-  test("while it has not looked at a forward: unknown at the deadline", async () => {
+  test("a forwarded write that times out has outcome unknown", async () => {
     await start();
     const follower = await lab.follower();
     let release = () => {};
@@ -258,7 +258,7 @@ describe("a leader that is lost", () => {
   });
 });
 
-test("a node that jumps over its write by a snapshot cannot tell: unknown", async () => {
+test("the outcome is unknown if the node skips the write's entry through a snapshot", async () => {
   await start(CLUSTER, { snapshotEntries: 20 });
   const leader = await lab.leader();
   const follower = await lab.follower();
@@ -272,8 +272,8 @@ test("a node that jumps over its write by a snapshot cannot tell: unknown", asyn
   expect(await valueAt(follower, "k")).toBe("v");
 });
 
-describe("too much at once", () => {
-  test("what a busy leader does not take waits until it does", async () => {
+describe("under overload", () => {
+  test("writes that a busy leader rejects are retried until they succeed", async () => {
     await start(CLUSTER, { unappliedEntriesMax: 3 });
     const { service } = await lab.leader();
     const writes = Array.from({ length: 6 }, (_, at) =>
@@ -282,7 +282,7 @@ describe("too much at once", () => {
     expect((await Promise.all(writes)).filter(({ ok }) => ok)).toHaveLength(6);
   });
 
-  test("a leader that is busy did not take the write", async () => {
+  test("writes that a busy leader keeps rejecting fail as not applied", async () => {
     await start(["n1", "n2", "n3"], { unappliedEntriesMax: 3 });
     const leader = await lab.leader();
     lab.cut(leader.id);
@@ -297,7 +297,7 @@ describe("too much at once", () => {
     expect(others.map(({ outcome }) => outcome)).toEqual(others.map(() => "unknown"));
   });
 
-  test("a node takes no more writes than it can hold", async () => {
+  test("a node limits the number and size of in-flight writes", async () => {
     await start(CLUSTER, { limits: { writes: { writesMax: 4, bytesMax: 1_000 } } });
     const { service } = await lab.leader();
     const large = service.write(putOf("large", "v".repeat(1_000)), within());

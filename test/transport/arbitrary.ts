@@ -1,4 +1,4 @@
-/** Random messages of every type that crosses the wire, with numbers up to the very largest. */
+/** Generators for every Raft message type on the wire, including boundary values. */
 import fc from "fast-check";
 import { crc32c } from "../../src/lib/crc32c.ts";
 import { type Entry, makeEntry } from "../../src/raft/entry.ts";
@@ -14,7 +14,7 @@ export function entryAt(index: number, term: number, data: Uint8Array): Entry {
   return makeEntry({ index: index as Index, term: term as Term, time, kind: "command", data });
 }
 
-/** `payload`, with a seal that is in order: only the decoder stands between it and the node. */
+/** Adds a valid checksum to `payload`, so that only the decoder can reject it. */
 export function resealed(payload: Uint8Array): Uint8Array {
   const body = new Uint8Array(6 + payload.length);
   body.set([0x92, 0xce]);
@@ -23,7 +23,7 @@ export function resealed(payload: Uint8Array): Uint8Array {
   return body;
 }
 
-/** An append of entries with these data, after `prev`, all of the message's term. */
+/** An append with one entry per item of `data`, after index `prev`, all in the message's term. */
 export function appendOf(prev: number, data: readonly Uint8Array[], term = 7): Message {
   return {
     from: n1,

@@ -1,4 +1,4 @@
-/** Calls: their answers, and the honest word about whether the peer may have acted (X4). */
+/** Peer calls: their replies, and whether a failure reports that the peer may have acted (X4). */
 import type { Socket } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { must } from "../../src/lib/assert.ts";
@@ -23,7 +23,7 @@ function connected(url: string, plan: Parameters<Lab["transport"]>[0] = {}): Htt
   return transport;
 }
 
-/** How the call failed. It must. */
+/** Resolves to the call's PeerCallError, and rejects if the call succeeds. */
 async function failure(call: Promise<unknown>): Promise<PeerCallError> {
   const error = await call.then(
     () => null,
@@ -42,8 +42,8 @@ function countRequests(socket: Socket, on: (count: number) => void): void {
   });
 }
 
-describe("answers", () => {
-  test("forward: where the leader put them", async () => {
+describe("replies", () => {
+  test("forward returns the log positions", async () => {
     const seen: unknown[] = [];
     const server = await lab.server({
       handlers: {
@@ -66,7 +66,7 @@ describe("answers", () => {
     expect(seen).toEqual([n1, put]);
   });
 
-  test("forward and read index: not the leader", async () => {
+  test("forward and readIndex return a not_leader rejection", async () => {
     const refused: CallRefused = { type: "refused", reason: "not_leader", leader: n3, term };
     const answer = () => Promise.resolve(refused);
     const server = await lab.server({ handlers: { forward: answer, readIndex: answer } });
@@ -75,7 +75,7 @@ describe("answers", () => {
     expect(await calls.readIndex(n2, false, PATIENT_MS)).toEqual(refused);
   });
 
-  test("read index, by a lease where that will do", async () => {
+  test("readIndex uses the lease only if the caller allows it", async () => {
     const server = await lab.server({
       handlers: {
         readIndex: (_from, mayLease) =>
@@ -89,7 +89,7 @@ describe("answers", () => {
     expect(leased).toEqual({ ...confirmed, byLease: true });
   });
 
-  test("digests, of what was asked for and in the light of the last verdict", async () => {
+  test("digest round-trips its request and reply", async () => {
     const seen: unknown[] = [];
     const answer = { chain: "0123456789abcdef", page: null, capacity: null };
     const server = await lab.server({
@@ -107,7 +107,7 @@ describe("answers", () => {
     expect(seen).toEqual([n1, question]);
   });
 
-  test("how a node is doing; one of an older version cannot tell", async () => {
+  test("report returns the node's status, or isUnknownPath from an older version", async () => {
     const server = await lab.server();
     expect(await connected(server.url).calls.report(n2, null, PATIENT_MS)).toEqual(REPORT);
     const old = await lab.raw((socket) => {
@@ -117,7 +117,7 @@ describe("answers", () => {
     expect(error.isUnknownPath).toBe(true);
   });
 
-  test("hello, even from a node that is no member", async () => {
+  test("hello is served even for a non-member", async () => {
     const clientUrl = "http://n2.example:4001";
     const about = { name: n2, fresh: false, clientUrl };
     const server = await lab.server({
@@ -133,7 +133,7 @@ describe("answers", () => {
     expect(reply).toEqual({ ...about, knowsAnother: true, silentMs: 17 });
   });
 
-  test("many at once, each its own", async () => {
+  test("concurrent calls each get their own reply", async () => {
     const server = await lab.server({
       handlers: {
         forward: async (_from, [first]) => {
@@ -152,7 +152,7 @@ describe("answers", () => {
     expect(indexes).toEqual(numbers);
   });
 
-  test("more proposals than a peer takes at once are a bug of the caller", async () => {
+  test("forward throws if the batch has too many proposals", async () => {
     const server = await lab.server();
     const many = Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => Uint8Array.of(1));
     await expect(connected(server.url).calls.forward(n2, many, PATIENT_MS)).rejects.toThrow(
@@ -160,21 +160,18 @@ describe("answers", () => {
     );
   });
 
-  test.each([1, 3])(
-    "a reply with %i positions for two proposals is not believed",
-    async (length) => {
-      const positions = Array.from({ length }, () => ({ index: 1, term }));
-      const server = await lab.server({
-        handlers: { forward: () => ({ type: "taken", term, positions }) },
-      });
-      const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
-      expect(error.sent).toBe(true);
-    },
-  );
+  test.each([1, 3])("a reply with %i positions for two proposals is rejected", async (length) => {
+    const positions = Array.from({ length }, () => ({ index: 1, term }));
+    const server = await lab.server({
+      handlers: { forward: () => ({ type: "taken", term, positions }) },
+    });
+    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
+    expect(error.sent).toBe(true);
+  });
 });
 
-describe("certainly nothing happened (sent: false)", () => {
-  test("nobody listens", async () => {
+describe("a call fails with sent: false when", () => {
+  test("the connection is refused", async () => {
     const { calls } = connected(await lab.deadUrl());
     expect(await failure(calls.forward(n2, put, PATIENT_MS))).toMatchObject({
       sent: false,
@@ -182,7 +179,7 @@ describe("certainly nothing happened (sent: false)", () => {
     });
   });
 
-  test("the name means nothing", async () => {
+  test("the host name does not resolve", async () => {
     const { calls } = connected("http://no-such-host.invalid:5001");
     expect(await failure(calls.forward(n2, put, 5000))).toMatchObject({ sent: false });
   });
@@ -210,7 +207,7 @@ describe("certainly nothing happened (sent: false)", () => {
     expect(error.message).toBe("n2: knows n1 with another data directory");
   });
 
-  test("the peer cannot read it", async () => {
+  test("the peer does not know the path", async () => {
     const old = await lab.raw((socket) => {
       socket.on("data", () => socket.write("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
     });
@@ -218,7 +215,7 @@ describe("certainly nothing happened (sent: false)", () => {
     expect(error).toMatchObject({ sent: false, refusal: null });
   });
 
-  test("it never got its turn, and leaves the connection in order", async () => {
+  test("it times out in the queue, and the connection stays usable", async () => {
     let answer = (): void => {};
     let asked = 0;
     const server = await lab.server({
@@ -248,7 +245,7 @@ describe("certainly nothing happened (sent: false)", () => {
   });
 });
 
-describe("nobody knows (sent: true)", () => {
+describe("a call fails with sent: true when", () => {
   test("the connection was cut after the request was sent", async () => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.destroy()));
     const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
@@ -262,7 +259,7 @@ describe("nobody knows (sent: true)", () => {
     expect(error.sent).toBe(true);
   });
 
-  test("the answer was cut off", async () => {
+  test("the response was truncated", async () => {
     const server = await lab.raw((socket) => {
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nabc"));
     });
@@ -271,7 +268,7 @@ describe("nobody knows (sent: true)", () => {
     });
   });
 
-  test("there was no answer in time", async () => {
+  test("the response timed out", async () => {
     const server = await lab.hung();
     const timers = vi.spyOn(globalThis, "setTimeout");
     onTestFinished(() => timers.mockRestore());
@@ -287,20 +284,20 @@ describe("nobody knows (sent: true)", () => {
   });
 
   test.each([
-    ["makes no sense", "HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nabc"],
-    ["is of a broken server", "HTTP/1.1 500 Oops\r\ncontent-length: 0\r\n\r\n"],
+    ["is malformed", "HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nabc"],
+    ["is a 500", "HTTP/1.1 500 Oops\r\ncontent-length: 0\r\n\r\n"],
     [
-      "leads elsewhere",
+      "is a redirect",
       "HTTP/1.1 307 Go\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n",
     ],
-    ["is no HTTP", "hello\r\n\r\n"],
-  ])("the answer %s", async (_what, answer) => {
+    ["is not HTTP", "hello\r\n\r\n"],
+  ])("the response %s", async (_what, answer) => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.write(answer)));
     const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
     expect(error).toMatchObject({ sent: true, refusal: null });
   });
 
-  test("a call is under way when the transport closes", async () => {
+  test("the transport closes while it is in flight", async () => {
     const server = await lab.hung();
     const transport = connected(server.url);
     const call = failure(transport.calls.forward(n2, put, 10_000));
@@ -310,10 +307,10 @@ describe("nobody knows (sent: true)", () => {
   });
 });
 
-describe("nothing is ever sent twice (X4)", () => {
+describe("a call is never sent twice (X4)", () => {
   const ok = "HTTP/1.1 204 No Content\r\n\r\n";
 
-  test("where a kept connection dies under the second request", async () => {
+  test("when a keep-alive connection is reset during the second request", async () => {
     let requests = 0;
     const server = await lab.raw((socket) => {
       countRequests(socket, (nth) => {
@@ -324,14 +321,14 @@ describe("nothing is ever sent twice (X4)", () => {
     });
     const { calls } = connected(server.url);
     for (let call = 1; call <= 6; call++) {
-      // An empty answer is no answer, so all fail.
+      // An empty response is invalid, so every call fails.
       await failure(calls.forward(n2, put, PATIENT_MS));
       expect(requests).toBe(call);
     }
     expect(server.sockets).toHaveLength(3);
   });
 
-  test("where the server closes each connection as soon as it has answered", async () => {
+  test("when the server closes each connection after its response", async () => {
     let requests = 0;
     const server = await lab.raw((socket) => {
       countRequests(socket, () => {
@@ -350,7 +347,7 @@ describe("nothing is ever sent twice (X4)", () => {
     expect(requests).toBeGreaterThan(10);
   });
 
-  test("where connections come and go under many calls at once", async () => {
+  test("when connections are reset under many concurrent calls", async () => {
     const seen = new Map<string, number>();
     let n = 0;
     const server = await lab.raw((socket) => {

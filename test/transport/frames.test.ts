@@ -1,4 +1,4 @@
-/** Frames arrive whole, however a connection cuts them. */
+/** Frames are reassembled correctly, however the byte stream is split. */
 import { PassThrough } from "node:stream";
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -15,7 +15,7 @@ const frames = fc.array(
   { maxLength: 10 },
 );
 
-/** What the frames are on a connection. */
+/** The encoded bytes of the frames. */
 async function bytesOf(all: readonly Frame[]): Promise<Buffer> {
   const wire = new PassThrough();
   for (const frame of all) writeFrame(wire, frame);
@@ -23,7 +23,7 @@ async function bytesOf(all: readonly Frame[]): Promise<Buffer> {
   return Buffer.concat(await wire.toArray());
 }
 
-test("in pieces of any size", async () => {
+test("frames are reassembled from chunks of any size", async () => {
   await fc.assert(
     fc.asyncProperty(frames, fc.integer({ min: 1, max: 1_000 }), async (sent, size) => {
       const bytes = await bytesOf(sent);
@@ -38,12 +38,12 @@ test("in pieces of any size", async () => {
   );
 });
 
-test("one that is too large is refused by its head", () => {
+test("an oversized frame is rejected from its header alone", () => {
   const head = Buffer.alloc(9);
   head.writeUInt32BE(MESSAGES_BODY_BYTES_MAX + 1);
   expect(() => new FrameReader().read(head)).toThrow(MalformedError);
 });
 
-test("no id is 0, which means that no response is wanted", () => {
+test("ids skip 0, which means that no response is expected", () => {
   expect([idAfter(0), idAfter(1), idAfter(0xffff_ffff)]).toEqual([1, 2, 1]);
 });

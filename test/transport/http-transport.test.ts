@@ -1,4 +1,4 @@
-/** Messages to real servers: order, batches, bounds, failures (L12, L16). */
+/** Raft messages to real servers: ordering, batching, limits and failures (L12, L16). */
 import { once } from "node:events";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Transport } from "../../src/node/ports.ts";
@@ -15,12 +15,12 @@ afterEach(() => lab.close());
 const append = (prev: number, bytes = 10) => appendOf(prev, [new Uint8Array(bytes)]);
 const prevOf = (m: Message) => (m.type === "append" ? m.prevIndex : -1);
 
-test("is the Transport that a node wants", () => {
+test("messages to an unknown peer are dropped without an error", () => {
   const port: Transport = lab.transport().transport;
   expect(() => port.send("nobody" as NodeId, [append(1)])).not.toThrow();
 });
 
-test("everything arrives, in order, and many messages share a request", async () => {
+test("all messages arrive in order, in batches", async () => {
   const server = await lab.server();
   const { transport, onUnreachable } = lab.transport();
   transport.setPeers(new Map([[n2, server.url]]));
@@ -38,7 +38,7 @@ test("everything arrives, in order, and many messages share a request", async ()
   expect(onUnreachable).not.toHaveBeenCalled();
 });
 
-test("what is sent in one turn is one batch", async () => {
+test("messages sent in one turn form one batch", async () => {
   const server = await lab.server();
   const { transport } = lab.transport();
   transport.setPeers(new Map([[n2, server.url]]));
@@ -48,7 +48,7 @@ test("what is sent in one turn is one batch", async () => {
   expect(transport.stats().get(n2)?.batches).toBe(1);
 });
 
-test("a peer of version 0.1 gets one request after the other", async () => {
+test("a peer of version 0.1 gets sequential requests", async () => {
   const count = { underWay: 0, most: 0 };
   const old = await lab.raw((socket) => {
     socket.on("data", (bytes) => {
@@ -76,7 +76,7 @@ test("a peer of version 0.1 gets one request after the other", async () => {
   expect(stats()?.failures).toBe(0);
 });
 
-test("where the peer is far away, a batch does not wait for a response", async () => {
+test("a batch does not wait for the response to the previous one", async () => {
   const server = await lab.server();
   const link = { isMuted: false };
   const proxy = await lab.raw((near) => {
@@ -96,7 +96,7 @@ test("where the peer is far away, a batch does not wait for a response", async (
   expect(server.received.map(prevOf)).toEqual(Array.from({ length: 21 }, (_, i) => i));
 });
 
-test("a large entry fits, with its batch to itself", async () => {
+test("a large entry is sent in a batch of its own", async () => {
   const server = await lab.server();
   const { transport } = lab.transport({ limits: { batchBytesMax: 1000 } });
   transport.setPeers(new Map([[n2, server.url]]));
@@ -106,8 +106,8 @@ test("a large entry fits, with its batch to itself", async () => {
   expect(transport.stats().get(n2)?.batches).toBe(3);
 });
 
-describe("a peer that is not well", () => {
-  test("delays nobody else while it hangs, and its queue is bounded", async () => {
+describe("a failing peer", () => {
+  test("does not delay other peers while it hangs, and its queue is bounded", async () => {
     const hung = await lab.hung();
     const server = await lab.server({ id: n3 });
     const limits = { messageTimeoutMs: 60_000, outbox: { messages: 50, bytes: 2_000_000 } };
@@ -129,7 +129,7 @@ describe("a peer that is not well", () => {
     expect((messages ?? 0) + (queued ?? 0) + (dropped ?? 0)).toBe(500);
   });
 
-  test("is reported for each request that failed, and asked ever less often", async () => {
+  test("is reported for each failed request, and retried with backoff", async () => {
     const url = await lab.deadUrl();
     const { transport, onUnreachable } = lab.transport({
       limits: { backoffMinMs: 20, backoffMaxMs: 80 },
@@ -143,11 +143,11 @@ describe("a peer that is not well", () => {
     const { failures = 0 } = transport.stats().get(n2) ?? {};
     expect(onUnreachable.mock.calls.length).toBe(failures);
     expect(new Set(onUnreachable.mock.calls.flat())).toEqual(new Set([n2]));
-    // Without waits there would be one in each millisecond or so.
+    // Without backoff, there would be about one failure per millisecond.
     expect(performance.now() - start).toBeGreaterThan(24 * failures);
   });
 
-  test("loses the batch that it does not answer in time, and no more", async () => {
+  test("loses only the batch that times out", async () => {
     const hung = await lab.hung();
     const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 1_000 } });
     transport.setPeers(new Map([[n2, hung.url]]));
@@ -155,12 +155,12 @@ describe("a peer that is not well", () => {
     await until(() => hung.sockets.length > 0, "the first batch is under way");
     transport.send(n2, [append(2)]);
     await until(() => onUnreachable.mock.calls.length === 2, "each batch is given up by itself");
-    // Its connection is not used again: an answer to the old request may still come there.
+    // The connection is not reused, because the old response may still arrive on it.
     await until(() => hung.sockets.length >= 2, "the second batch went over another connection");
     expect(transport.stats().get(n2)).toMatchObject({ batches: 2, messages: 2, failures: 2 });
   });
 
-  test("is spoken to again as soon as it is back", async () => {
+  test("receives messages again as soon as it recovers", async () => {
     const first = await lab.server();
     const { transport, onUnreachable } = lab.transport();
     transport.setPeers(new Map([[n2, first.url]]));
@@ -176,7 +176,7 @@ describe("a peer that is not well", () => {
     expect(second.received.map(prevOf)).toEqual([3]);
   });
 
-  test("is waited for but shortly, where it was well in between", async () => {
+  test("has its backoff reset after a success", async () => {
     const waits: number[] = [];
     const below = (bound: number) => {
       waits.push(bound);
@@ -205,7 +205,7 @@ describe("a peer that is not well", () => {
     expect(waits).toEqual([first, second, third, first, second]);
   });
 
-  test("may answer as much as it likes", async () => {
+  test("is disconnected if it sends an endless response", async () => {
     const chatty = await lab.raw((socket) => {
       const head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
       const piece = `10000\r\n${"x".repeat(0x10000)}\r\n`;
@@ -224,7 +224,7 @@ describe("a peer that is not well", () => {
     await until(() => onUnreachable.mock.calls.length === 1, "the answer is cut off");
   });
 
-  test("cannot be resolved: nobody else notices (L16)", async () => {
+  test("with an unresolvable name does not delay other peers (L16)", async () => {
     const server = await lab.server({ id: n3 });
     const { transport } = lab.transport();
     transport.setPeers(
@@ -257,7 +257,7 @@ describe("addresses", () => {
     expect(after.received.map(prevOf)).toEqual([2]);
   });
 
-  test("a peer that stays keeps its connection, one that is removed does not", async () => {
+  test("an unchanged peer keeps its connection, and a removed peer loses it", async () => {
     const server = await lab.server();
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
@@ -284,7 +284,7 @@ describe("addresses", () => {
   test.each([
     ["that is removed", () => new Map<NodeId, string>()],
     ["that moved", () => new Map([[n2, "http://127.0.0.1:1"]])],
-  ])("a call to a peer %s ends in its answer", async (_what, next) => {
+  ])("an in-flight call to a peer %s still gets its reply", async (_what, next) => {
     let answer = () => {};
     const isAsked = vi.fn<() => void>();
     const server = await lab.server({
@@ -309,7 +309,7 @@ describe("addresses", () => {
     await expect.poll(connections).toBe(0);
   });
 
-  test("a call to a peer that is removed ends with the transport at the latest", async () => {
+  test("an in-flight call to a removed peer fails when the transport closes", async () => {
     const hung = await lab.hung();
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, hung.url]]));
@@ -320,7 +320,7 @@ describe("addresses", () => {
     expect(await called).toMatchObject({ name: "PeerCallError", sent: true });
   });
 
-  test("an address that is none does no harm", () => {
+  test("an invalid URL is ignored", () => {
     const { transport } = lab.transport();
     transport.setPeers(new Map([[n2, "not an address"]]));
     transport.send(n2, [append(1)]);
@@ -340,12 +340,12 @@ describe("addresses", () => {
     ["http://10.0.0.1\n:5001", false],
     [" http://10.0.0.1:5001", false],
     ["", false],
-  ])("is %s one? %s", (url, expected) => {
+  ])("isPeerUrl(%s) is %s", (url, expected) => {
     expect(isPeerUrl(url)).toBe(expected);
   });
 });
 
-test("close cuts all, at once and for good", async () => {
+test("close ends all connections, and later messages are dropped", async () => {
   const hung = await lab.hung();
   const { transport, onUnreachable } = lab.transport({ limits: { messageTimeoutMs: 60_000 } });
   transport.setPeers(new Map([[n2, hung.url]]));

@@ -23,7 +23,7 @@ const members = Array.from({ length: MEMBERS_MAX }, (_, at) => ({
   }),
 }));
 
-test("a snapshot, and the reply to a node that joins", () => {
+test("a snapshot and a join reply can hold the largest configuration", () => {
   const urls = new Map(members.map(({ id, peerUrl }) => [id, peerUrl]));
   const configuration = { ...foundingConfiguration(urls), members };
   const meta = { index: asIndex(1), term: asTerm(1), time: 0 as ClusterTime, configuration };
@@ -34,7 +34,7 @@ test("a snapshot, and the reply to a node that joins", () => {
   expect(PEER_CALLS.join.reply.encode(joined).length).toBeLessThan(REPLY_BODY_BYTES_MAX);
 });
 
-test("the report of the leader", () => {
+test("the leader's report fits the reply size limit", () => {
   const report = {
     ...REPORT,
     members: members.map(({ id: name, peerUrl }) => ({ name, peerUrl })),
@@ -43,7 +43,7 @@ test("the report of the leader", () => {
   expect(PEER_CALLS.report.reply.encode(report).length).toBeLessThan(REPLY_BODY_BYTES_MAX);
 });
 
-test("a move of all members", () => {
+test("a request to move all members fits the request size limit", () => {
   const changes = members.map(({ id, peerUrl }) => ({ type: "move", id, peerUrl }) as const);
   const { request, bytesMax } = PEER_CALLS.members;
   const body = request.encode({ type: "change", changes });

@@ -1,4 +1,4 @@
-/** Questions about members and their answers, one of each kind: for the codec's tests. */
+/** One example of each kind of membership request and reply, for the codec tests. */
 import type { ChangeProblem } from "../../src/raft/change.ts";
 import type { ChangeRefusal } from "../../src/raft/reconfigure.ts";
 import type { TransferRefusal } from "../../src/raft/transfer.ts";

@@ -1,4 +1,4 @@
-/** The strict reader against msgpackr's own writer, and against what is made to do harm (D2). */
+/** The strict msgpack reader, tested against msgpackr's writer and malicious input (D2). */
 import { pack, Packr, unpack } from "msgpackr";
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
@@ -29,7 +29,7 @@ describe("reader", () => {
     expect(decode(encode(value))).toEqual(value);
   });
 
-  test("takes a uint64 for a number up to 2^53, and refuses it beyond: no BigInt", () => {
+  test("accepts a uint64 below 2^53, and rejects larger ones instead of returning a BigInt", () => {
     expect(reader(0xcf, 0, 0, 0, 0, 0, 0, 0, 5).uint()).toBe(5);
     expect(reader(0xcf, 0, 0x1f, 255, 255, 255, 255, 255, 255).uint()).toBe(2 ** 53 - 1);
     expect(() => reader(0xcf, 0, 0x20, 0, 0, 0, 0, 0, 0).uint()).toThrow("beyond 2^53");
@@ -50,7 +50,7 @@ describe("reader", () => {
   });
 });
 
-describe("hostile bodies", () => {
+describe("every decoder rejects", () => {
   const records = new Packr({ useRecords: true, moreTypes: true });
   const deep = new Uint8Array(1_000_000).fill(0x91);
   const hostile: readonly [string, Uint8Array][] = [
@@ -70,10 +70,10 @@ describe("hostile bodies", () => {
     ["bundled strings (0x62)", Uint8Array.of(0xd6, 0x62, 0, 0, 0, 1, 0xa0, 0xa0)],
     ["a reference to itself (0x70)", Uint8Array.of(0xd6, 0x70, 0, 0, 0, 1)],
     ["the unused type 0xc1", Uint8Array.of(0xc1)],
-    ["a million arrays in each other", deep],
-    ["an array of four thousand million", Uint8Array.of(0xdd, 0xff, 0xff, 0xff, 0xff)],
-    ["a map of four thousand million", Uint8Array.of(0xdf, 0xff, 0xff, 0xff, 0xff)],
-    ["four thousand million bytes", Uint8Array.of(0x91, 0xc6, 0xff, 0xff, 0xff, 0xff)],
+    ["a million nested arrays", deep],
+    ["an array of four billion items", Uint8Array.of(0xdd, 0xff, 0xff, 0xff, 0xff)],
+    ["a map of four billion entries", Uint8Array.of(0xdf, 0xff, 0xff, 0xff, 0xff)],
+    ["four billion bytes", Uint8Array.of(0x91, 0xc6, 0xff, 0xff, 0xff, 0xff)],
   ];
 
   test.each(hostile)("%s", (_what, payload) => {
@@ -88,14 +88,14 @@ describe("hostile bodies", () => {
   });
 });
 
-describe("damage", () => {
+describe("fuzzing", () => {
   const samples = ALL_CALLS.flatMap(([name, { request, reply }]) => [
     ...CALL_EXAMPLES[name].request.map(request.encode),
     ...CALL_EXAMPLES[name].reply.map(reply.encode),
   ]).filter(({ length }) => length < 200);
   const random = new Prng("damage");
 
-  /** Some bytes changed, cut out, repeated or put in. */
+  /** Randomly changes, deletes, repeats or inserts bytes. */
   function mutate(bytes: Uint8Array): Uint8Array {
     const list = [...bytes];
     for (let n = random.between(1, 4); n > 0; n--) {
@@ -120,7 +120,7 @@ describe("damage", () => {
     return Object.values(value).some(containsBigInt);
   }
 
-  /** Whether it was taken for a good body. Anything but a MalformedError is thrown on. */
+  /** Whether the body decodes. Rethrows anything but a MalformedError. */
   function accepted(decode: (body: Uint8Array) => unknown, body: Uint8Array): boolean {
     try {
       expect(containsBigInt(decode(body))).toBe(false);
@@ -131,19 +131,19 @@ describe("damage", () => {
     }
   }
 
-  test("many damaged and random bodies: refused, or harmless", () => {
+  test("mutated and random bodies are either rejected or decoded safely", () => {
     const count = sized(25_000, 100_000);
     let taken = 0;
     let refused = 0;
     for (let i = 0; i < count; i++) {
       const decode = random.pick(decoders);
       const payload = random.chance(20) ? randomBody() : mutate(random.pick(samples).subarray(6));
-      // Mostly with a seal in order, as the seal alone would stop nearly all of them.
+      // Usually add a valid checksum, which would otherwise reject nearly all of them.
       const body = random.chance(90) ? resealed(payload) : payload;
       if (accepted(decode, body)) taken += 1;
       else refused += 1;
     }
-    expect(taken).toBeGreaterThan(count / 1_000); // Else the damage is too coarse.
+    expect(taken).toBeGreaterThan(count / 1_000); // Otherwise the mutations are too coarse.
     expect(refused).toBeGreaterThan(count / 2);
     expect(Object.keys(Object.prototype)).toEqual([]);
     expect(Object.keys(Array.prototype)).toEqual([]);

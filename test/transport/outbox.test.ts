@@ -1,4 +1,4 @@
-/** What waits for a peer is bounded, and what gives way is what can best be spared. */
+/** The outbox's limits and drop policy, and the backoff. */
 import { describe, expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import type { Message } from "../../src/raft/message.ts";
@@ -40,19 +40,19 @@ describe("outbox", () => {
     expect(outbox.take(2 * size)).toEqual([]);
   });
 
-  test("ends a batch at the number of messages that a peer decodes at once", () => {
+  test("limits the number of messages in a batch", () => {
     const limits = { messages: 10_000, bytes: 10_000_000 };
     const votes = Array.from({ length: MESSAGES_COUNT_MAX + 1 }, () => vote(false));
     expect(filled(limits, votes).take(10_000_000)).toHaveLength(MESSAGES_COUNT_MAX);
   });
 
-  test("drops the oldest append where there are too many messages", () => {
+  test("drops the oldest append when there are too many messages", () => {
     const outbox = filled({ ...roomy, messages: 3 }, [vote(true), append(1), append(2), append(3)]);
     expect(outbox.dropped).toBe(1);
     expect(outbox.take(1_000_000)).toEqual([vote(true), append(2), append(3)]);
   });
 
-  test("drops as many as it takes where there are too many bytes", () => {
+  test("drops appends until the size is within the limit", () => {
     const bytes = messageBytes(append(1, 900)) + messageBytes(vote(true));
     const messages = [append(1, 400), append(2, 400), vote(true), append(3, 900)];
     const outbox = filled({ ...roomy, bytes }, messages);
@@ -60,16 +60,16 @@ describe("outbox", () => {
     expect(outbox.take(1_000_000)).toEqual([vote(true), append(3, 900)]);
   });
 
-  test("drops the oldest of all where there is no append", () => {
+  test("drops the oldest message when there is no append", () => {
     const outbox = filled({ ...roomy, messages: 2 }, [vote(true), heartbeatOf(1, 1), vote(false)]);
     expect(outbox.take(1_000_000)).toEqual([heartbeatOf(1, 1), vote(false)]);
   });
 
-  test("keeps a single message that is larger than everything", () => {
+  test("keeps a single message that exceeds the size limit", () => {
     expect(filled({ ...roomy, bytes: 10 }, [append(1)]).take(1)).toEqual([append(1)]);
   });
 
-  test("has room again for what was taken", () => {
+  test("frees capacity when a batch is taken", () => {
     const outbox = filled({ messages: 2, bytes: 300 }, [append(1), append(2)]);
     outbox.take(1_000_000);
     outbox.push(append(3));
@@ -78,17 +78,17 @@ describe("outbox", () => {
     expect(outbox.length).toBe(2);
   });
 
-  test("puts a newer heartbeat in the place of an older one of its term", () => {
+  test("replaces a queued heartbeat of the same term in place", () => {
     const messages = [heartbeatOf(1, 1), append(1), heartbeatOf(2, 2), heartbeatOf(3, 3)];
     expect(filled(roomy, messages).take(1_000_000)).toEqual([heartbeatOf(3, 3), append(1)]);
   });
 
-  test("puts a newer commit behind the appends it is about, in place of an older one", () => {
+  test("replaces a queued commit, and moves it behind the appends", () => {
     const messages = [commit(1), append(1), commit(2), commit(3)];
     expect(filled(roomy, messages).take(1_000_000)).toEqual([append(1), commit(3)]);
   });
 
-  test("replaces nothing of another term", () => {
+  test("does not replace messages of another term", () => {
     const messages = [heartbeatOf(1, 1, 6), commit(1, 6), heartbeatOf(2, 2, 7), commit(2, 7)];
     const outbox = filled(roomy, messages);
     expect(outbox.take(1_000_000)).toEqual(messages);
@@ -96,8 +96,8 @@ describe("outbox", () => {
   });
 });
 
-test("a backoff grows to its limit, with chance in it, and starts over", async () => {
-  // With a signal that has fired nothing is waited for, so `below` tells what would have been.
+test("the backoff doubles up to its limit, with jitter, and can be reset", async () => {
+  // The signal has already fired, so nothing waits. The bounds passed to `below` show the delays.
   const bounds: number[] = [];
   const random = {
     below: (bound: number) => {
@@ -114,7 +114,7 @@ test("a backoff grows to its limit, with chance in it, and starts over", async (
   expect(bounds.at(-1)).toBe(6);
 });
 
-test("a backoff waits, unless it is told to stop", async () => {
+test("the backoff waits unless its signal is aborted", async () => {
   const backoff = new Backoff({ minMs: 40, maxMs: 40, random: new Prng("x") });
   const start = performance.now();
   await backoff.wait(new AbortController().signal);

@@ -1,4 +1,4 @@
-/** The bodies of peer calls: they are those of the releases, and all else is refused. */
+/** The bodies of peer calls match those of released versions, and invalid ones are rejected. */
 import { describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { MEMBERS_MAX } from "../../src/raft/membership.ts";
@@ -26,7 +26,7 @@ describe.each(ALL_CALLS)("%s", (name, call) => {
   });
 });
 
-test("proposals and keys are copies that do not keep the body", () => {
+test("decoded proposals and keys are copies that do not retain the body", () => {
   const proposals = forward.request.decode(forward.request.encode([new Uint8Array(3)]));
   const { start } = digest.request.decode(digest.request.encode(CALL_EXAMPLES.digest.request[0]));
   for (const copy of [...proposals, start]) expect(copy.buffer.byteLength).toBe(copy.length);
@@ -38,7 +38,7 @@ test("the longest key fits into a request for digests", () => {
   expect(body.length).toBeLessThan(digest.bytesMax - 100);
 });
 
-test("a receiver cannot want data beyond the end of a snapshot", () => {
+test("a snapshot reply with an offset beyond the file is invalid", () => {
   const fits = (offset: number) => snapshot.fits({ bytes: 10 }, { type: "want", offset });
   expect([fits(10), fits(11)]).toEqual([true, false]);
 });
@@ -60,58 +60,58 @@ describe("invalid bodies", () => {
 
   test.each<[string, () => unknown]>([
     ["an unknown reason for a refusal", read(forward.reply)(1, 7, [2, null])],
-    ["a leader that is no node", indexed(1, 7, [0, "a b"])],
+    ["an invalid leader name", indexed(1, 7, [0, "a b"])],
     ["a read index that is neither confirmed nor refused", indexed(2, 7, [12, true])],
     ["a read index without its proof", indexed(0, 7, 12)],
     ["too many proposals", proposed(...Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => key))],
-    ["a proposal of text", proposed("put")],
+    ["a string as a proposal", proposed("put")],
     ["a hello without a name", read(hello.reply)("", true, true, null, url)],
     ["a hello without a URL", read(hello.reply)("n2", true, true, null, "a\r\nb")],
     ["an empty request with a field", read(hello.request)(1)],
     ["a flag that is missing", read(readIndex.request)()],
     ["a number for a flag", read(readIndex.request)(1)],
     ["a chunk beyond the end", chunk(7, "s", 10, 9, key)],
-    ["a chunk of nothing", chunk(7, "s", 10, 9, new Uint8Array())],
+    ["an empty chunk", chunk(7, "s", 10, 9, new Uint8Array())],
     ["a chunk that is too large", chunk(7, "s", 2 ** 30, 0, new Uint8Array(2 ** 20 + 1))],
-    ["a chunk of a file elsewhere", chunk(7, "../s", 10, 0, key)],
+    ["a chunk with a path in its name", chunk(7, "../s", 10, 0, key)],
     ["a chunk of a hidden file", chunk(7, "..", 10, 0, key)],
     ["an unknown refusal of a chunk", read(snapshot.reply)(1, 9)],
-    ["a question without a key", askedDigests(7, 1, 2, 3, null)],
-    ["a key of text", askedDigests(7, 1, 2, "key", 3, null)],
-    ["a verdict of no round", askedDigests(7, 1, 2, key, 3, [chain, chain])],
-    ["a verdict that is no digest", askedDigests(7, 1, 2, key, 3, [0, "chain", null])],
-    ["an answer with too little", gaveDigests(chain)],
-    ["an answer with too much", gaveDigests(chain, chain, null, chain)],
-    ["room that is no number", gaveDigests(chain, chain, ["1", false])],
+    ["a digest request without a key", askedDigests(7, 1, 2, 3, null)],
+    ["a string as the key", askedDigests(7, 1, 2, "key", 3, null)],
+    ["majority digests without a round", askedDigests(7, 1, 2, key, 3, [chain, chain])],
+    ["an invalid majority digest", askedDigests(7, 1, 2, key, 3, [0, "chain", null])],
+    ["a reply with a missing field", gaveDigests(chain)],
+    ["a reply with an extra field", gaveDigests(chain, chain, null, chain)],
+    ["a non-numeric capacity", gaveDigests(chain, chain, ["1", false])],
     ["a digest that is too short", gaveDigests("0123456789abcde", null, null)],
-    ["a digest with other letters", gaveDigests(null, "0123456789ABCDEF", null)],
-    ["an unknown question", asked(2, null)],
-    ["a question with too much", asked(1, null, 0)],
-    ["a target that is no node", asked(1, "a b")],
+    ["an uppercase digest", gaveDigests(null, "0123456789ABCDEF", null)],
+    ["an unknown membership request", asked(2, null)],
+    ["a membership request with an extra field", asked(1, null, 0)],
+    ["an invalid transfer target", asked(1, "a b")],
     ["an empty target", asked(1, "")],
-    ["changes that are no list", asked(0, "n4")],
+    ["changes that are not a list", asked(0, "n4")],
     ["more changes than there can be members", asked(0, many)],
     ["an unknown change", changed(7, "n4", url, "", false)],
-    ["a change with too little", changed(0, "n4", url, "")],
-    ["a change with too much", changed(0, "n4", url, "", false, 1)],
-    ["a member that is no node", changed(3, "a/b", "", "", false)],
+    ["a change with a missing field", changed(0, "n4", url, "")],
+    ["a change with an extra field", changed(0, "n4", url, "", false, 1)],
+    ["an invalid member name", changed(3, "a/b", "", "", false)],
     ["a new member without a URL", changed(0, "n4", "", "", false)],
-    ["a new member at no origin", changed(0, "n4", "http://n4.test/raft", "", false)],
-    ["a move to no URL", changed(4, "n4", "n4.test:5001", "", false)],
-    ["an incarnation that is no name", changed(0, "n4", url, "a b", false)],
+    ["a peer URL with a path", changed(0, "n4", "http://n4.test/raft", "", false)],
+    ["a move to an invalid URL", changed(4, "n4", "n4.test:5001", "", false)],
+    ["an invalid incarnation", changed(0, "n4", url, "a b", false)],
     ["a flag that is a number", changed(0, "n4", url, "", 1)],
-    ["an unknown answer", answered(2, 0, 13)],
-    ["neither yes nor no", answered(0, 2, 13)],
-    ["an answer with too little", answered(0, 0)],
-    ["a place that is none", answered(0, 0, [-1, 1])],
-    ["a place without a term", answered(0, 0, [13])],
-    ["a term that is none", answered(0, 0, [13, -1])],
+    ["an unknown membership reply", answered(2, 0, 13)],
+    ["an unknown result variant", answered(0, 2, 13)],
+    ["a reply with a missing field", answered(0, 0)],
+    ["a negative log index", answered(0, 0, [-1, 1])],
+    ["a log position without a term", answered(0, 0, [13])],
+    ["a negative term", answered(0, 0, [13, -1])],
     ["a refusal without a reason", answered(0, 1, 13)],
     ["an unknown reason", answered(0, 1, [6, 0, []])],
     ["an unknown problem", answered(0, 1, [5, 8, []])],
-    ["a problem with what is no node", answered(0, 1, [5, 0, ["a b"]])],
-    ["a target that is no node", answered(1, 0, "")],
-    ["an unknown reason not to hand over", answered(1, 1, 3)],
+    ["a problem with an invalid member name", answered(0, 1, [5, 0, ["a b"]])],
+    ["an invalid transfer target", answered(1, 0, "")],
+    ["an unknown transfer rejection", answered(1, 1, 3)],
   ])("%s", (_what, decode) => {
     expect(decode).toThrow(MalformedError);
   });

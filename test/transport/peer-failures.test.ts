@@ -1,4 +1,4 @@
-/** An unexpected exception in a peer call fails that call with an unknown outcome, and no more. */
+/** An unexpected exception in a peer call fails only that call, with an unknown outcome. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { ALL_CALLS } from "../../src/transport/peer-calls.ts";
 import { testLayer } from "../request/layer.ts";
@@ -26,7 +26,7 @@ async function connected(plan: Parameters<Lab["server"]>[0]) {
 describe.each(ALL_CALLS)("%s", (name, { path, frame }) => {
   const ways = frame === undefined ? ["POST"] : ["POST", "stream"];
 
-  test.each(ways)("by %s", async (way) => {
+  test.each(ways)("a handler exception fails only that call, by %s", async (way) => {
     const handler = vi.fn();
     const { server, transport, requests, onError } = await connected({
       handlers: { [name]: handler },

@@ -1,4 +1,4 @@
-/** What the peer listener does with bodies and connections that are not in order (9.3, 9.4). */
+/** How the peer server handles malformed bodies and misbehaving connections. */
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { MalformedError } from "../../src/lib/bytes.ts";
@@ -13,7 +13,7 @@ afterEach(() => lab.close());
 const msgpack = "content-type: application/msgpack";
 const body = Buffer.from(encodeMessages([heartbeatOf(1, 1)]));
 
-/** A connection on which nothing has been said yet, and what comes back on it. */
+/** A raw connection that records the server's response. */
 class Wire {
   readonly socket: Socket;
   answer = "";
@@ -45,7 +45,7 @@ class Wire {
     return this;
   }
 
-  /** Until the server has answered, or hung up. */
+  /** Waits until the server responds or closes the connection. */
   async answered(): Promise<this> {
     await until(() => this.closed || this.answer.includes("\r\n\r\n"), "an answer");
     this.socket.destroy();
@@ -61,7 +61,7 @@ const post = (server: RunningServer, headers: readonly string[], bytes: Uint8Arr
     .answered();
 
 describe("bodies", () => {
-  test("a good one is delivered", async () => {
+  test("a valid body is delivered", async () => {
     const server = await lab.server();
     expect((await post(server, [msgpack], body)).status).toBe(204);
     expect(server.received).toEqual([heartbeatOf(1, 1)]);
@@ -69,16 +69,21 @@ describe("bodies", () => {
 
   test.each([
     ["garbage", 400, [msgpack], Buffer.from("garbage")],
-    ["nothing", 400, [msgpack], Buffer.alloc(0)],
-    ["one that is cut off", 400, [msgpack], body.subarray(0, -1)],
-    ["one that goes on", 400, [msgpack], Buffer.concat([body, body])],
+    ["an empty body", 400, [msgpack], Buffer.alloc(0)],
+    ["a truncated body", 400, [msgpack], body.subarray(0, -1)],
+    ["trailing bytes", 400, [msgpack], Buffer.concat([body, body])],
     ["JSON", 415, ["content-type: application/json"], Buffer.from("{}")],
     ["text", 415, ["content-type: text/plain"], body],
     ["a form", 415, ["content-type: multipart/form-data; boundary=x"], body],
-    ["a type after a tab", 415, ["content-type: application/json\t; application/msgpack"], body],
-    ["no type at all", 415, [], body],
+    [
+      "a content type with a tab",
+      415,
+      ["content-type: application/json\t; application/msgpack"],
+      body,
+    ],
+    ["a missing content type", 415, [], body],
     ["compressed bytes", 400, [msgpack, "content-encoding: gzip"], Buffer.from([0x1f, 0x8b, 8])],
-  ])("%s", async (_what, status, headers, bytes) => {
+  ])("rejects %s", async (_what, status, headers, bytes) => {
     const server = await lab.server();
     const wire = await post(server, headers, bytes);
     expect(wire.status).toBe(status);
@@ -86,7 +91,7 @@ describe("bodies", () => {
     expect(server.received).toEqual([]);
   });
 
-  test("one whose length is said to be too large, before it is sent", async () => {
+  test("an oversized content-length is rejected before the body is sent", async () => {
     const server = await lab.server();
     const length = (bytes: number) => `content-length: ${bytes}`;
     const headers = [...identity, msgpack, length(PEER_CALLS.messages.bytesMax + 1)];
@@ -97,7 +102,7 @@ describe("bodies", () => {
     expect((await new Wire(server).head("/raft/v1/hello", hello).answered()).status).toBe(413);
   });
 
-  test("one without a length that turns out too large", async () => {
+  test("an oversized chunked body is rejected", async () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, "transfer-encoding: chunked"];
     const wire = new Wire(server).head("/raft/v1/hello", headers);
@@ -105,7 +110,7 @@ describe("bodies", () => {
     expect((await wire.answered()).status).toBe(413);
   });
 
-  test("one that never comes, as the sender hangs up", async () => {
+  test("a body is discarded if the sender disconnects midway", async () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, `content-length: ${body.length}`];
     const wire = new Wire(server).head(path, headers).bytes(body.subarray(0, 10));
@@ -115,7 +120,7 @@ describe("bodies", () => {
     expect(server.received).toHaveLength(1);
   });
 
-  test("a header twice, with two lengths, or with a length and chunks", async () => {
+  test("duplicate headers and conflicting body lengths are rejected", async () => {
     const server = await lab.server();
     const twice = ["quorate-from: n1", msgpack];
     expect((await post(server, twice, body)).status).toBe(400);
@@ -124,7 +129,7 @@ describe("bodies", () => {
     expect(server.received).toEqual([]);
   });
 
-  test("unknown routes and methods", async () => {
+  test("unknown routes and methods get a 404", async () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, "content-length: 0"];
     const wire = await new Wire(server).head("/raft/v1/other", headers).answered();
@@ -140,12 +145,12 @@ describe("bodies", () => {
 describe("connections", () => {
   const limits = { headersTimeoutMs: 150, requestTimeoutMs: 300 };
 
-  test("one that says nothing is closed", async () => {
+  test("an idle connection is closed", async () => {
     const wire = new Wire(await lab.server({ limits }));
     await until(() => wire.closed, "closed");
   });
 
-  test("one that says its headers byte by byte is closed", async () => {
+  test("a connection that trickles its headers is closed", async () => {
     const wire = new Wire(await lab.server({ limits }));
     wire.socket.write(`POST ${path} HTTP/1.1\r\nhost: n2\r\n`);
     const drip = setInterval(() => wire.socket.write("x-a: b\r\n"), 20);
@@ -153,7 +158,7 @@ describe("connections", () => {
     expect(wire.status).toBe(408);
   });
 
-  test("one that says its body byte by byte is closed, and nothing is delivered", async () => {
+  test("a connection that trickles its body is closed, and nothing is delivered", async () => {
     const server = await lab.server({ limits });
     const headers = [...identity, msgpack, "content-length: 100000"];
     const wire = new Wire(server).head(path, headers);
@@ -163,7 +168,7 @@ describe("connections", () => {
     expect(server.received).toEqual([]);
   });
 
-  test("slow ones are in nobody's way", async () => {
+  test("slow connections do not block others", async () => {
     const server = await lab.server({ limits: { headersTimeoutMs: 60_000 } });
     const slow = Array.from({ length: 100 }, () => new Wire(server));
     for (const wire of slow) wire.socket.write("POST ");
@@ -171,7 +176,7 @@ describe("connections", () => {
     for (const wire of slow) wire.socket.destroy();
   });
 
-  test("silent ones make room for those that speak, and never the other way round", async () => {
+  test("at the connection limit, idle connections are evicted and members are kept", async () => {
     const server = await lab.server({ limits: { connectionsMax: 2 } });
     const accepted = () => Promise.resolve(server.listener.connectionCount);
     const peer = new Wire(server).head(path, [...identity, msgpack, "content-length: 100000"]);
@@ -187,7 +192,7 @@ describe("connections", () => {
     for (const wire of [peer, silent]) wire.socket.destroy();
   });
 
-  test("one of a stranger makes room, though it asks what anybody may ask", async () => {
+  test("an unauthenticated peer's connection is evicted, even after a permitted call", async () => {
     const admission = { admit: () => "later" as const };
     const server = await lab.server({ limits: { connectionsMax: 1 }, admission });
     const question = PEER_CALLS.vouch.request.encode({ id: n1, incarnation: "made-up" });
@@ -200,7 +205,7 @@ describe("connections", () => {
     next.socket.destroy();
   });
 
-  test("close does not wait for those that are open", async () => {
+  test("close does not wait for open connections", async () => {
     const server = await lab.server();
     const headers = [...identity, msgpack, "content-length: 100000"];
     const wire = new Wire(server).head(path, headers);
@@ -211,7 +216,7 @@ describe("connections", () => {
 });
 
 describe("a handler", () => {
-  test("may find that the contents of a chunk are malformed", async () => {
+  test("can reject a body as malformed", async () => {
     const server = await lab.server({
       handlers: {
         messages: () => {

@@ -36,7 +36,7 @@ export function identityOf(id: NodeId): Identity {
   return { cluster: "c1", id, incarnation: `${id}-first`, since: 0, start: 0, epoch: 0, peerUrl };
 }
 
-/** What a request of n1 to n2 says of them, as it is on the wire. */
+/** The identity headers of a request from n1 to n2. */
 export const IDENTITY_LINES = [
   "quorate-protocol: 1",
   "quorate-cluster: c1",
@@ -54,7 +54,7 @@ export interface RunningServer {
   readonly url: string;
   readonly port: number;
   readonly received: Message[];
-  /** Clusters whose nodes took this one for another of its name. */
+  /** The foreign clusters whose nodes addressed this node as their member. */
   readonly mistaken: readonly string[];
   /** How many POSTs arrived. */
   posts: number;
@@ -83,7 +83,7 @@ interface TransportPlan {
   readonly random?: Random;
 }
 
-/** Starts things, and remembers them to be closed when the test ends. */
+/** Starts servers and transports, and closes them when the test ends. */
 export class Lab {
   readonly #closers: (() => Promise<unknown>)[] = [];
 
@@ -112,7 +112,7 @@ export class Lab {
     return running;
   }
 
-  /** A TCP server that treats each connection as it is told. */
+  /** A raw TCP server that passes each connection to `onConnection`. */
   async raw(onConnection: (socket: Socket) => void, port = 0): Promise<RawServer> {
     const sockets: Socket[] = [];
     const server = createServer((socket) => {
@@ -127,7 +127,7 @@ export class Lab {
     return { url: `http://127.0.0.1:${address.port}`, port: address.port, sockets };
   }
 
-  /** The URL of a proxy that delivers everything to the server and back after so long. */
+  /** The URL of a proxy to the server that adds this delay in each direction. */
   async distant({ port }: RunningServer, oneWayMs: number): Promise<string> {
     const { url } = await this.raw((near) => {
       const far = connect(port, "127.0.0.1");
@@ -151,12 +151,12 @@ export class Lab {
     return socket;
   }
 
-  /** A server that takes everything and never says a word. */
+  /** A server that reads everything and never responds. */
   hung(port = 0): Promise<RawServer> {
     return this.raw((socket) => socket.resume(), port);
   }
 
-  /** An address where nobody listens. */
+  /** A URL with no listener. */
   async deadUrl(): Promise<string> {
     const [port] = await freePorts(1);
     return `http://127.0.0.1:${port}`;

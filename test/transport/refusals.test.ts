@@ -1,4 +1,4 @@
-/** Nodes that must not talk to each other say so, once, in one clear line (E15). */
+/** Rejections between peers, each logged once with a clear message (E15). */
 import { Client } from "undici";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { isRefusalCode, REFUSALS } from "../../src/transport/identity.ts";
@@ -38,7 +38,7 @@ async function postWith(server: RunningServer, headers: Record<string, string | 
 }
 
 describe("the server, before it reads the body", () => {
-  test("takes what is in order", async () => {
+  test("accepts valid headers", async () => {
     const server = await lab.server();
     expect(await postWith(server, {})).toEqual({ status: 204 });
     expect(server.received).toHaveLength(1);
@@ -53,19 +53,19 @@ describe("the server, before it reads the body", () => {
     ["another receiver", { "quorate-to": "n3" }, 412, "NOT_ME"],
     ["no receiver", { "quorate-to": undefined }, 412, "NOT_ME"],
     ["no sender", { "quorate-from": undefined }, 400, "BAD_HEADERS"],
-    ["a sender that is no node id", { "quorate-from": "a b" }, 400, "BAD_HEADERS"],
-    ["no place in the log", { "quorate-since": "soon" }, 400, "BAD_HEADERS"],
+    ["an invalid sender name", { "quorate-from": "a b" }, 400, "BAD_HEADERS"],
+    ["an invalid since header", { "quorate-since": "soon" }, 400, "BAD_HEADERS"],
     ["no incarnation", { "quorate-incarnation": undefined }, 400, "BAD_HEADERS"],
-    ["a sender of the server's name", { "quorate-from": "n2" }, 409, "DUPLICATE_NAME"],
+    ["a sender with the server's name", { "quorate-from": "n2" }, 409, "DUPLICATE_NAME"],
     ["an unknown sender", { "quorate-from": "n9" }, 403, "UNKNOWN_MEMBER"],
     ["another incarnation", { "quorate-incarnation": "n1-second" }, 410, "WRONG_INCARNATION"],
-    ["a member of the past", { "quorate-incarnation": "n1-gone" }, 410, "REMOVED"],
-    ["an older copy of its data", { "quorate-incarnation": "n1-copy" }, 410, "OLDER_COPY"],
-    ["a copy beside the node", { "quorate-incarnation": "n1-beside" }, 409, "NAME_IN_USE"],
-    ["no start", { "quorate-start": "x" }, 400, "BAD_HEADERS"],
-    ["another life of it", { "quorate-to-life": "9" }, 412, "NOT_ME"],
-    ["no life", { "quorate-life": "x" }, 400, "BAD_HEADERS"],
-    ["no address", { "quorate-peer-url": "nowhere" }, 400, "BAD_HEADERS"],
+    ["a removed member", { "quorate-incarnation": "n1-gone" }, 410, "REMOVED"],
+    ["a rolled-back data directory", { "quorate-incarnation": "n1-copy" }, 410, "OLDER_COPY"],
+    ["a copy of a running node", { "quorate-incarnation": "n1-beside" }, 409, "NAME_IN_USE"],
+    ["an invalid start count", { "quorate-start": "x" }, 400, "BAD_HEADERS"],
+    ["another receiver epoch", { "quorate-to-life": "9" }, 412, "NOT_ME"],
+    ["an invalid sender epoch", { "quorate-life": "x" }, 400, "BAD_HEADERS"],
+    ["an invalid peer URL", { "quorate-peer-url": "nowhere" }, 400, "BAD_HEADERS"],
     ["a new incarnation", { "quorate-incarnation": "n1-new" }, 503, "INCARNATION_PENDING"],
   ])("refuses %s", async (_what, headers, status, code) => {
     const server = await lab.server({
@@ -85,7 +85,7 @@ describe("the server, before it reads the body", () => {
     expect(server.received).toEqual([]);
   });
 
-  test("tells who takes it for a member of another cluster, and nothing else", async () => {
+  test("reports a foreign cluster only if it addresses this node by name", async () => {
     const server = await lab.server();
     await postWith(server, { "quorate-cluster": "of-others", "quorate-to": "n3" });
     await postWith(server, { "quorate-incarnation": "" });
@@ -95,7 +95,7 @@ describe("the server, before it reads the body", () => {
     expect(server.mistaken).toEqual(["of-others"]);
   });
 
-  test("shows nothing that was sent to it but as harmless text", async () => {
+  test("sanitizes and truncates header values in its errors", async () => {
     const server = await lab.server();
     const { error } = (await postWith(server, { "quorate-cluster": `\t${"x".repeat(500)}é` })) as {
       error?: string;
@@ -105,7 +105,7 @@ describe("the server, before it reads the body", () => {
 });
 
 describe("the transport", () => {
-  test("tells of a refusal once for each change, and again after it was lifted", async () => {
+  test("reports a rejection once per reason, and again after a success", async () => {
     const admit = vi.fn<() => "yes" | "no" | "later">(() => "no");
     const server = await lab.server({ admission: { admit } });
     const { transport, onRefused, onUnreachable } = lab.transport();
@@ -130,7 +130,7 @@ describe("the transport", () => {
     expect(codes()).toEqual(["WRONG_INCARNATION", "INCARNATION_PENDING", "INCARNATION_PENDING"]);
   });
 
-  test("loses nothing while the peer writes down which start it hears", async () => {
+  test("resends messages while the peer is recording this node's start", async () => {
     const admit = vi.fn<() => "yes" | "later">(() => "yes");
     admit.mockReturnValueOnce("later").mockReturnValueOnce("later");
     const server = await lab.server({ admission: { admit } });
@@ -143,7 +143,7 @@ describe("the transport", () => {
     expect(onUnreachable).not.toHaveBeenCalled();
   });
 
-  test("learns from a hello that its data is an older copy, unless it is in doubt", async () => {
+  test("gets NAME_IN_USE from a hello call, unless it is recovering", async () => {
     const server = await lab.server({ admission: { admit: () => "in use" } });
     const recovering = { ...identityOf(n1), since: null };
     const [certain, doubtful] = [lab.transport(), lab.transport({ self: recovering })];
@@ -155,7 +155,7 @@ describe("the transport", () => {
     await doubtful.transport.calls.hello(n2, null, PATIENT_MS);
   });
 
-  test("does not take a hello that was answered for the end of a refusal", async () => {
+  test("does not treat a successful hello as the end of a rejection", async () => {
     const server = await lab.server({ admission: { admit: () => "stranger" } });
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
@@ -171,7 +171,7 @@ describe("the transport", () => {
   test.each([
     ["another cluster", { self: { cluster: "c2" } }, "belongs to another cluster than c1"],
     ["another node", { self: { id: "n5" as typeof n1 } }, "is n5, not n2"],
-  ])("says plainly that it reached %s", async (_what, plan, text) => {
+  ])("logs a clear message when it reaches %s", async (_what, plan, text) => {
     const server = await lab.server(plan);
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
@@ -180,7 +180,7 @@ describe("the transport", () => {
     expect(onRefused.mock.calls[0]?.[2]).toBe(`n2 at ${server.url} ${text}`);
   });
 
-  test("says plainly that a peer has its own name", async () => {
+  test("logs a clear message when a peer has the same name", async () => {
     const server = await lab.server();
     const { transport, onRefused } = lab.transport({ self: identityOf(n2) });
     transport.setPeers(new Map([[n2, server.url]]));
@@ -189,7 +189,7 @@ describe("the transport", () => {
     expect(onRefused.mock.calls[0]?.[2]).toBe(`n2 at ${server.url} is also named n2`);
   });
 
-  test("lets no peer write into its log what it likes", async () => {
+  test("sanitizes and truncates a peer's error text before logging it", async () => {
     const body = JSON.stringify({ code: "NOT_ME", error: `\n\u001b[31mpanic ${"x".repeat(9999)}` });
     const evil = await lab.raw((socket) => {
       const head = `HTTP/1.1 412 X\r\ncontent-length: ${body.length}\r\n\r\n`;
@@ -206,10 +206,10 @@ describe("the transport", () => {
     ["an unknown code", '{"code":"__proto__","error":"x"}'],
     ["an inherited code", '{"code":"toString","error":"x"}'],
     ["no text", '{"code":"NOT_ME"}'],
-    ["no object", "[]"],
-    ["nothing", "null"],
-    ["no JSON", "<html>"],
-  ])("takes a 412 with %s for a mere failure", async (_what, body) => {
+    ["an array body", "[]"],
+    ["a null body", "null"],
+    ["an HTML body", "<html>"],
+  ])("treats a 412 with %s as an ordinary failure", async (_what, body) => {
     const strange = await lab.raw((socket) => {
       const head = `HTTP/1.1 412 X\r\ncontent-length: ${body.length}\r\n\r\n`;
       socket.once("data", () => socket.write(head + body));

@@ -1,4 +1,4 @@
-/** What a leader tells of itself. */
+/** An example of a leader's status report. */
 import type { NodeId } from "../../src/raft/types.ts";
 import type { NodeReport } from "../../src/transport/report-codec.ts";
 

@@ -1,4 +1,4 @@
-/** Snapshot files arrive whole, whatever happens on the way, or the transfer ends (S5, S8). */
+/** A snapshot transfer either delivers the complete file or fails, under any fault (S5, S8). */
 import { connect } from "node:net";
 import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { NodeId } from "../../src/raft/types.ts";
@@ -15,11 +15,11 @@ const CHUNK = 1000;
 const file = Uint8Array.from({ length: 25_500 }, (_, i) => (i * 31) ^ (i >> 7));
 const snapshot = { name: "12-7.snap", bytes: file.length, term: 7 };
 
-/** Keeps what it was sent, and asks for what comes next. */
+/** Stores the chunks that it receives, and requests the next offset. */
 class Receiver {
   readonly chunks: SnapshotChunk[] = [];
   readonly file: number[] = [];
-  /** Called before a chunk is looked at. */
+  /** Called before each chunk is handled. A non-null result replaces the reply. */
   before: (nth: number) => ChunkReply | null = () => null;
 
   readonly snapshot = (_from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
@@ -54,14 +54,14 @@ async function ended(done: ReturnType<ReturnType<typeof sender>["send"]>): Promi
   return done.mock.calls;
 }
 
-/** Stops the clock by which a transfer measures its progress. Returns how to advance it. */
+/** Stops the clock that measures a transfer's progress. Returns a function that advances it. */
 function stopClock(): (ms: number) => void {
   const now = vi.spyOn(performance, "now").mockReturnValue(performance.now());
   onTestFinished(() => now.mockRestore());
   return (ms) => void now.mockReturnValue(performance.now() + ms);
 }
 
-/** Passes bytes on to the server; `tamper` may change what goes there. */
+/** A proxy to the server. `tamper` may modify the request bytes. */
 function proxy(server: RunningServer, tamper: (bytes: Buffer) => Buffer): Promise<RawServer> {
   return lab.raw((socket) => {
     const onward = connect(server.port, "127.0.0.1");
@@ -73,7 +73,7 @@ function proxy(server: RunningServer, tamper: (bytes: Buffer) => Buffer): Promis
   });
 }
 
-test("a file arrives whole, in order, with all that is known of it", async () => {
+test("a file arrives complete and in order, with its metadata", async () => {
   const receiver = new Receiver();
   const server = await lab.server({ handlers: receiver });
   expect(await ended(sender(server.url).send())).toEqual([[true]]);
@@ -82,7 +82,7 @@ test("a file arrives whole, in order, with all that is known of it", async () =>
   expect(receiver.chunks[25]).toMatchObject({ ...snapshot, offset: 25_000 });
 });
 
-test("chunks are as large as they may be, no larger", async () => {
+test("chunks have the protocol's maximum size", async () => {
   const big = new Uint8Array(2.5 * 1024 * 1024).fill(3);
   const sizes: number[] = [];
   const server = await lab.server({
@@ -104,7 +104,7 @@ test("chunks are as large as they may be, no larger", async () => {
   expect(sizes).toEqual([2 ** 20, 2 ** 20, 2 ** 19]);
 });
 
-describe("what is lost on the way is sent again, and no more", () => {
+describe("a transfer resumes and completes when", () => {
   test("the receiver has a part already", async () => {
     const receiver = new Receiver();
     receiver.file.push(...file.subarray(0, 20_000));
@@ -114,7 +114,7 @@ describe("what is lost on the way is sent again, and no more", () => {
     expect(receiver.chunks.map(({ offset }) => offset).slice(0, 3)).toEqual([0, 20_000, 21_000]);
   });
 
-  test("the receiver restarts midway, and has lost the end of what it had", async () => {
+  test("the receiver restarts midway and loses its latest chunks", async () => {
     const receiver = new Receiver();
     const server = await lab.server({ handlers: receiver });
     let restarted: RunningServer | null = null;
@@ -147,7 +147,7 @@ describe("what is lost on the way is sent again, and no more", () => {
     expect(receiver.chunks).toHaveLength(26);
   });
 
-  test("an answer is lost", async () => {
+  test("a response is lost", async () => {
     const receiver = new Receiver();
     const server = await lab.server({ handlers: receiver });
     receiver.before = (nth) => {
@@ -161,7 +161,7 @@ describe("what is lost on the way is sent again, and no more", () => {
     ]);
   });
 
-  test("the receiver is not there yet", async () => {
+  test("the receiver starts late", async () => {
     const url = await lab.deadUrl();
     const done = sender(url).send();
     const receiver = new Receiver();
@@ -170,8 +170,8 @@ describe("what is lost on the way is sent again, and no more", () => {
   });
 });
 
-describe("a transfer that gets nowhere ends", () => {
-  test.each(["stale_term", "not_wanted"] as const)("refused: %s", async (reason) => {
+describe("a transfer without progress", () => {
+  test.each(["stale_term", "not_wanted"] as const)("fails on %s", async (reason) => {
     const receiver = new Receiver();
     receiver.before = (nth) => (nth === 3 ? { type: "refused", reason } : null);
     const server = await lab.server({ handlers: receiver });
@@ -179,7 +179,7 @@ describe("a transfer that gets nowhere ends", () => {
     expect(receiver.chunks).toHaveLength(3);
   });
 
-  test("the receiver stalls", async () => {
+  test("fails when the receiver stalls", async () => {
     const hung = await lab.hung();
     const advance = stopClock();
     const call = vi.spyOn(PeerLink.prototype, "call");
@@ -189,18 +189,18 @@ describe("a transfer that gets nowhere ends", () => {
     advance(250);
     await until(() => hung.sockets.length > 1, "another connection is tried");
     expect(done).not.toHaveBeenCalled();
-    // A dead connection is not waited for so long.
+    // One attempt uses only part of the progress timeout.
     expect(call.mock.calls[0]?.[1].timeoutMs).toBeLessThanOrEqual(150);
     advance(51);
     expect(await ended(done)).toEqual([[false]]);
   });
 
-  test("the receiver is gone", async () => {
+  test("fails when the receiver is down", async () => {
     const done = sender(await lab.deadUrl(), { snapshotProgressTimeoutMs: 300 }).send();
     expect(await ended(done)).toEqual([[false]]);
   });
 
-  test("the receiver goes back again and again", async () => {
+  test("fails when the receiver keeps restarting from the beginning", async () => {
     const receiver = new Receiver();
     receiver.before = (nth) => (nth % 3 === 0 ? { type: "want", offset: 0 } : null);
     const onSnapshotChunk = async (from: NodeId, chunk: SnapshotChunk): Promise<ChunkReply> => {
@@ -213,14 +213,14 @@ describe("a transfer that gets nowhere ends", () => {
     expect(receiver.chunks.length).toBeLessThan(50);
   });
 
-  test("the file is shorter than it should be", async () => {
+  test("fails when the file is shorter than declared", async () => {
     const server = await lab.server({ handlers: new Receiver() });
     const done = sender(server.url).send({ ...snapshot, bytes: file.length + 1 });
     expect(await ended(done)).toEqual([[false]]);
-    expect(server.posts).toBe(26); // There was nothing to send after what there is.
+    expect(server.posts).toBe(26); // No request follows the last available chunk.
   });
 
-  test("a slow one that goes on is left in peace, however long it takes", async () => {
+  test("is distinguished from a slow transfer, which has no time limit", async () => {
     const receiver = new Receiver();
     const advance = stopClock();
     receiver.before = () => {
@@ -235,7 +235,7 @@ describe("a transfer that gets nowhere ends", () => {
 });
 
 describe("a transfer ends early", () => {
-  test("as a newer snapshot takes its place", async () => {
+  test("when a newer snapshot replaces it", async () => {
     const receiver = new Receiver();
     const server = await lab.server({ handlers: receiver });
     const hung = await lab.hung();
@@ -253,7 +253,7 @@ describe("a transfer ends early", () => {
     expect(second).toHaveBeenCalledTimes(1);
   });
 
-  test("as the transport closes, even in the middle of a read", async () => {
+  test("when the transport closes, even during a read", async () => {
     const done = vi.fn<(ok: boolean) => void>();
     const { transport } = lab.transport({ readAt: () => {} });
     transport.setPeers(new Map([[n2, await lab.deadUrl()]]));
@@ -262,7 +262,7 @@ describe("a transfer ends early", () => {
     expect(done.mock.calls).toEqual([[false]]);
   });
 
-  test("as there is no such peer", async () => {
+  test("when the peer is unknown", async () => {
     const done = vi.fn<(ok: boolean) => void>();
     lab.transport().transport.sendSnapshot(n2, snapshot, done);
     expect(done).not.toHaveBeenCalled();
@@ -270,7 +270,7 @@ describe("a transfer ends early", () => {
   });
 });
 
-test("messages and calls go on beside a transfer that hangs", async () => {
+test("calls succeed while a transfer hangs", async () => {
   const server = await lab.server({
     handlers: { snapshot: () => new Promise<ChunkReply>(() => {}) },
   });

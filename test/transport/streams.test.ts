@@ -35,7 +35,7 @@ async function failure(call: Promise<unknown>): Promise<PeerCallError> {
 }
 
 describe("a stream carries", () => {
-  test("messages and small calls, and no request is made for them", async () => {
+  test("messages and small calls, without POST requests", async () => {
     const server = await lab.server();
     const { transport } = await streaming(server);
     const { calls } = transport;
@@ -66,7 +66,7 @@ describe("a stream carries", () => {
 });
 
 describe("a stream ends", () => {
-  test("where the peer reads nothing, and the peer is reported", async () => {
+  test("when the peer stops reading, and the peer is reported as unreachable", async () => {
     const hung = await lab.raw((socket) => {
       socket.once("data", () => {
         socket.write(SWITCH);
@@ -81,7 +81,7 @@ describe("a stream ends", () => {
     await until(() => hung.sockets.length === 2, "another connection is tried");
   });
 
-  test("with the peer, and its calls have an unknown outcome", async () => {
+  test("when the peer closes it, and in-flight calls have an unknown outcome", async () => {
     const isAsked = vi.fn<() => void>();
     const never = new Promise<never>(() => {});
     const server = await lab.server({
@@ -119,7 +119,7 @@ describe("a stream ends", () => {
     await closed;
   });
 
-  test("when the sender is no longer a member, which is told to it at once", async () => {
+  test("when the sender is removed, and the sender learns why", async () => {
     const admit = vi.fn<() => "yes" | "removed">(() => "yes");
     const server = await lab.server({ admission: { admit } });
     const { transport, onRefused } = await streaming(server);
@@ -150,7 +150,7 @@ describe("a stream ends", () => {
     expect(await earlier).toEqual(reply);
   });
 
-  test("when the sender has recovered, as it has another identity then", async () => {
+  test("when the sender finishes recovery, because its identity changes", async () => {
     const admit = vi.fn<Admission["admit"]>(() => "yes");
     const server = await lab.server({ admission: { admit } });
     const self = { ...identityOf(n1), since: null as number | null };
@@ -165,8 +165,8 @@ describe("a stream ends", () => {
     ["an unknown request", [0, 0, 0, 0, 99, 0, 0, 0, 1]],
     ["a frame that is too large", [0xff, 0, 0, 0, 0, 0, 0, 0, 0]],
     ["a malformed body", [0, 0, 0, 1, 0, 0, 0, 0, 0, 7]],
-    ["a malformed question", [0, 0, 0, 1, 2, 0, 0, 0, 9, 7]],
-  ])("with %s", async (_what, bytes) => {
+    ["a malformed call", [0, 0, 0, 1, 2, 0, 0, 0, 9, 7]],
+  ])("on receiving %s", async (_what, bytes) => {
     const server = await lab.server();
     const socket = await upgraded(server);
     socket.write(Uint8Array.from(bytes));
@@ -175,7 +175,7 @@ describe("a stream ends", () => {
   });
 });
 
-/** A connection that was upgraded by hand. */
+/** Opens a raw connection and upgrades it to a stream. */
 async function upgraded(server: RunningServer): Promise<Socket> {
   const socket = lab.connect(server);
   const upgrade = "connection: upgrade\r\nupgrade: quorate-frames";
@@ -186,7 +186,7 @@ async function upgraded(server: RunningServer): Promise<Socket> {
   return socket;
 }
 
-test("a request without an upgrade is told so", async () => {
+test("a request without an upgrade header gets a 426", async () => {
   const server = await lab.server();
   const headers = identityHeaders(identityOf(n1), n2, null);
   const response = await fetch(`${server.url}/raft/v1/stream`, { headers });

@@ -1,4 +1,4 @@
-/** Finds out who sends a request: by a token, a password, or a certificate. */
+/** Authenticates a request by its token, password or client certificate. */
 import type { AuthChange } from "../../kv/auth/change.ts";
 import { lacksBcrypt } from "../../kv/auth/password-hash.ts";
 import { type Author, USER_BYTES_MAX } from "../../kv/auth/users.ts";
@@ -17,29 +17,29 @@ import type { Permissions } from "./permissions.ts";
 import { type Proof, RememberedProofs } from "./remembered.ts";
 import type { Writer } from "../writes.ts";
 
-/** What a client has sent to show who it is. The first that is there counts. */
+/** The credentials of a request. The first field that is present is used. */
 export interface Credentials {
   readonly token?: string;
   readonly password?: Password;
-  /** The common name of its certificate, which was verified. */
+  /** The common name of the verified client certificate. */
   readonly certificate?: string | undefined;
 }
 
-/** Who asks, and from where. */
+/** A request's credentials and client address. */
 export interface AuthRequest {
   readonly credentials: Credentials;
   readonly client: string;
 }
 
-/** Tokens that anybody with the public key can verify. */
+/** Tokens that can be verified with a public key. */
 export interface SignedTokens {
   sign(author: Author): Promise<string>;
-  /** Null: the signature is wrong, or the time is over. */
+  /** Null if the signature is invalid or the token has expired. */
   verify(token: string): Promise<{ readonly author: Author; readonly leftMs: number } | null>;
 }
 
 export interface AuthenticatorDeps {
-  /** Null: tokens are random, and part of the replicated state. */
+  /** If null, tokens are random and stored in the replicated state. */
   readonly signedTokens: SignedTokens | null;
   readonly store: KvStore;
   readonly node: Pick<RaftNode<unknown>, "clusterTime">;
@@ -50,7 +50,9 @@ export interface AuthenticatorDeps {
   readonly timeouts: Pick<Timeouts, "peerMs" | "requestMs">;
 }
 
-/** Using a session renews it when less than this share of its TTL is left, as that is a write. */
+/**
+ * Renewal is a write, so a session is renewed only when less than this share of its TTL is left.
+ */
 const RENEWAL_SHARE = 0.9;
 
 export class Authenticator {
@@ -71,13 +73,13 @@ export class Authenticator {
     return this.#deps.store.users.isEnabled;
   }
 
-  /** Null: the client is anonymous. Undefined: `identify` has to find out. */
+  /** The fast path. Returns null for an anonymous client, or undefined if `identify` is needed. */
   known({ credentials, client }: AuthRequest): Author | null | undefined {
     const { token, password, certificate } = credentials;
     if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#recall(token);
     if (password !== undefined) return this.#recall(proofOf(password, client));
     if (certificate === undefined) return null;
-    // It proves the name alone, so it also counts after a new password, or for a new user.
+    // A certificate proves only the name, so it stays valid across changes to the user.
     return { user: byteName(certificate), authRevision: Number.MAX_SAFE_INTEGER };
   }
 
@@ -88,9 +90,9 @@ export class Authenticator {
     const { credentials, client } = request;
     const { token, password } = credentials;
     const isPassword = token === undefined && password !== undefined;
-    // Before the leader is asked, which would make guesses expensive for all.
+    // Check the rate limit first, so that guesses cannot put load on the leader.
     if (isPassword) this.mustNotWait(password, client);
-    // This node may not have heard yet of the user, the password or the token.
+    // This node may not have applied the new user, password or token yet.
     const { freshness, clock } = this.#deps;
     await freshness.caughtUp(callWithin(this.#deps.timeouts.requestMs, clock).deadline);
     if (isPassword) return this.verify(password, client);
@@ -102,18 +104,18 @@ export class Authenticator {
     throw new ServiceError("INVALID_TOKEN", "this token is invalid, has expired or was revoked");
   }
 
-  /** Throws a ServiceError after too many wrong passwords, unless this one was right before. */
+  /** Throws a ServiceError after too many wrong passwords, unless this password is cached. */
   mustNotWait(given: Password, client: string): void {
     if (this.#recall(proofOf(given, client)) !== undefined) return;
     const { user, hash } = this.#accountOf(given.user);
     this.#passwords.mustNotWait({ user, password: given.password }, hash, client);
   }
 
-  /** Rejects with WRONG_PASSWORD, whether there is such a user or not. */
+  /** Rejects with WRONG_PASSWORD for both a wrong password and an unknown user. */
   async verify(given: Password, client: string): Promise<Author> {
     const { user, hash } = this.#accountOf(given.user);
     const proof = proofOf(given, client);
-    // Before the password is checked, as it may change meanwhile.
+    // Capture the auth revision first, because the password may change during the check.
     const author = this.#authorOf(user);
     const isKnown = this.#recall(proof) !== undefined;
     const isRight =
@@ -124,7 +126,7 @@ export class Authenticator {
     throw new ServiceError("WRONG_PASSWORD", "the user or the password is wrong");
   }
 
-  /** A password that an earlier release has stored gets the hash that snapshots for etcd need. */
+  /** Adds a bcrypt hash to a password from an earlier release. Snapshots for etcd need it. */
   async #addBcrypt(author: Author, password: string, passwordHash: string): Promise<void> {
     const { user } = author;
     if (this.#deps.store.format < FORMAT_3 || this.#rehashing.has(user)) return;
@@ -139,9 +141,9 @@ export class Authenticator {
     }
   }
 
-  /** The name as a byte string, and the hash of the password; null: there is none. */
+  /** The user name as a byte string, and the stored password hash, or null if there is none. */
   #accountOf(name: string): { readonly user: string; readonly hash: string | null } {
-    // No user has a longer name, and the audit log is no place for what strangers send.
+    // No user has a longer name, and unauthenticated clients must not flood the audit log.
     const user = byteName(name).slice(0, USER_BYTES_MAX + 1);
     return { user, hash: this.#deps.store.users.users.get(user)?.passwordHash ?? null };
   }
@@ -162,7 +164,7 @@ export class Authenticator {
     return isSession ? author : { ...author, token: hash };
   }
 
-  /** A token that was got for a password lasts for as long as it is used. */
+  /** Extends a session token, which stays valid for as long as it is used. */
   async #renew(hash: string, author: Author): Promise<void> {
     if (this.#renewing.has(hash)) return;
     this.#renewing.add(hash);
@@ -184,7 +186,7 @@ export class Authenticator {
   #recall(proof: Proof): Author | undefined {
     const author = this.#remembered.find(proof);
     const { users } = this.#deps.store;
-    // While authentication is disabled, nothing is refused, not even an outdated password.
+    // With authentication disabled, `refusalOf` accepts even an outdated password.
     const isStillUser = author && users.isEnabled && users.refusalOf(author, "user") === null;
     return isStillUser ? author : undefined;
   }
@@ -195,8 +197,8 @@ function proofOf({ user, password }: Password, client: string): Proof {
 }
 
 /**
- * Reads an `Authorization` header: a password (RFC 7617), or a token (RFC 6750), which clients of
- * etcd send alone. Without one, the name in the certificate of the connection counts.
+ * Parses an `Authorization` header: a password (RFC 7617) or a token (RFC 6750). etcd clients send
+ * the token without a scheme. Without the header, the client certificate's name is used.
  */
 export function credentialsIn(
   authorization: string | undefined,

@@ -1,4 +1,4 @@
-/** Copies users and roles of etcd, whose passwords are known only as hashes. */
+/** Imports etcd's users and roles. Their passwords are available only as hashes. */
 import { bcryptIn, LOCKED } from "../../kv/auth/password-hash.ts";
 import type { Role, User } from "../../kv/auth/users.ts";
 import type { Call } from "../../request/call.ts";
@@ -8,7 +8,7 @@ import type { KvService } from "../kv-service.ts";
 export interface ImportedUsers {
   readonly role: Omit<Role, "isOperator"> | undefined;
   readonly user: Omit<User, "authRevision"> | undefined;
-  /** Whether one of the same name is replaced. */
+  /** Whether to replace an existing user or role with the same name. */
   readonly replaces: boolean;
 }
 
@@ -20,7 +20,7 @@ export async function importUsers(
 ): Promise<boolean> {
   if (role?.name === "" || user?.name === "")
     throw new ServiceError("INVALID_PARAM", "a name is empty");
-  // Earlier releases cannot check a bcrypt hash. This is refused as long as one is a member.
+  // Earlier releases cannot verify bcrypt hashes. This empty write fails while a member runs one.
   await service.write(
     { type: "import", leases: [], revisions: [] },
     { ...call, idempotencyKey: null },
@@ -40,7 +40,7 @@ export async function importUsers(
     hasChanged = true;
   }
   if (user === undefined || (known.user !== undefined && !replaces)) return hasChanged;
-  // A new password revokes the user's tokens, so one that is the same is not set again.
+  // Setting a password revokes the user's tokens, so skip it if it is unchanged.
   const passwordHash = known.user === undefined ? user.passwordHash : newHash(known.user, user);
   const hasSameRoles = known.user?.roles.join("\n") === user.roles.toSorted().join("\n");
   if (passwordHash === null && hasSameRoles) return hasChanged;
@@ -60,7 +60,7 @@ function isSameRole(known: Role, { permissions }: Pick<Role, "permissions">): bo
   return textOf(known.permissions) === textOf(permissions);
 }
 
-/** Null: the password stays. One that etcd no longer has is locked. */
+/** Null if the password is unchanged. A password that was removed in etcd becomes locked. */
 function newHash(known: User, { passwordHash }: Pick<User, "passwordHash">): string | null {
   if (known.passwordHash === null) return passwordHash;
   const wanted = passwordHash ?? LOCKED;

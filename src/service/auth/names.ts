@@ -1,4 +1,4 @@
-/** Names of users and roles are byte strings in the store, as keys are, and text outside. */
+/** Converts user and role names between text and the byte strings that the store uses. */
 import { byteString } from "../../lib/bytes.ts";
 
 export function byteName(name: string): string {
@@ -9,10 +9,10 @@ export function textOfName(name: string): string {
   return Buffer.from(name, "latin1").toString("utf8");
 }
 
-/** A part of the hash is enough to tell tokens apart. */
+/** A prefix of the hash is enough to tell tokens apart. */
 const TOKEN_ID_CHARS = 12;
 
-/** The name by which people know a token. */
+/** The id that identifies a token in listings and in the audit log. */
 export function tokenId(hash: string): string {
   return hash.slice(0, TOKEN_ID_CHARS);
 }

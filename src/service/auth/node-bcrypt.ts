@@ -15,7 +15,7 @@ const THREAD = `
   parentPort.postMessage(library.exports.hashSync(workerData.password, workerData.salt));
 `;
 
-/** `salt`: a hash whose salt and cost are used, or the cost for a new salt. */
+/** `salt` is an existing hash whose salt and cost are reused, or the cost for a new salt. */
 export async function bcrypt(password: string, salt: string | number): Promise<string> {
   const workerData = { source: bcryptSource(), password, salt };
   const [hash] = await once(

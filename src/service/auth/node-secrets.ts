@@ -1,30 +1,30 @@
-/** Passwords and tokens as hashes, which do not tell what they are of. */
+/** Hashes and verifies passwords, and generates and hashes tokens. */
 import { hash, randomBytes, scrypt, timingSafeEqual } from "node:crypto";
 import { bcryptCostOf, withBcrypt } from "../../kv/auth/password-hash.ts";
 import { bcrypt } from "./node-bcrypt.ts";
 
 /**
- * One hash takes some 50 ms of processor time and 16 MiB, so that to guess passwords is expensive
- * (RFC 7914). It runs on a thread of its own.
+ * scrypt parameters (RFC 7914). One hash takes about 50 ms of CPU time and 16 MiB, which makes
+ * guessing expensive. It runs in the thread pool.
  */
 const COST = { N: 2 ** 14, r: 8, p: 1 } as const;
 /** etcd's default. */
 const BCRYPT_COST = 10;
-/** The version, the cost and the salt. */
+/** The length of a bcrypt hash's prefix: version, cost and salt. */
 const BCRYPT_SALT_CHARS = 29;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 /**
- * No password is longer: to bring a text into its normal form can take time by the square of its
- * length, in which the node does nothing else.
+ * The length limit for passwords. Unicode normalization can take quadratic time, and blocks the
+ * event loop.
  */
 export const PASSWORD_CHARS_MAX = 1_024;
 const SCHEME = "scrypt";
-/** Of nobody, so that an unknown user takes as long as a wrong password. */
+/** A dummy hash, so that checking an unknown user takes as long as checking a wrong password. */
 const NOBODY = { salt: randomBytes(SALT_BYTES), expected: randomBytes(HASH_BYTES) };
 /** 192 bits. */
 const TOKEN_BYTES = 24;
-/** Tools that look for secrets in files know tokens by it. */
+/** Lets secret scanners recognize tokens. */
 const TOKEN_PREFIX = "quorate_";
 
 function derive(password: string, salt: Uint8Array): Promise<Buffer> {
@@ -49,7 +49,7 @@ export function hashForEtcd(password: string): Promise<string> {
   return bcrypt(password, BCRYPT_COST);
 }
 
-/** `known`: what `hashPassword` or etcd has made. Null: there is no such user. */
+/** `known` is a hash from `hashPassword` or from etcd, or null if there is no such user. */
 export async function isPassword(password: string, known: string | null): Promise<boolean> {
   if (known !== null && bcryptCostOf(known) !== null) {
     const salt = known.slice(0, BCRYPT_SALT_CHARS);
@@ -73,7 +73,7 @@ export function newToken(): string {
   return hashToken(token).startsWith("-") ? newToken() : token;
 }
 
-/** Fast, as nobody can guess a token. */
+/** A fast hash is enough, because tokens are too random to guess. */
 export function hashToken(token: string): string {
   return hash("sha256", token, "base64url");
 }

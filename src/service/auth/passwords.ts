@@ -1,4 +1,6 @@
-/** Checks passwords, one at a time, so that guessing takes little from other clients. */
+/**
+ * Verifies passwords one at a time, with rate limits, so that guessing cannot starve other clients.
+ */
 import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
@@ -10,22 +12,24 @@ export interface Password {
   readonly password: string;
 }
 
-/** Wrong passwords for one user from one address: a burst, and then one each second. */
+/** The rate limit on wrong passwords for one user from one address. */
 const WRONG = { perSecond: 1, burst: 10 } as const;
-/** The same for all users together. It is higher, so that guesses at one user leave room. */
+/** The limit per address, across users. It is higher, so that one user's failures leave room. */
 const WRONG_OF_ADDRESS = { perSecond: 2, burst: 20 } as const;
-/** Checks that wait for others. One address cannot have all places. */
+/** The limit on queued checks. One address cannot fill the whole queue. */
 const WAITING_MAX = 100;
-/** After a wrong password, the next check waits for so many times as long as that took. */
+/**
+ * After a wrong password, the next check is delayed by this multiple of the failed check's time.
+ */
 const REST = 2;
-/** As many as there can be users. */
+/** The size limit of both caches. It equals the maximum number of users. */
 const KNOWN_MAX = 10_000;
 
-/** What one attempt counts against. */
+/** The rate limit keys of one attempt. */
 interface Attempt {
   /** Distinguishes this attempt from those with another address, user, password or stored hash. */
   readonly id: string;
-  /** The address and the user, as a hash: a name may be long, and is kept after a failure. */
+  /** A hash of the address and user. The name may be long, and is retained after a failure. */
   readonly account: string;
   readonly client: string;
 }
@@ -36,17 +40,17 @@ export class Passwords {
   readonly #wrongOfAccount = new RateLimit(WRONG);
   readonly #wrongOfAddress = new RateLimit(WRONG_OF_ADDRESS);
   /**
-   * Attempts that have failed. A client with an outdated password repeats one, which is no new
-   * guess. So repetitions have a limit of their own, and take nothing from other clients.
+   * The ids of failed attempts. A client with an outdated password repeats the same attempt, which
+   * is not a new guess. Repeats have their own rate limit, so that they do not lock out others.
    */
   readonly #failed = new Set<string>();
   readonly #repetitions = new RateLimit(WRONG);
   readonly #places = new FairShares(WAITING_MAX);
-  /** How to begin what waits, by address. The first one is next. */
+  /** The callbacks that start queued checks, by address. The first address is next. */
   readonly #waiting = new Map<string, readonly (() => void)[]>();
-  /** The checks that run or wait: after a start, all requests of a client need the same one. */
+  /** Running and queued checks. After a restart, all requests from a client share one check. */
   readonly #checks = new Map<string, Promise<boolean>>();
-  /** Fast hashes of passwords that were right: one user may come from a thousand addresses. */
+  /** Fast hashes of verified passwords, because one user may connect from many addresses. */
   readonly #right = new Set<string>();
   readonly #secret = newToken();
   #isAtWork = false;
@@ -57,8 +61,8 @@ export class Passwords {
   }
 
   /**
-   * Whether the password has this hash; null: there is no such user. Rejects with TOO_MANY_REQUESTS
-   * after many wrong ones from this address, or while too many others wait.
+   * Whether the password matches `hash`, which is null for an unknown user. Rejects with
+   * TOO_MANY_REQUESTS after many wrong passwords from this address, or if the queue is full.
    */
   check(given: Password, hash: string | null, client: string): Promise<boolean> {
     const attempt = this.#attemptOf(given, hash, client);
@@ -89,7 +93,7 @@ export class Passwords {
     await this.#turnOf(client);
     let restMs = 0;
     try {
-      // Others of the same address may have been wrong since it began to wait.
+      // Other attempts from this address may have failed while this one was queued.
       this.#mustNotWait(attempt);
       const begunAt = this.#clock.now();
       const isRight = await this.#isRight(password, hash);
@@ -122,7 +126,7 @@ export class Passwords {
     return true;
   }
 
-  /** Addresses take turns, so that one that guesses does not hold up the others. */
+  /** Serves addresses round-robin, so that one that is guessing does not delay the others. */
   #turnOf(client: string): Promise<void> {
     return new Promise((begin) => {
       this.#waiting.set(client, [...(this.#waiting.get(client) ?? []), begin]);

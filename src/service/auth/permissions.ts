@@ -1,6 +1,6 @@
 /**
- * Whether clients may do what they ask for, and the record of what they did. All front ends come
- * here. What goes through the log is judged there again, by the state of that moment.
+ * Authorizes client requests and records them in the audit log, for both APIs. Commands that go
+ * through the Raft log are authorized again when they are applied.
  */
 import type { Need } from "../../kv/auth/users.ts";
 import type { PlainCommand } from "../../kv/commands/command.ts";
@@ -10,12 +10,12 @@ import { type Call, userOf } from "../../request/call.ts";
 import { type ErrorCode, ServiceError } from "../../request/errors.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 
-/** Who asks. */
+/** The user and address behind a request. */
 export type Actor = Pick<Call, "author" | "client">;
 
 export interface PermissionsDeps {
   readonly store: Pick<KvStore, "users" | "revision">;
-  /** Null: nothing is recorded. */
+  /** Null if auditing is off. */
   readonly audit: AuditLog | null;
 }
 
@@ -26,13 +26,13 @@ export class Permissions {
     this.#deps = deps;
   }
 
-  /** Null: this node's state permits it. */
+  /** Returns the error for a denied permission, or null if this node's state grants it. */
   refusalOf({ author }: Pick<Actor, "author">, need: Need): ServiceError | null {
     const refusal = author === "node" ? null : this.#deps.store.users.refusalOf(author, need);
     return refusal === null ? null : accessRefused(refusal, userOf({ author })?.user);
   }
 
-  /** Throws a ServiceError unless this node's state permits all of it. */
+  /** Throws a ServiceError unless this node's state grants all of the permissions. */
   authorize(actor: Actor, ...needs: readonly Need[]): void {
     const { audit, store } = this.#deps;
     if (audit === null && !store.users.isEnabled) return;
@@ -44,8 +44,8 @@ export class Permissions {
   }
 
   /**
-   * Does what only operators may. `what` is for the audit log, which gets the outcome. Rejects with
-   * a ServiceError if the client is none.
+   * Runs an operator-only action, and records `what` and the outcome in the audit log. Rejects with
+   * a ServiceError if the client is not an operator.
    */
   async operate<T>(actor: Actor, what: readonly string[], work: () => Promise<T>): Promise<T> {
     this.#deps.audit?.mustWork();
@@ -62,7 +62,7 @@ export class Permissions {
     }
   }
 
-  /** Throws a ServiceError unless the client is an operator. `operate` judges and records again. */
+  /** An early check that throws unless the client is an operator. `operate` checks again. */
   mustBeOperator(actor: Actor): void {
     this.#judge(actor, "operator");
   }
@@ -71,7 +71,7 @@ export class Permissions {
     this.#record(actor, [{ action: "sign in" }], result);
   }
 
-  /** For a command that was judged as a whole, whose outcome is known. */
+  /** Records a command that was already authorized and has a result. */
   recordResult(actor: Actor, command: PlainCommand, result: KvResult): void {
     const code = result.ok ? "ok" : refusalError(result).code;
     this.#record(actor, actionsOf(command, result), code);
@@ -101,7 +101,7 @@ export class Permissions {
     }
   }
 
-  /** Records refusals only. */
+  /** Checks one permission. Only a denial is recorded. */
   #judge(actor: Actor, need: Need): void {
     this.#deps.audit?.mustWork();
     const refusal = this.refusalOf(actor, need);
@@ -119,7 +119,7 @@ export class Permissions {
   }
 }
 
-/** The action to record for a need. Null: what the client does then is recorded by itself. */
+/** The audit action for a permission check; null if the operation is recorded separately. */
 function actionFor(need: Need): Action | null {
   if (need === "user" || need === "root") return null;
   if (need === "operator") return { action: "operate" };

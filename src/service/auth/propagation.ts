@@ -1,6 +1,6 @@
 /**
- * Waits until the other members have applied a change of rights. Each node authorizes stale reads
- * and watches by its own state, so the change holds at a node only once it is applied there.
+ * Waits until the other members have applied a permission change. Each node authorizes stale reads
+ * and watches from its own state, so the change takes effect only where it has been applied.
  */
 import type { Clock, Millis } from "../../lib/clock.ts";
 import type { Guard } from "../../lib/guard.ts";
@@ -24,7 +24,7 @@ export interface PropagationDeps {
 
 /**
  * The wait for a member that was unreachable last time, or that fails the call, as older versions
- * do. It is longer than the leader delays a commit index.
+ * do. It exceeds the leader's delay in sending a commit index.
  */
 export const SHORT_PROPAGATION_MS = 100;
 
@@ -38,8 +38,8 @@ export class Propagation {
   }
 
   /**
-   * Resolves when all reachable members have applied what is committed now, and well before the
-   * deadline. Never rejects: the change is made, whatever the members respond.
+   * Resolves when all reachable members have applied everything committed so far, and well before
+   * the deadline. Never rejects, because the change is already committed.
    */
   async complete(deadline: Millis): Promise<void> {
     const { node, leaders, clock } = this.#deps;
@@ -57,7 +57,7 @@ export class Propagation {
     const timers: (() => void)[] = [];
     const endAfter = (ms: number) => void timers.push(clock.after(ms, ended.resolve));
     endAfter(this.#lagging.has(id) ? Math.min(waitMs, SHORT_PROPAGATION_MS) : waitMs);
-    // The call outlasts a short wait, so that a member that is back gets the full time again.
+    // The call continues after a short wait ends, so that a recovered member leaves `#lagging`.
     const confirm = async () => {
       const reply = await calls.catchUp(id, null, this.#deps.timeouts.catchUpMs).catch(asCallError);
       if (reply === true) this.#lagging.delete(id);

@@ -1,12 +1,12 @@
-/** A cache of passwords and signed tokens that were right, as each check takes long. */
+/** Caches verified passwords and signed tokens, because verification is slow. */
 import type { Author } from "../../kv/auth/users.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { hashToken, newToken } from "./node-secrets.ts";
 import type { Password } from "./passwords.ts";
 
 /**
- * What a client has shown: a signed token, or a password. A password counts only for the address
- * that has sent it, as nothing limits how often others could try theirs against this cache.
+ * A signed token or a password. A password is cached only for the address that sent it, because
+ * cache lookups are not rate limited, and other addresses could use them to guess.
  */
 export type Proof = string | (Password & { readonly client: string });
 
@@ -15,18 +15,18 @@ interface Entry {
   readonly until: number;
 }
 
-/** As many as there can be users. */
+/** Equals the maximum number of users. */
 const COUNT_MAX = 10_000;
-/** In a full cache, a user with so many entries loses its own oldest one for each new one. */
+/** When the cache is full, a user with this many entries evicts its own oldest entry. */
 const OWN_MAX = 100;
 
 export class RememberedProofs {
   readonly #clock: Pick<Clock, "now">;
-  /** Without it, a hash from this cache is no help in guessing a password. */
+  /** Salts the cache keys, so that a leaked key does not help to guess a password. */
   readonly #secret = newToken();
-  /** The last used come last. */
+  /** In LRU order, least recently used first. */
   readonly #known = new Map<string, Entry>();
-  /** The hashes of each user, in the same order. */
+  /** Each user's cache keys, also in LRU order. */
   readonly #byUser = new Map<string, Set<string>>();
 
   constructor(clock: Pick<Clock, "now">) {
@@ -39,7 +39,7 @@ export class RememberedProofs {
     return author;
   }
 
-  /** Undefined: it has to be checked. */
+  /** Returns undefined on a cache miss. */
   find(proof: Proof): Author | undefined {
     if (this.#known.size === 0) return undefined;
     const hash = this.#hashOf(proof);
@@ -53,7 +53,7 @@ export class RememberedProofs {
     return found.author;
   }
 
-  /** A stream whose entry is gone ends, so one user must not push out those of all others. */
+  /** Eviction ends the streams that use the entry, so one user must not evict everyone else. */
   #forgetOne(user: string): void {
     const own = this.#byUser.get(user);
     const [oldest] = own !== undefined && own.size >= OWN_MAX ? own : this.#known.keys();

@@ -28,7 +28,7 @@ export interface UserAdminDeps extends AuthenticatorDeps {
 
 export interface NewToken {
   readonly user: string;
-  /** In the words of its maker. */
+  /** A free-text description from the token's creator. */
   readonly purpose: string;
   readonly ttlMs: number;
 }
@@ -37,47 +37,47 @@ export interface TokenView {
   readonly id: string;
   readonly user: string;
   readonly purpose: string;
-  /** After so long it ends. */
+  /** The time until the token expires. */
   readonly leftMs: number;
 }
 
-/** A token that a client gets for a password ends when it was not used for so long, as in etcd. */
+/** A session token from a password login expires after this much idle time, as in etcd. */
 const SESSION_MS = 300_000;
 
 /** Promises reject with a ServiceError. */
 export class UserAdmin {
   readonly #deps: UserAdminDeps;
-  /** One hash is made at a time, as the disk needs the same threads. */
+  /** Serializes password hashing, which shares the thread pool with disk I/O. */
   #hashed: Promise<unknown> = Promise.resolve();
 
   constructor(deps: UserAdminDeps) {
     this.#deps = deps;
   }
 
-  /** Resolves when the change holds on all reachable members. Names in it are byte strings. */
+  /** Resolves when all reachable members have applied the change. Its names are byte strings. */
   async change(change: AuthChange, call: Call): Promise<void> {
     const { freshness, writer, propagation } = this.#deps;
     await freshness.admit(call);
-    // Without the idempotency key of the call: to make the same change again does no harm.
+    // The call's idempotency key is not needed, because repeating the change is harmless.
     const result = await writer.propose({ type: "auth", change }, call, call.deadline);
     if (!result.ok) throw refusalError(result);
     // A node catches up by itself when it gets a token that it does not know.
     if (change.type !== "addToken") await propagation.complete(call.deadline);
   }
 
-  /** Enables authentication: every request then needs a user. `password`: a new one for root. */
+  /** Enables authentication. `password`, if given, becomes root's password. */
   async enable(password: string | null, call: Call): Promise<void> {
     const passwordHash = await this.#hash(password, call);
     await this.change({ type: "enable", passwordHash }, call);
   }
 
-  /** Without a password, the user comes with a certificate or a token. */
+  /** A user without a password authenticates with a certificate or a token. */
   async add(user: string, password: string | null, call: Call): Promise<void> {
     const passwordHash = await this.#hash(password, call);
     await this.change({ type: "addUser", user: byteName(user), passwordHash }, call);
   }
 
-  /** Makes the user, or changes what is not null. */
+  /** Creates the user, or updates the fields that are not null. */
   async put(
     user: string,
     {
@@ -92,19 +92,19 @@ export class UserAdmin {
     return this.changeUser({ type: "putUser", user: name, passwordHash, newRoles }, call);
   }
 
-  /** As `change`, and returns the changed user. */
+  /** Like `change`, but returns the changed user. */
   async changeUser(change: Extract<AuthChange, { user: string }>, call: Call): Promise<User> {
     await this.change(change, call);
     return this.#shown(({ users }) => users.get(change.user));
   }
 
-  /** As `change`, and returns the changed role. */
+  /** Like `change`, but returns the changed role. */
   async changeRole(change: Extract<AuthChange, { role: string }>, call: Call): Promise<Role> {
     await this.change(change, call);
     return this.#shown(({ roles }) => roles.get(change.role));
   }
 
-  /** Makes the role, or replaces its rights. */
+  /** Creates the role, or replaces its permissions. */
   async putRole({ name: role, ...rights }: Role, call: Call): Promise<Role> {
     return this.changeRole({ type: "putRole", role, ...rights }, call);
   }
@@ -114,7 +114,7 @@ export class UserAdmin {
     await this.change({ type: "setPassword", user: byteName(user), passwordHash }, call);
   }
 
-  /** Resolves to a token for the password. */
+  /** Verifies the password, and resolves to a session token. */
   async login(password: Password, call: Call): Promise<string> {
     const { store, freshness, authenticator, signedTokens } = this.#deps;
     authenticator.mustNotWait(password, call.client);
@@ -127,7 +127,7 @@ export class UserAdmin {
     return this.#newToken(about, { ...call, author });
   }
 
-  /** Resolves to the token, too, which nobody can read again. */
+  /** The result includes the token itself, which cannot be retrieved later. */
   async createToken(
     { user, purpose, ttlMs }: NewToken,
     call: Call,
@@ -137,7 +137,7 @@ export class UserAdmin {
     return { id: tokenId(hashToken(token)), user, purpose, leftMs: ttlMs, token };
   }
 
-  /** Those that programs have: the client's own, or all for root. */
+  /** Lists API tokens: the client's own, or all of them for root. */
   async tokens(call: Call): Promise<readonly TokenView[]> {
     const { node, permissions } = this.#deps;
     const all = await this.#readAll("user", call, ({ tokens }) => tokens.forPrograms());
@@ -156,12 +156,12 @@ export class UserAdmin {
     await this.change({ type: "deleteToken", hash: found.hash }, call);
   }
 
-  /** Whether users are needed, and how often they have changed. Anybody may know. */
+  /** Whether authentication is enabled, and the auth revision. Needs no permission. */
   get status(): Pick<KvStore["users"], "isEnabled" | "revision"> {
     return this.#deps.store.users;
   }
 
-  /** Whether this user can only come with a certificate or a token, as far as this node knows. */
+  /** Whether the user exists without a password, according to this node's state. */
   hasNoPassword(name: string): boolean {
     return this.#deps.store.users.users.get(byteName(name))?.passwordHash === null;
   }
@@ -187,7 +187,7 @@ export class UserAdmin {
     return found;
   }
 
-  /** The user and the role of these names, which are byte strings. Only root may see them. */
+  /** Looks up a user and a role by their byte-string names. Requires root. */
   find(
     names: { readonly user: string; readonly role: string },
     call: Call,
@@ -197,7 +197,7 @@ export class UserAdmin {
     });
   }
 
-  /** All users or roles, in the order of their names. Only root may see them. */
+  /** All users or roles, sorted by name. Requires root. */
   async list<Item extends { readonly name: string }>(
     call: Call,
     listOf: (users: KvStore["users"]) => ReadonlyMap<string, Item>,
@@ -206,7 +206,7 @@ export class UserAdmin {
     return found.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Reads this state when it is new enough, if the client may. */
+  /** Performs a linearizable read of the auth state, after checking the permission. */
   async #read<Found>(
     need: Need,
     call: Call,
@@ -218,7 +218,7 @@ export class UserAdmin {
     return read(store.users);
   }
 
-  /** As `#read`, for a list of up to all users, roles or tokens, which waits for its turn. */
+  /** Like `#read`, but goes through the scheduler, because the result may be a long list. */
   async #readAll<Found>(
     need: Need,
     call: Call,
@@ -231,7 +231,9 @@ export class UserAdmin {
     return read(store.users);
   }
 
-  /** What was just changed. No rights are checked: the change may have ended the author's own. */
+  /**
+   * Reads back a change without a permission check: it may have revoked the author's own access.
+   */
   #shown<Found>(read: (users: KvStore["users"]) => Found | undefined): Found {
     const found = read(this.#deps.store.users);
     if (found !== undefined) return found;
@@ -241,7 +243,7 @@ export class UserAdmin {
     );
   }
 
-  /** Checks the right first, as each hash takes long. */
+  /** Checks the permission first, because hashing is slow. */
   async #hash(password: string | null, call: Call): Promise<string | null> {
     if (password === null) return null;
     await this.#read("root", call, () => {});
@@ -250,7 +252,7 @@ export class UserAdmin {
       throw new ServiceError("INVALID_PARAM", text);
     }
     const hash = this.#hashed.then(() => {
-      // A queue of requests whose clients are gone would delay the others for minutes.
+      // Skip disconnected clients, whose queued hashes could delay the others for minutes.
       if (call.scope?.isClosed === true) throw cancelled();
       return hashPassword(password);
     });

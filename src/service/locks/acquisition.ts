@@ -1,8 +1,8 @@
 /**
  * One request for a lock: it enters the queue, waits, and then claims the lock or leaves.
  *
- * Several requests of one owner share a key, on any nodes. Each puts the key when it enters, so the
- * mod revision tells whether another one has come since.
+ * Requests with the same owner share one key, even across nodes. Each request puts the key when it
+ * enters, so the mod revision shows whether a later request has arrived.
  */
 import type { Lease } from "../../kv/leases.ts";
 import type { LeaseChoice } from "../../kv/commands/operation.ts";
@@ -55,7 +55,7 @@ export class Acquisition {
   #isUnused = false;
   /** The mod revision of the key, until another request of the same owner puts it. */
   #revision = 0;
-  /** When the key's lease is due for renewal. Null: the lease is new. */
+  /** When the key's lease is due for renewal; null for a new lease. */
   #renewAt: Millis | null = null;
 
   constructor(deps: AcquisitionDeps, wanted: LockRequest, call: Call) {
@@ -87,7 +87,7 @@ export class Acquisition {
       await this.#enter();
       return false;
     }
-    // A retry must yield the same command on every node and release. The wait shortens this TTL.
+    // A retry must produce the same command on every node and release. This TTL is shortened later.
     const { owner, ttlMs, waitMs } = this.#wanted;
     const command = entering(this.#key, owner, ttlMs + waitMs);
     const result = await this.#deps.writer.once(idempotencyKey, command);
@@ -129,7 +129,7 @@ export class Acquisition {
         this.#isUnused = true;
         this.#isOwn ||= keepsPlace;
       }
-      // A client that keeps its place deletes its key to cancel, so the key must not return.
+      // With `keepsPlace`, a client cancels by deleting its key, so the key must not be recreated.
       if (isClosed() || (own === null && keepsPlace)) return this.#giveUp();
       if (clock.now() >= until) return keepsPlace ? this.#refuse() : this.#giveUp();
       // The key has expired during the wait, so the request goes to the end of the queue.
@@ -178,9 +178,9 @@ export class Acquisition {
   }
 
   /**
-   * Claims the lock, as the key is the oldest. The key now gets the TTL that the request wants, but
-   * never a shorter one than another request was promised. Returns false if another request has
-   * put the key in between.
+   * Claims the lock, now that the key is the oldest. The key gets the requested TTL, but never a
+   * shorter one than another request was granted. Returns false if another request has put the key
+   * in the meantime.
    */
   async #claim(own: KeyValue): Promise<boolean> {
     const { ttlMs, waitMs } = this.#wanted;
@@ -199,7 +199,7 @@ export class Acquisition {
     return own.modRevision === this.#revision && this.#isUnused;
   }
 
-  /** The key's remaining TTL, at most: cluster time may be ahead of the last entry. */
+  /** An upper bound on the key's remaining TTL: cluster time may be ahead of the last entry. */
   #leftMs(own: KeyValue): number {
     const { leases, store } = this.#deps;
     const lease = leases.of(own);
@@ -234,7 +234,7 @@ export class Acquisition {
   }
 }
 
-/** The key stays in the queue until it expires, and may get the lock before that. */
+/** After an error, the key stays queued and may still get the lock, so the outcome is unknown. */
 function afterEntering(error: unknown): unknown {
   if (!(error instanceof ServiceError)) return error;
   const isOver = error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN";

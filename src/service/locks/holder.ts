@@ -1,9 +1,8 @@
 /**
- * Tells the holder of a lock from a waiter that is merely first in the queue.
+ * Distinguishes the holder of a lock from a waiter that is only first in the queue.
  *
- * A waiter claims the lock by putting its key again once that is the oldest. So the oldest key
- * belongs to a holder if it was already the oldest when it was last put. The key of a dead waiter
- * is never claimed.
+ * A waiter claims the lock by putting its key again once that key is the oldest. So the oldest key
+ * belongs to a holder if it was already the oldest at its last put. A dead waiter never claims.
  */
 import type { Key } from "../../kv/mvcc/key.ts";
 import { prefixRange } from "../../kv/mvcc/query.ts";
@@ -14,18 +13,18 @@ import type { KvStore } from "../../kv/store.ts";
 export type HolderStore = Pick<KvStore, "revision" | "compactRevision" | "answer">;
 
 export interface HolderResult {
-  /** Null: the queue is empty, or its first waiter has not claimed the lock. */
+  /** Null if the queue is empty, or its first waiter has not claimed the lock. */
   readonly holder: KeyValue | null;
-  /** About how many keys were read, if that were many. */
+  /** The approximate number of keys read, in whole slices. */
   readonly keysRead: number;
 }
 
-/** The read blocks the event loop, so it ends after about as many milliseconds. */
+/** The read blocks the event loop for about a millisecond per slice, so it is capped. */
 const SLICES_MAX = 4;
 
-/** If the history is compacted or too long to tell, the oldest key counts as the holder. */
+/** If the history is compacted or too long to scan, the oldest key counts as the holder. */
 export function findHolder(store: HolderStore, prefix: Key, oldest: KeyValue | null): HolderResult {
-  // A key without a lease is no request, and blocks the lock until it is deleted.
+  // A key without a lease is not a lock request, but blocks the lock until it is deleted.
   if (oldest?.lease === undefined) return { holder: oldest, keysRead: 0 };
   const revision = Math.max(oldest.modRevision, store.compactRevision);
   if (revision === store.revision) return { holder: oldest, keysRead: 0 };

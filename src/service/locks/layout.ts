@@ -15,11 +15,13 @@ import { QUEUE_KEYS_MAX, queueAt } from "./queues.ts";
 const PREFIX = "locks/";
 const ALL = keyOf(Buffer.from(PREFIX));
 export const ALL_LOCKS = prefixRange(ALL);
-/** So many clients may hold or want one lock. Nodes that let clients in at once may exceed it. */
+/**
+ * The limit on holders and waiters per lock. Concurrent requests to several nodes may exceed it.
+ */
 export const QUEUE_MAX = 1_000;
 /**
- * More than the owner of any request has. Clients can put larger values into queues, and a list of
- * those would not fit into one answer.
+ * Longer than any valid owner. Clients can put larger values directly into a queue, and a list of
+ * those would not fit into one response.
  */
 const OWNER_BYTES_MAX = 1_024;
 
@@ -42,14 +44,14 @@ interface ListedQueue {
   readonly count: number;
 }
 
-/** Some of the locks that are held, in the order of their keys. */
+/** One page of held locks, in key order. */
 export interface LockPage {
   readonly queues: readonly ListedQueue[];
   /** The first key of the next page; null: this page is the last. */
   readonly next: Key | null;
 }
 
-/** Lists locks from a key on. Throws OVERLOADED if one has a queue that is too long. */
+/** Lists locks, starting at a key. Throws OVERLOADED if a queue is too long. */
 export function locksFrom(
   store: Pick<KvStore, "firstFrom" | "read"> & HolderStore,
   start: Key | null,
@@ -94,25 +96,25 @@ export function ownerIn({ value }: KeyValue): string {
   return Buffer.from(value.subarray(0, OWNER_BYTES_MAX)).toString("utf8");
 }
 
-/** The name of the lock whose queue has this prefix; null: it is not the prefix of a lock. */
+/** The name of the lock whose queue has this prefix, or null if it is not a lock prefix. */
 function nameOf(prefix: Key): string | null {
   const part = Buffer.from(prefix, "latin1").toString("utf8").slice(PREFIX.length, -1);
   try {
     const name = decodeURIComponent(part);
     return prefixOf(name) === prefix ? name : null;
   } catch {
-    return null; // Clients can put any keys there, also with invalid escapes.
+    return null; // Clients can put arbitrary keys here, including invalid escapes.
   }
 }
 
-/** The prefix of the queue that has this key; null: it is in none. */
+/** The prefix of the queue that contains this key, or null if there is none. */
 function queueOf(key: Key): Key | null {
   if (!key.startsWith(PREFIX)) return null;
   const end = key.indexOf("/", PREFIX.length);
   return end < 0 ? null : (key.slice(0, end + 1) as Key);
 }
 
-/** A lock that a client wants. */
+/** A client's request for a lock. */
 export interface LockRequest {
   readonly name: string;
   /** A second request of the same owner gets the same lock, or the same place in the queue. */
@@ -126,8 +128,8 @@ export interface LockRequest {
 }
 
 /**
- * Puts the key of a request into the queue. If the owner has a key there already, that keeps its
- * place and its lease, and only gets a new mod revision.
+ * The command that adds a request's key to the queue. If the owner's key exists already, it keeps
+ * its position and lease, and only gets a new mod revision.
  */
 export function entering(key: Key, owner: string, ttlMs: number): PlainCommand {
   const success = [putOf(key, owner, { kind: "ttl", ttlMs })];
@@ -136,8 +138,8 @@ export function entering(key: Key, owner: string, ttlMs: number): PlainCommand {
 }
 
 /**
- * A transaction that checks whether the lock is held with this token, and changes nothing. It does
- * not contain the owner, which is unknown when a client repeats it after the holder is gone.
+ * A read-only transaction that checks whether the lock is held with this token. It omits the owner,
+ * which is unknown when a client retries after the lock was released.
  */
 export function checkHeld(name: string, token: number): PlainCommand {
   const queue = prefixOf(name);
@@ -166,7 +168,7 @@ export function removalOf(key: Key) {
   return { type: "delete", key, returnPrevious: false } as const;
 }
 
-/** Holds while this key exists and was not deleted in between. */
+/** A comparison that succeeds if the key still exists and was not recreated. */
 export function sameEntry({ key, createRevision }: KeyValue): Compare {
   return compareOf(key, "createRevision", createRevision);
 }

@@ -1,4 +1,4 @@
-/** The writes and permission checks of one request for a lock, in the name of its client. */
+/** Performs the writes and permission checks of one lock request, on behalf of its client. */
 import type { Once, PlainCommand } from "../../kv/commands/command.ts";
 import type { Compare } from "../../kv/commands/compare.ts";
 import type { Operation } from "../../kv/commands/operation.ts";
@@ -21,7 +21,7 @@ export interface LockWriterDeps {
 export class LockWriter {
   readonly #deps: LockWriterDeps;
   readonly #actor: Actor;
-  /** The timeout of each single step, because the wait for the lock does not count. */
+  /** The timeout applies to each step separately, because waiting for the lock does not count. */
   readonly #timeoutMs: number;
 
   constructor(deps: LockWriterDeps, { author, client, deadline }: Call) {
@@ -39,7 +39,7 @@ export class LockWriter {
     return this.#deps.writer.propose(command, this.#actor, this.deadline());
   }
 
-  /** Does the operation if the comparison holds, and returns its revision. Otherwise null. */
+  /** Runs the operation if the comparison succeeds. Returns its revision, or else null. */
   async guarded(compare: Compare, operation: Operation): Promise<number | null> {
     const txn = { type: "txn", compares: [compare], success: [operation], failure: [] } as const;
     const result = await this.write(txn);

@@ -1,8 +1,8 @@
 /**
- * Locks, which are made of keys only. Each client that wants a lock puts a key into the lock's
- * queue, with a time to live, and holds the lock while that key is the oldest one. So waiting is
- * fair, and a holder that has crashed loses the lock when its key expires. The create revision of
- * the key is a fencing token: each holder has a greater one than the holders before.
+ * Locks, built on ordinary keys. Each client puts a key with a TTL into the lock's queue, and holds
+ * the lock while that key is the oldest. So waiting is fair, and a crashed holder loses the lock
+ * when its key expires. The key's create revision is a fencing token, which increases with every
+ * holder.
  */
 import type { Freshness } from "../../cluster/read-barrier.ts";
 import type { Key } from "../../kv/mvcc/key.ts";
@@ -56,9 +56,9 @@ export interface TakenLock extends HeldLock {
 }
 
 export interface ReleasedLock {
-  /** False: the lock was not held with this token. */
+  /** False if the lock was not held with this token. */
   readonly released: boolean;
-  /** As in TakenLock. */
+  /** See TakenLock. */
   readonly isReplay: boolean;
 }
 
@@ -74,15 +74,15 @@ export interface LockList {
   readonly next: Key | null;
 }
 
-/** A lock as its holder names it. */
+/** Identifies a held lock by its name and fencing token. */
 export interface LockToken {
   readonly name: string;
   readonly token: number;
 }
 
-/** The size of a lock in a list, if it has long names. */
+/** The estimated size of one lock in a list, assuming long names. */
 const LISTED_LOCK_BYTES = 2 * 1024;
-/** The memory of a request that waits, besides a large body. */
+/** The memory that a waiting request uses, excluding its body. */
 const WAITER_BYTES = 2 * 1024;
 
 /** Promises reject with a ServiceError. */
@@ -100,9 +100,9 @@ export class Locks {
   }
 
   /**
-   * Takes the lock, or waits for it. Rejects with OVERLOADED if too many clients wait, and with
-   * LOCK_HELD when the wait is over or the client has disconnected. Then the key of this request is
-   * deleted, unless another request of the same owner uses it.
+   * Acquires the lock, waiting if necessary. Rejects with OVERLOADED if the queue is full, and with
+   * LOCK_HELD if the wait times out or the client disconnects. The request's key is then deleted,
+   * unless another request with the same owner uses it.
    */
   async acquire(request: LockRequest, call: Call): Promise<TakenLock> {
     await this.#deps.freshness.admit(call);
@@ -118,7 +118,7 @@ export class Locks {
     return { ...lockOf(held), isReplay };
   }
 
-  /** Ends all waits, as the node stops: keys that nobody waits for would hold up the others. */
+  /** Ends all waits on shutdown, because abandoned keys would block other waiters. */
   close(): void {
     this.#isClosed = true;
     this.queues.wakeAll();
@@ -137,7 +137,7 @@ export class Locks {
 
   /**
    * Releases the lock. With an idempotency key, the stored result says whether the lock was held,
-   * and a repeated request releases it if the first one did not get so far.
+   * and a retry completes a release that the first attempt did not finish.
    */
   async release(holding: LockToken, call: Call): Promise<ReleasedLock> {
     await this.#deps.freshness.admit(call);
@@ -167,11 +167,11 @@ export class Locks {
     return stateOf(this.queues.holderAt(prefixOf(name)), count);
   }
 
-  /** Lists locks that are held, from a key on; null: from the first. */
+  /** Lists held locks, starting at the key `from`, or at the first lock if it is null. */
   async list(from: Key | null, limit: number, call: Call): Promise<LockList> {
     await this.#deps.freshness.catchUp(call);
     await takeTurn(this.#deps.scheduler, call, workBytes(limit * LISTED_LOCK_BYTES));
-    // A client can make up a place before all locks, and would learn which keys are there.
+    // Authorize from the cursor: a forged cursor before the lock prefix would reveal other keys.
     const key = from ?? ALL_LOCKS.key;
     this.#deps.permissions.authorize(call, { ...ALL_LOCKS, key, right: "read" });
     const { queues, next } = locksFrom(this.#deps.store, from, limit);
@@ -200,7 +200,7 @@ export class Locks {
   }
 }
 
-/** A request that waits for long must not hold memory that others wait for. */
+/** Moves a long wait to the long-lived memory budget, so that it does not block other requests. */
 function keepWaiter({ scope }: Call): void {
   if (scope?.keep(WAITER_BYTES + scope.reservedBytes) === null) {
     throw new ServiceError("OVERLOADED", "this node has too many waiting requests");

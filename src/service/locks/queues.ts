@@ -11,7 +11,9 @@ import type { RaftNode } from "../../node/node.ts";
 import { asIndex } from "../../raft/types.ts";
 import { findHolder, type HolderStore } from "./holder.ts";
 
-/** A longer queue is not read at once, as to read this one takes a millisecond already. */
+/**
+ * Reading a queue of this length blocks the event loop for a millisecond. Longer ones are not read.
+ */
 export const QUEUE_KEYS_MAX = 10_000;
 
 export interface LockQueue {
@@ -29,7 +31,7 @@ export interface LockQueuesDeps {
 interface CachedQueue {
   readonly prefix: Key;
   readonly queue: LockQueue | null;
-  /** Left out: not yet needed. */
+  /** Computed on first use. */
   holder?: KeyValue | null;
 }
 
@@ -37,19 +39,19 @@ interface CachedQueue {
 type Waiting = Map<Key, Set<() => void>>;
 
 /**
- * Wakes the waiting clients of this node. They share the work: a queue is only read after one of
- * its keys was deleted, and then once for all clients in it.
+ * Wakes this node's waiting clients. A queue is read only after one of its keys is deleted, and all
+ * of its waiters share that read.
  */
 export class LockQueues {
   readonly #deps: LockQueuesDeps;
-  /** By the prefix of the queue's keys. None is empty. */
+  /** Keyed by queue prefix. Empty maps are removed. */
   readonly #waiting = new Map<Key, Waiting>();
-  /** Has the length of each of these prefixes, so that few parts of a key are looked up. */
+  /** The lengths of those prefixes, so that only a few prefixes of a key need a lookup. */
   readonly #lengths = new Set<number>();
   /** Changes up to this revision were handled. */
   #seen = 0;
   #isWatching = false;
-  /** The queue that was read last; null: the store has changed since. */
+  /** The most recently read queue. Cleared whenever the store changes. */
   #last: CachedQueue | null = null;
 
   constructor(deps: LockQueuesDeps) {
@@ -59,12 +61,12 @@ export class LockQueues {
     });
   }
 
-  /** As `queueAt`, but a thousand clients whose wait ends at once share one read. */
+  /** A cached `queueAt`, so that many clients that wake together share one read. */
   at(prefix: Key): LockQueue | null {
     return this.#cached(prefix).queue;
   }
 
-  /** As `findHolder`. Only for Quorate's own locks: etcd's clients do not claim theirs. */
+  /** A cached `findHolder`. Only for Quorate's own locks: etcd clients do not claim theirs. */
   holderAt(prefix: Key): KeyValue | null {
     const cached = this.#cached(prefix);
     if (cached.holder === undefined) {
@@ -85,8 +87,8 @@ export class LockQueues {
   }
 
   /**
-   * Calls `done` when the key has become the oldest in its queue, or was deleted. May call it
-   * without a reason too. Returns how to cancel.
+   * Calls `done` when the key becomes the oldest in its queue, or is deleted. Spurious wakeups are
+   * possible. Returns a cancel function.
    */
   whenTurn(prefix: Key, key: Key, done: () => void): () => void {
     if (this.#waiting.size === 0) {
@@ -134,7 +136,7 @@ export class LockQueues {
           if (change.countIn(prefix, prefixEnd(prefix)) > 0) this.#wakeQueue(prefix);
         }
       } else if (!isLive(change)) {
-        // Only a delete wakes anybody: a new key is the last in its queue.
+        // Only deletes wake waiters, because a new key is always last in its queue.
         for (const prefix of this.#queuesOf(change.key)) {
           shorter.add(prefix);
           this.#wake(prefix, change.key);
@@ -147,7 +149,7 @@ export class LockQueues {
     }
   }
 
-  /** The queues with waiting clients that a key is in. The names of etcd's locks can be nested. */
+  /** The queues with waiters that contain this key. etcd's lock names can be nested. */
   *#queuesOf(key: Key): Generator<Key, void> {
     for (let end = key.indexOf("/") + 1; end > 0; end = key.indexOf("/", end) + 1) {
       const prefix = key.slice(0, end) as Key;
@@ -155,7 +157,7 @@ export class LockQueues {
     }
   }
 
-  /** If a queue is too long to be read, only this client of this node can be next. */
+  /** The fallback for a queue that is too long to read: this node's oldest waiter. */
   #oldestWaiting(prefix: Key): Key | null {
     let oldest: KeyValue | null = null;
     for (const key of this.#waiting.get(prefix)?.keys() ?? []) {
@@ -181,7 +183,7 @@ export function oldestQuery(prefix: Key): Query {
   return { ...prefixRange(prefix), order, limit: 1, keysOnly: false, countOnly: false };
 }
 
-/** Null: the queue is too long to be read at once. */
+/** Returns null if the queue is too long to read in one step. */
 export function queueAt(store: Pick<KvStore, "read">, prefix: Key): LockQueue | null {
   const found = store.read(oldestQuery(prefix), QUEUE_KEYS_MAX);
   return found && { oldest: found.items[0] ?? null, count: found.count };

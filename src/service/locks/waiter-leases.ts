@@ -16,10 +16,10 @@ export interface WaiterLeasesDeps {
   readonly limits: { readonly electionMs: number };
 }
 
-/** A waiter's TTL is that of its lock, but within these multiples of the election timeout. */
+/** A waiter's TTL is the lock's TTL, clamped to these multiples of the election timeout. */
 const TTL_MIN_ELECTIONS = 2;
 const TTL_MAX_ELECTIONS = 10;
-/** A shorter election timeout does not make clients or disks faster. */
+/** A floor for that unit, because a shorter election timeout does not speed up clients or disks. */
 const ELECTION_MIN_MS = 500;
 /** A lease survives two failed renewals in a row. */
 const RENEWALS_PER_TTL = 3;
@@ -31,7 +31,7 @@ export class WaiterLeases {
     this.#deps = deps;
   }
 
-  /** The TTL of a waiter's key, given the TTL that it wants for the lock. */
+  /** The TTL of a waiter's key, given the TTL that it requested for the lock. */
   ttlMs(lockTtlMs: number): number {
     const unitMs = Math.max(this.#deps.limits.electionMs, ELECTION_MIN_MS);
     return Math.min(Math.max(lockTtlMs, TTL_MIN_ELECTIONS * unitMs), TTL_MAX_ELECTIONS * unitMs);
@@ -54,7 +54,7 @@ export class WaiterLeases {
 
   /**
    * Renews the lease in the background, starting at `firstAt`. A renewal creates no revision, so it
-   * wakes no watcher. Returns a function that stops, and returns when the next renewal is due.
+   * wakes no watcher. The returned function stops renewing, and returns the next due time.
    */
   keepAlive(lease: Lease, firstAt: Millis): () => Millis {
     const { clock, renewals, store } = this.#deps;
@@ -75,7 +75,7 @@ export class WaiterLeases {
   }
 }
 
-/** The next renewal is the retry. If the key expires first, its request enters the queue again. */
+/** Failures are retried by the next renewal. If the key expires first, its request queues again. */
 function ignoreServiceError(error: unknown): void {
   if (!(error instanceof ServiceError)) throw error;
 }
