@@ -12,10 +12,10 @@ import type { Alarm, AlarmChange, Quota } from "./commands/command-types.ts";
 import { FIXED } from "./rules.ts";
 
 /**
- * Operators raise the first two: `noSpace` refuses writes that add data, and `corrupt` all writes.
- * `refused` only reports that a write was refused for lack of space, and ends by itself.
- * `import` is the lock of a running import, from format 4 on. It refuses other changes of keys,
- * ends unless it is renewed, and is not shown as an alarm of etcd.
+ * Operators raise `noSpace`, which blocks writes that add data, and `corrupt`, which blocks all
+ * writes. `refused` only reports that a write failed for lack of space, and clears itself. `import`
+ * (format 4) locks out other key changes during an import. It expires unless renewed, and etcd's
+ * API does not list it.
  */
 const KINDS = ["noSpace", "corrupt", "refused", "import"] as const;
 
@@ -30,12 +30,12 @@ export function hasAlarm(alarms: readonly Alarm[], kind: Alarm["kind"]): boolean
   return alarms.some((each) => each.kind === kind);
 }
 
-/** Nodes raise these, and there is at most one of each. */
+/** Whether nodes, not operators, raise this kind. At most one alarm of such a kind exists. */
 export function isRaisedByNode(kind: Alarm["kind"]): boolean {
   return kind === "refused" || kind === "import";
 }
 
-/** An alarm beyond the limit is not raised. */
+/** Returns the alarms after a change. A new alarm is ignored if the list is full. */
 export function changedAlarms(
   alarms: readonly RaisedAlarm[],
   { isOn, kind, member, neededBytes }: AlarmChange,
@@ -49,14 +49,14 @@ export function changedAlarms(
 }
 
 /**
- * Where history is kept, operators follow the steps for etcd: compact, then disarm. Scripts expect
- * the alarm at that last step, so it stays at least until this cluster time.
+ * The cluster time before which a `refused` alarm does not clear. With `keepsHistory`, operators
+ * follow etcd's procedure (compact, then disarm), and scripts expect the alarm to still exist.
  */
 export function lingersUntil({ raisedAt }: RaisedAlarm, quota: Quota): number {
   return raisedAt + (quota.keepsHistory ? FIXED.alarmLingerMs : 0);
 }
 
-/** Without those that have ended by this cluster time. */
+/** Filters out the alarms that have expired or cleared at this cluster time. */
 export function activeAlarms(
   alarms: readonly RaisedAlarm[],
   { quota, usedBytes }: { readonly quota: Quota; readonly usedBytes: number },
@@ -72,7 +72,7 @@ export function activeAlarms(
 
 const INVALID_MEMBER = "an alarm has an invalid member";
 
-/** Null: the member of the alarm is valid. */
+/** Returns an error message if the alarm's member id is invalid, otherwise null. */
 export function problemOfAlarm({ kind, member }: Alarm): string | null {
   const isValid = (isRaisedByNode(kind) ? /^[!-~]{1,256}$/ : /^\d{1,20}$/).test(member);
   return isValid ? null : INVALID_MEMBER;

@@ -1,10 +1,10 @@
 /**
- * A digest of 64 bits, cheap enough for every entry of the log: two words, mixed as two lanes of
- * MurmurHash3 (x86, 128 bits) are.
+ * A 64-bit digest that is cheap enough to update for every log entry. It has two words, which are
+ * mixed like two lanes of MurmurHash3 (x86, 128 bits).
  *
- * It finds damage by chance, in memory or by a bug, and is no protection against attackers. Each
- * word permutes the 64 bits: two digests that differ stay different whatever both of them add, and
- * two that are equal differ for certain after one different word.
+ * It detects accidental corruption from memory errors or bugs, and is not cryptographic. Each
+ * update is a permutation of the state. So different digests stay different after equal input, and
+ * equal digests always differ after one different word.
  */
 import { type ByteReader, type ByteWriter, bytesOf, type Uint64 } from "../lib/bytes.ts";
 import { crc32c } from "../lib/crc32c.ts";
@@ -17,12 +17,12 @@ const ADD_FIRST = 0x561ccd1b;
 const ADD_SECOND = 0x0bcaa747;
 const TWO_32 = 0x1_0000_0000;
 
-/** Longer ones go in by their checksum, which takes half the time. */
+/** Longer inputs are hashed by their CRC, which is twice as fast. */
 const WHOLE_BYTES_MAX = 256;
 
-/** Equal where the same was added in the same order, on every machine. */
+/** An incremental digest. Equal input sequences give equal digests on every machine. */
 export class Digest {
-  /** Its words, as signed numbers. */
+  /** The two state words, as signed 32-bit integers. */
   first: number;
   second: number;
 
@@ -49,20 +49,20 @@ export class Digest {
     this.second = (Math.imul(other, 5) + ADD_SECOND) | 0;
   }
 
-  /** A whole number from 0 to 2^53 - 1. */
+  /** Adds an integer from 0 to 2^53 - 1. */
   number(value: number): void {
     this.u32(value | 0);
     this.u32(Math.floor(value / TWO_32));
   }
 
-  /** The same of larger ones, too. */
+  /** Like `number`, for values up to 2^64 - 1. */
   uint64(value: Uint64): void {
     if (typeof value === "number") return this.number(value);
     this.u32(Number(value & 0xffff_ffffn));
     this.u32(Number(value >> 32n));
   }
 
-  /** The length goes in, too: so no two lists of byte arrays add the same. */
+  /** Adds the length too, so that the boundaries between arrays affect the digest. */
   bytes(bytes: Uint8Array): void {
     this.u32(bytes.length);
     if (bytes.length > WHOLE_BYTES_MAX) this.u32(crc32c(bytes));
@@ -81,7 +81,7 @@ export class Digest {
   }
 }
 
-/** Two words as a digest's text. */
+/** Formats a digest's two words as hexadecimal. */
 export function textOf(first: number, second: number): string {
   return hex(first) + hex(second);
 }
@@ -96,8 +96,8 @@ export function decodeDigest(source: ByteReader): Digest {
 }
 
 /**
- * Of a page that was read with its values. Covers all that is known of each key, and whether it was
- * the last page; not where the next one begins, which depends on what a node has purged.
+ * Hashes a page that was read with values: its keys, values and metadata, and whether it is the
+ * last page. The start of the next page is excluded, because it depends on what a node has purged.
  */
 export function digestOfPage({ items, next }: Page): string {
   const digest = new Digest();

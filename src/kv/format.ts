@@ -7,10 +7,7 @@
 import { type ByteReader, ByteWriter } from "../lib/bytes.ts";
 import type { LeaseId } from "./mvcc/version.ts";
 
-/**
- * The newest format that this version reads and writes. The first new part after a release needs
- * the next one.
- */
+/** The newest format that this version supports. The first change after a release increments it. */
 export const FORMAT = 4;
 
 /**
@@ -22,11 +19,11 @@ export const FORMAT_3 = 3;
 /** The format of version 0.3.0. docs/STORAGE.md lists what it adds. */
 export const FORMAT_4 = 4;
 
-/** Writes a command, and notes the oldest format that has all of its parts. */
+/** Encodes a command, and tracks the oldest format that supports all of its parts. */
 export class CommandWriter extends ByteWriter {
   format = 1;
 
-  /** To be called for each part that format 1 does not have, with the format that added it. */
+  /** Raises the command's format. Call it for each part that format 1 does not support. */
   isNew(format = 2): void {
     this.format = Math.max(this.format, format);
   }
@@ -50,14 +47,14 @@ export interface ClusterIds {
   readonly drawn: string;
 }
 
-/** They end a command or the header of a snapshot, and take no bytes if there are none. */
+/** Writes the ids at the end of a command or snapshot header. Writes nothing for null. */
 export function encodeClusterIds(out: ByteWriter, ids: ClusterIds | null): void {
   if (ids === null) return;
   out.sizedString(ids.founding);
   out.sizedString(ids.drawn);
 }
 
-/** `format`: that of commands, which comes before the ids. */
+/** `format` is the command format, which is encoded before the ids. */
 export function decodeClusterIds(source: ByteReader, format: number): ClusterIds | null {
   if (format < FORMAT_3 || source.remaining === 0) return null;
   return { founding: source.sizedString(), drawn: source.sizedString() };

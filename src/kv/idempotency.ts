@@ -1,6 +1,6 @@
 /**
- * Responses to commands with an idempotency key, for clients that send one again. They are part of
- * the replicated state, so every node has them, and they expire by cluster time.
+ * Caches the responses to commands with an idempotency key, so that retries are safe. The cache is
+ * part of the replicated state, and entries expire by cluster time.
  */
 import { assert } from "../lib/assert.ts";
 import { ByteReader, bytesOf, byteString, ByteWriter } from "../lib/bytes.ts";
@@ -16,33 +16,33 @@ import { BTree } from "./mvcc/tree.ts";
 
 /** Immutable. */
 export interface CachedResponse {
-  /** The idempotency key and, if the client was a user, a line end and its name. */
+  /** The idempotency key, followed by a line feed and the user name if the client had one. */
   readonly label: string;
-  /** Of the command, so that another one under the same key is noticed. */
+  /** A checksum of the command, to detect reuse of the key for a different command. */
   readonly fingerprint: number;
   /** In cluster time. */
   readonly time: number;
-  /** Its outcome, as a byte string: that takes 200 bytes less than an array. */
+  /** The encoded result. A byte string takes 200 bytes less memory than an array. */
   readonly result: string;
 }
 
-/** By a running number: the oldest first. */
+/** Responses by sequence number, oldest first. */
 export type ResponseTree = BTree<number, CachedResponse>;
 
 /** How long a response is kept, unless there are too many. */
 export const RESPONSE_TTL_MS = FIXED.responseTtlMs;
-/** With more responses, each is dropped as soon as it is older than RESPONSE_MIN_MS. */
+/** The soft limit on entries. Above it, responses older than RESPONSE_MIN_MS are evicted. */
 export const TABLE_SIZE_SOFT = FIXED.responsesSoft;
-/** The same limit in bytes: what 200,000 usual responses take. */
+/** The soft limit in bytes, which holds 200,000 typical responses. */
 export const TABLE_BYTES_SOFT = FIXED.responsesBytesSoft;
-/** No response is dropped earlier: a new command is refused instead. */
+/** The minimum retention. If the cache is full of younger responses, new commands are refused. */
 export const RESPONSE_MIN_MS = FIXED.responseMinMs;
-/** The table never grows beyond this: 14,800 usual responses a second for RESPONSE_MIN_MS. */
+/** The hard limit, which holds 14,800 typical responses per second for RESPONSE_MIN_MS. */
 export const TABLE_BYTES_MAX = FIXED.responsesBytesMax;
 const USUAL_SHARE = TABLE_BYTES_SOFT / TABLE_BYTES_MAX;
 /**
- * The most bytes that an outcome has. The largest is that of a transaction of 128 increments: each
- * 1 for its type, 9 for the value and 32 for the metadata, and 55 around them.
+ * The maximum size of an encoded result. The largest comes from a transaction of 128 increments: 42
+ * bytes each (type 1, value 9, metadata 32), plus 55 bytes of framing.
  */
 export const RESPONSE_BYTES_MAX = FIXED.responseBytesMax;
 
@@ -54,7 +54,7 @@ export class IdempotencyTable {
   );
   private readonly places = new Map<string, number>();
   private next = 0;
-  /** Of labels and results. */
+  /** The total size of labels and results. */
   private bytes = 0;
 
   get size(): number {
@@ -65,7 +65,7 @@ export class IdempotencyTable {
     return this.places.has(key);
   }
 
-  /** The outcome; `conflict`: another command or user had this key; null: nothing is known. */
+  /** Returns the cached result, `conflict` if another command or user used the key, or null. */
   find(label: string, fingerprint: number, time: number): KvResult | "conflict" | null {
     const place = this.places.get(keyIn(label));
     const response = place === undefined ? undefined : this.tree.get(place);
@@ -76,8 +76,8 @@ export class IdempotencyTable {
   }
 
   /**
-   * Drops some of what need not be kept any more. Returns whether there is room for one more,
-   * however large it will be, where all may take `bytesMax`. To be asked before each `add`.
+   * Evicts some expired responses, and returns whether a response of the maximum size still fits
+   * within `bytesMax`. Call it before each `add`.
    */
   makeRoom(time: number, rules: Rules, bytesMax = TABLE_BYTES_MAX): boolean {
     const { responseOverheadBytes: overhead, responseLabelBytesMax } = rules;
@@ -107,12 +107,12 @@ export class IdempotencyTable {
     this.load({ label, ...about, result: byteString(out.finish()) });
   }
 
-  /** A copy that later changes do not touch. Takes no time. */
+  /** Returns an immutable copy, in constant time. */
   freeze(): ResponseTree {
     return this.tree.clone();
   }
 
-  /** Adds one as the newest, whose key is not there yet. */
+  /** Appends a response. Its key must not be in the table. */
   load(response: CachedResponse): void {
     const key = keyIn(response.label);
     assert(!this.places.has(key), "a response is cached once");
@@ -135,7 +135,7 @@ function sizeOf({ label, result }: CachedResponse): number {
   return label.length + result.length;
 }
 
-/** `user`: null if the client was anonymous. */
+/** `user` is null for an anonymous client. */
 export function labelOf(key: string, user: string | null): string {
   return user === null ? key : `${key}\n${user}`;
 }
@@ -145,14 +145,14 @@ export function keyIn(label: string): string {
   return end === -1 ? label : label.slice(0, end);
 }
 
-/** A client may have become a user between two attempts, or the cluster may need none any more. */
+/** An anonymous label matches any user, because auth may be switched on or off between retries. */
 function isSameClient(a: string, b: string): boolean {
   return a === b || a === keyIn(a) || b === keyIn(b);
 }
 
 /**
- * The result without what the keys were before, and without what was read: how much was, it still
- * says, and that there is `more` than it tells.
+ * Strips previous versions and the items of gets from a result. Counts remain, and `more` is set if
+ * items were removed.
  */
 export function withoutValues(result: KvResult): KvResult {
   if (!result.ok) return result;

@@ -1,6 +1,6 @@
 /**
- * Leases: keys are deleted when their lease is no longer renewed. Deadlines are in cluster time,
- * which stands still without a leader: so no lease ends early.
+ * Leases, whose keys are deleted when they expire. Deadlines are in cluster time, which stops while
+ * there is no leader, so no lease expires early.
  */
 import { assert, must } from "../lib/assert.ts";
 import { compareUint64 } from "../lib/bytes.ts";
@@ -9,31 +9,31 @@ import { FIXED } from "./rules.ts";
 import { BTree, compareKeys } from "./mvcc/tree.ts";
 import type { LeaseId, Version } from "./mvcc/version.ts";
 
-/** Immutable: a renewal makes another object. */
+/** Immutable: a renewal creates a new object. */
 export interface Lease {
   readonly id: LeaseId;
   readonly ttlMs: number;
-  /** In cluster time: from then on it may be ended. */
+  /** The cluster time from which the lease may expire. */
   readonly deadline: number;
-  /** Made by a put with a ttl, for its key alone. It ends with the value. */
+  /** Created by a put with a TTL, for that key alone. It is removed when the key changes. */
   readonly isTtlLease: boolean;
 }
 
 /**
- * The first id of leases that belong to one key, which are exact as numbers and positive as int64.
- * Where a client has chosen one of these, the next is taken.
+ * The first id for TTL leases. These ids are safe integers and positive as int64. An id that a
+ * client has already chosen is skipped.
  */
 export const TTL_LEASE_ID_MIN = FIXED.ttlLeaseIdMin;
 
-/** By id, and as they were when it was made. */
+/** Leases by id. */
 export type LeaseTree = BTree<LeaseId, Lease>;
 
-/** A lease of one key from an old log, whose id a client might have chosen. */
+/** TTL leases from old logs have ids in the clients' range, so they are hidden from clients. */
 function isHidden({ id, isTtlLease }: Lease): boolean {
   return isTtlLease && id < TTL_LEASE_ID_MIN;
 }
 
-/** At most the largest exact number, which cluster time never reaches. */
+/** Capped at MAX_SAFE_INTEGER, which cluster time never reaches. */
 function deadlineAfter(time: number, ttlMs: number): number {
   return Math.min(time + ttlMs, Number.MAX_SAFE_INTEGER);
 }
@@ -42,15 +42,15 @@ function deadlineAfter(time: number, ttlMs: number): number {
 export class Leases {
   private readonly tree: LeaseTree;
   private readonly keys: LeasedKeys;
-  /** Deadline and id of each, the next to end first. */
+  /** The deadline and id of each lease, earliest deadline first. */
   private readonly queue = new BTree<readonly [number, LeaseId], true>(undefined, (a, b) =>
     a[0] === b[0] ? compareUint64(a[1], b[1]) : a[0] - b[0],
   );
   private readonly gone: Iterator<Pick<Version, "key" | "lease">>[] = [];
-  /** The id of the next lease without one; for a lease of one key, TTL_LEASE_ID_MIN is added. */
+  /** The next automatic lease id. TTL leases add TTL_LEASE_ID_MIN to it. */
   nextId: number;
 
-  /** `keys`: those of leases that are yet to be loaded. */
+  /** During a restore, `keys` holds the keys of leases that are loaded later. */
   constructor(nextId = 1, keys = new LeasedKeys()) {
     this.nextId = nextId;
     this.keys = keys;
@@ -61,13 +61,13 @@ export class Leases {
     return this.tree.size;
   }
 
-  /** A lease that clients may name. */
+  /** Looks up a lease that is visible to clients. */
   get(id: LeaseId): Lease | null {
     const lease = this.tree.get(id);
     return lease === undefined || isHidden(lease) ? null : lease;
   }
 
-  /** The leases that clients may name, in order, from `id` on; at most `limit`. */
+  /** Lists up to `limit` visible leases in order, starting at `id`. */
   from(id: LeaseId, limit: number): Lease[] {
     const found: Lease[] = [];
     for (const lease of this.tree.values(id)) {
@@ -78,18 +78,18 @@ export class Leases {
   }
 
   freeTtlLeaseId(): number {
-    // It may be taken by a key that is gone.
+    // The id may belong to a deleted key that has not been detached yet.
     if (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.settle();
     while (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.nextId += 1;
     return TTL_LEASE_ID_MIN + this.nextId++;
   }
 
-  /** Any lease, even a hidden one; null: it is not there any more. */
+  /** Looks up a lease, even a hidden one. */
   any(id: LeaseId): Lease | null {
     return this.tree.get(id) ?? null;
   }
 
-  /** Any lease that a key has. */
+  /** Returns a lease that must exist, even a hidden one. */
   of(id: LeaseId): Lease {
     return must(this.tree.get(id), "a key's lease is there");
   }
@@ -98,7 +98,7 @@ export class Leases {
     return this.tree.has(id);
   }
 
-  /** The first and the last key of a lease, and how many it has; null: none. */
+  /** The first and last key of a lease and its key count, or null if it has no keys. */
   spanOf(id: LeaseId): { readonly first: Key; readonly last: Key; readonly count: number } | null {
     const first = this.keys.from(id, FIRST_KEY).next();
     const last = this.keys.last(id);
@@ -120,7 +120,7 @@ export class Leases {
     return this.keys.page(id, limits);
   }
 
-  /** `id` 0: the next free one. The id must be free. */
+  /** Creates a lease. Its id must be unused, and an id of 0 selects the next free one. */
   grant(lease: { id: LeaseId; ttlMs: number; isTtlLease: boolean }, time: number): Lease {
     const { ttlMs, isTtlLease } = lease;
     let { id } = lease;
@@ -134,7 +134,7 @@ export class Leases {
   }
 
   renew(lease: Lease, time: number): Lease {
-    // A clock that was set anew never makes one end earlier.
+    // A renewal never moves the deadline earlier, even if the clock was reset.
     return this.setDeadline(lease, Math.max(lease.deadline, deadlineAfter(time, lease.ttlMs)));
   }
 
@@ -146,29 +146,29 @@ export class Leases {
     return renewed;
   }
 
-  /** The lease must be there. */
+  /** The lease must exist. */
   attach(id: LeaseId, key: Key): void {
     assert(this.tree.has(id), "a key's lease is there");
     this.keys.add(id, key);
   }
 
-  /** Removes a TTL lease, as its only key is gone. */
+  /** Detaches a key. A TTL lease is removed with its only key. */
   detach(id: LeaseId, key: Key): void {
     this.keys.delete(id, key);
     if (this.tree.get(id)?.isTtlLease === true) this.remove(id);
   }
 
-  /** The keys are gone, and may be very many: `settle` detaches them, before the next command. */
+  /** Queues deleted keys for `detachPending`, because there may be very many. */
   detachLater(gone: Iterator<Pick<Version, "key" | "lease">>): void {
     this.gone.push(gone);
   }
 
-  /** Whether no key is left to detach. */
+  /** Whether no keys are waiting to be detached. */
   get isSettled(): boolean {
     return this.gone.length === 0;
   }
 
-  /** Detaches up to `count` keys that are left. Returns whether that were all. */
+  /** Detaches up to `count` queued keys. Returns true if none remain. */
   settle(count = Number.POSITIVE_INFINITY): boolean {
     for (let detached = 0; detached < count; detached++) {
       const [first] = this.gone;
@@ -180,7 +180,7 @@ export class Leases {
     return this.isSettled;
   }
 
-  /** Its keys must be gone, or be detached later. */
+  /** Removes a lease. Its keys must be detached already, or queued by `detachLater`. */
   remove(id: LeaseId): void {
     const lease = this.of(id);
     assert(this.gone.length > 0 || this.keys.count(id) === 0, "the lease still has keys");
@@ -189,8 +189,8 @@ export class Leases {
   }
 
   /**
-   * Those whose deadline has come, the oldest first: as many as have no more than so many keys
-   * together, where one without any counts as one; or a single one, however many keys it has.
+   * Returns the expired leases, oldest first, up to a total of `keysMax` keys. An empty lease
+   * counts as one key. The first expired lease is returned regardless of its size.
    */
   due(time: number, keysMax: number): LeaseId[] {
     const ids: LeaseId[] = [];
@@ -203,12 +203,12 @@ export class Leases {
     return ids;
   }
 
-  /** A copy that later changes do not touch. Takes no time. */
+  /** Returns an immutable copy, in constant time. */
   freeze(): LeaseTree {
     return this.tree.clone();
   }
 
-  /** Adds one that was granted before. */
+  /** Inserts a lease with its existing deadline. */
   load(lease: Lease): void {
     assert(!this.tree.has(lease.id), "a lease is granted once");
     this.tree.set(lease.id, lease);
@@ -221,14 +221,14 @@ interface LeasedKey {
   readonly key: Key;
 }
 
-/** After all keys, whose characters are bytes. */
+/** Sorts after every key, because key characters are at most 0xff. */
 const BEHIND_ALL = "\u0100" as Key;
 
 export interface KeyPageLimits {
-  /** Only those behind this one; null: from the first on. */
+  /** List the keys after this one, or from the start if null. */
   readonly after: Key | null;
   readonly entries: number;
-  /** The size of all keys. The first key may be larger. */
+  /** The limit on the total size of the keys. The first key is returned even if it is larger. */
   readonly bytes: number;
 }
 
@@ -238,7 +238,7 @@ export interface KeyPage {
   readonly more: boolean;
 }
 
-/** The keys of all leases in one tree, so that a part of them is found at once, and in order. */
+/** The keys of all leases, in one tree ordered by lease and key, so that paging is fast. */
 export class LeasedKeys {
   private readonly tree = new BTree<LeasedKey, true>(undefined, compare);
   private readonly counts = new Map<LeaseId, number>();
@@ -247,7 +247,7 @@ export class LeasedKeys {
     return this.counts.get(lease) ?? 0;
   }
 
-  /** The last key of a lease; null: it has none. */
+  /** The last key of a lease, or null if it has none. */
   last(lease: LeaseId): Key | null {
     const found = this.tree.nextLowerKey({ lease, key: BEHIND_ALL });
     return found?.lease === lease ? found.key : null;

@@ -1,10 +1,10 @@
 /**
- * How much the replicated state may hold, and which commands are refused where that is not enough.
- * Deterministic: the quota comes by the log, and what is held is counted alike on every node.
+ * Enforces the storage quota. This is deterministic: the quota arrives through the log, and every
+ * node counts usage in the same way.
  *
- * The quota is for what is there now: keys, leases and, from format 3 on, users, roles and tokens.
- * History, and responses to idempotency keys, have half each of what these leave free, and an
- * eighth and a quarter of the quota at least. With `keepsHistory`, history counts like the keys.
+ * The quota covers current data: keys, leases and, from format 3 on, users, roles and tokens.
+ * History and cached responses may each use half of the remaining space, but at least 1/8 and 1/4
+ * of the quota, respectively. With `keepsHistory`, history counts like current data.
  */
 import { hasAlarm, type RaisedAlarm } from "./alarms.ts";
 import { addedByChange } from "./auth/change.ts";
@@ -19,18 +19,18 @@ import { TABLE_BYTES_MAX, type IdempotencyTable } from "./idempotency.ts";
 import { FIXED, type Rules, rulesOfFormat } from "./rules.ts";
 import { VERSION_BYTES } from "./mvcc/version.ts";
 
-/** All that commands change. */
+/** The replicated state that commands change. */
 export interface State extends Keys {
   readonly responses: IdempotencyTable;
   readonly users: Users;
   quota: Quota;
-  /** That all members understand. */
+  /** The command format that all members support. */
   format: number;
   clusterIds: ClusterIds | null;
   alarms: readonly RaisedAlarm[];
 }
 
-/** Before a leader has set another one. */
+/** The initial quota, until a leader sets one. */
 export const NO_QUOTA: Quota = { bytes: Number.MAX_SAFE_INTEGER, isDiskLow: false };
 
 /** Whether the first release may be among the members: it knows neither formats nor quotas. */
@@ -39,15 +39,15 @@ export function mayHaveFirstRelease({ format, quota }: Pick<State, "format" | "q
 }
 
 /**
- * The rules for the next command. The second release applies those of format 2 even before it has
- * raised the format. A quota or a bump shows that, as the first release can write neither.
+ * The rules for the next command. The second release applies format 2's rules even before it raises
+ * the format. A quota or a bump reveals that release, because the first one can write neither.
  */
 export function rulesOf(state: State): Rules {
   const isFirst = mayHaveFirstRelease(state) && state.keyspace.bumpRevision === 0;
   return rulesOfFormat(isFirst ? 1 : Math.max(2, state.format));
 }
 
-/** What counts against the quota: about the memory, or with `countsLikeEtcd` etcd's file size. */
+/** The usage that counts against the quota: memory, or etcd's file size with `countsLikeEtcd`. */
 export function usedBytes({ keyspace, leases, users, quota, format }: State): number {
   const historyBytes = quota.keepsHistory ? keyspace.compactableBytes : 0;
   const usersBytes = rulesOfFormat(format).countsUsers ? users.bytes : 0;
@@ -69,7 +69,7 @@ export function inEtcdUnits(
   );
 }
 
-/** Whether there is room for any command. */
+/** Whether the free space exceeds what any single command can add. */
 export function hasPlenty(state: State): boolean {
   return mayGrow(state) && state.quota.bytes - usedBytes(state) >= FIXED.plentyBytes;
 }
@@ -78,7 +78,7 @@ function mayGrow({ quota, alarms }: State): boolean {
   return !quota.isDiskLow && !hasAlarm(alarms, "noSpace");
 }
 
-/** Whether a command may be carried out: it adds nothing, or there is room for that. */
+/** Whether a command adds no data, or its data fits within the quota. */
 export function hasRoom(state: State, command: Command): boolean {
   if (hasPlenty(state)) return true;
   const { quota } = state;
@@ -86,12 +86,12 @@ export function hasRoom(state: State, command: Command): boolean {
   return added === 0 || (mayGrow(state) && usedBytes(state) + added <= quota.bytes);
 }
 
-/** How many bytes of responses there may be. */
+/** The size limit of the response cache. */
 export function responsesMax(state: State): number {
   return Math.min(TABLE_BYTES_MAX, besideKeys(state, FIXED.responsesShare));
 }
 
-/** How many sessions there may be. Null: the oldest one gives way to a new one. */
+/** The session limit, or null if a new session evicts the oldest one (before format 3). */
 export function sessionsMax(state: State): number | null {
   if (!rulesOf(state).keepsSessions) return null;
   const fitting = (state.quota.bytes * FIXED.sessionsShare) / FIXED.tokenBytes;
@@ -103,7 +103,7 @@ function besideKeys(state: State, leastShare: number): number {
   return Math.max((bytes - usedBytes(state)) * FIXED.freeShare, bytes * leastShare);
 }
 
-/** Compacts the oldest history where it takes more than its share. */
+/** Compacts the oldest history if it exceeds its share of the quota. */
 export function trimHistory(state: State): void {
   const { keyspace, quota } = state;
   if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED.keptQuotasMax) return;
@@ -122,7 +122,7 @@ function addedBy(state: State, command: Command | Operation): number {
   if (type === "import") return addedByImport(state, command);
   if (type === "increment") return VERSION_BYTES + command.key.length + FIXED.counterBytes;
   if (type !== "txn") return type === "grant" ? FIXED.leaseBytes : 0;
-  // The larger list counts: a transaction that may put is refused before it is judged.
+  // Count the larger branch, because the quota is checked before the compares are evaluated.
   const sums = [command.success, command.failure].map((list) =>
     list.reduce((sum, each) => sum + addedBy(state, each), 0),
   );
@@ -130,8 +130,8 @@ function addedBy(state: State, command: Command | Operation): number {
 }
 
 /**
- * A key with a time to live is renewed by putting it again, as the holders of locks do. That adds
- * nothing but history.
+ * Lock holders renew a key with a TTL by putting it again. Such a put adds only history, so it
+ * counts as zero.
  */
 function addedByPut(
   keyspace: Keyspace,

@@ -14,11 +14,11 @@ const MIB = 1024 * KIB;
 
 /** The rules that differ between formats. */
 export interface Rules {
-  /** What a transaction may read: the keys and values that it returns or compares. */
+  /** The total size of the keys and values that a transaction may return or compare. */
   readonly txnReadBytesMax: number;
-  /** The keys that a transaction may look at: to return 20,000 takes about 5 ms. */
+  /** The number of keys that a transaction may visit. Returning 20,000 takes about 5 ms. */
   readonly txnKeysMax: number;
-  /** A read counts all keys of its range, even with a limit, and the revisions it goes back. */
+  /** Reads are charged for their whole range, even with a limit, and for their revision's age. */
   readonly countsWholeRanges: boolean;
   /** The memory of a cached response, besides its label and its bytes. */
   readonly responseOverheadBytes: number;
@@ -71,7 +71,7 @@ export function rulesOfFormat(format: number): Rules {
 /** The rules that are equal in all formats that use them. */
 export const FIXED = {
   alarmsMax: 64,
-  /** See `lingersUntil` in alarms.ts. */
+  /** The minimum duration of a `refused` alarm. See alarms.ts. */
   alarmLingerMs: 60_000,
   /** The lock of an import ends this long after its last renewal. */
   importLockMs: 20_000,
@@ -81,13 +81,13 @@ export const FIXED = {
   /** A larger value needs format 2. */
   format1ValueBytesMax: MIB,
   conditionsMax: 16,
-  /** Of each list. A transaction that is longer with its nested ones, or deeper, needs format 3. */
+  /** The limits of formats 1 and 2, for each list (with nested operations) and for nesting. */
   txnLengthMax: 128,
   txnDepthMax: 8,
-  /** Of such a transaction: the compares and operations in all branches, and its depth. */
+  /** The limits from format 3 on, for compares and operations in all branches and for nesting. */
   largeTxnPartsMax: 16_384,
   largeTxnDepthMax: 128,
-  /** A list above `txnLengthMax` needs format 4. These limit that list, and all parts with it. */
+  /** The limits from format 4 on, for one list and for all parts, if a list exceeds 128. */
   longTxnLengthMax: 10_000,
   longTxnPartsMax: 30_000,
   commandLeasesMax: 10_000,
@@ -96,40 +96,40 @@ export const FIXED = {
 
   /** With `countsWholeRanges`: how far back the reads of a transaction may go in total. */
   txnRevisionsMax: 100_000,
-  /** To check so many ranges for an overlap counts as one key. */
+  /** Checking this many ranges for overlap costs as much as one key. */
   overlapsPerKey: 32,
-  /** What a returned key counts besides its name and its value. */
+  /** The overhead charged for each returned key, besides the key and its value. */
   readKeyBytes: 128,
   /** The longest counter: 16 digits and a sign. */
   counterBytes: 17,
 
-  /** The leases, the revisions, and the changes of one import: some tens of milliseconds. */
+  /** The limit on each of an import's leases, revisions and changes. They take tens of ms. */
   importPartsMax: 5_000,
-  /** The greatest imported revision or version. No cluster counts from there to 2^53. */
+  /** The greatest imported revision or version, which leaves ample room below 2^53. */
   importedNumberMax: 2 ** 52,
 
   ttlLeaseIdMin: 2 ** 52,
-  /** The least by which a bump raises the revision, even if it was made with a wrong clock. */
+  /** The minimum increase of a bump, even if it was computed with a wrong clock. */
   bumpMin: 1_000_000_000,
 
   /** The memory of a version besides its key and value. The state hash covers it too. */
   versionBytes: 128,
   /** The memory of a lease without its keys. */
   leaseBytes: 400,
-  /** What the last two count in a quota with `countsLikeEtcd`: the least that they take in etcd. */
+  /** The overheads of a version and a lease with `countsLikeEtcd`: their minimum in etcd. */
   etcdVersionBytes: 36,
   etcdLeaseBytes: 28,
   /** A key with a TTL and a value of up to this size can be renewed in a full cluster. */
   renewedValueBytesMax: 4 * KIB,
-  /** More than any command adds: with this much room, nothing has to be counted. */
+  /** More than any command adds. With this much free space, the quota check is skipped. */
   plentyBytes: 32 * MIB,
-  /** History and cached responses each get this share of what the keys leave free. */
+  /** History and cached responses may each use this share of the unused quota. */
   freeShare: 1 / 2,
   /** History gets at least this share of the quota. */
   historyShare: 1 / 8,
-  /** Trimming leaves this share of the history's room, so that not every command compacts. */
+  /** History is trimmed to this share of its limit, so that not every command compacts. */
   trimmedShare: 3 / 4,
-  /** Kept history is trimmed at this many quotas: lock renewals add to it and are never refused. */
+  /** Kept history is trimmed at this multiple of the quota, as lock renewals are never refused. */
   keptQuotasMax: 2,
   /** Cached responses get at least this share of the quota. */
   responsesShare: 1 / 4,
@@ -140,27 +140,27 @@ export const FIXED = {
   responsesBytesSoft: 96 * MIB,
   responsesBytesMax: 256 * MIB,
   responseBytesMax: 6 * KIB,
-  /** Dropped by one command: enough to make room for the largest response, in a short time. */
+  /** The evictions per command: enough to fit the largest response, and still fast. */
   responsesDroppedMax: 64,
 
   /** The number of users, and of roles. */
   usersMax: 10_000,
   /** The roles of a user, and the permissions of a role. */
   grantsMax: 1_000,
-  /** With `keepsSessions`, these two limits count only the tokens of programs. */
+  /** The limit on tokens. With `keepsSessions`, it and `userTokensMax` count only API tokens. */
   tokensMax: 10_000,
-  /** The tokens of one user, so that no user can take all places. */
+  /** The limit per user, so that one user cannot exhaust `tokensMax`. */
   userTokensMax: 1_000,
-  /** Sessions may take this share of the quota, even of a full one, within the next two counts. */
+  /** Sessions may use this share of the quota, even if it is full, clamped to the next two. */
   sessionsShare: 1 / 8,
   sessionsMin: 10_000,
   sessionsMax: 200_000,
-  /** Each user can have so many sessions, however many the others have. */
+  /** Each user may have this many sessions, even when the global limit is reached. */
   userSessionsMin: 16,
-  /** Expired tokens that one command drops, in some milliseconds. */
+  /** The expired tokens that one command drops, which takes a few milliseconds. */
   tokensDroppedMax: 4_096,
 
-  // The memory of each, besides its names, keys and hashes.
+  // The memory overhead of each object, excluding names, keys and hashes.
   userBytes: 400,
   roleBytes: 600,
   grantBytes: 80,

@@ -14,21 +14,21 @@ export interface Applied {
   readonly command: Uint8Array;
   readonly time: number;
   readonly result: KvResult;
-  /** How many keys there are afterwards, and what they account for. */
+  /** The number and size of the live keys after the command. */
   readonly liveKeys: number;
   readonly liveBytes: number;
 }
 
-/** The hash after each of the last 256 commands is known, … */
+/** The size of each ring of checkpoints. The first ring has the hashes of the last 256 commands. */
 export const CHECKPOINTS_MAX = 256;
-/** … and after every 256th one of the last 65,536: at 20,000 commands a second, for 3 seconds. */
+/** The second ring keeps every 256th hash: 65,536 commands, or 3 seconds at 20,000 per second. */
 export const CHECKPOINT_INTERVAL = 256;
 
 /** Equal on all nodes that have applied the same commands with the same results. */
 export class StateHash {
   private count: number;
   private readonly digest: Digest;
-  /** The memory for encoded results. */
+  /** A reusable buffer for encoding results. */
   private readonly out = new ByteWriter();
   /** Hashes from before a restart or a restore are unknown. */
   private readonly recent = new Checkpoints(1);
@@ -48,14 +48,15 @@ export class StateHash {
     return this.digest.text;
   }
 
-  /** The hash after so many commands; null: that is too long ago, or yet to come. */
+  /** The hash after `commands` commands, or null if that is too old or in the future. */
   at(commands: number): string | null {
     return this.recent.get(commands) ?? this.older.get(commands);
   }
 
   /**
-   * The result tells what the command has read: revisions and versions. The totals tell what it has
-   * left behind, so that a key too many shows at the next command, whichever that is.
+   * Hashes a command, its result and the store's totals. The result covers the revisions and
+   * versions that the command read. The totals expose a missing or extra key at the very next
+   * command.
    */
   add({ command, time, result, liveKeys, liveBytes }: Applied): void {
     const { digest, out } = this;
@@ -110,8 +111,8 @@ class Checkpoints {
 }
 
 /**
- * Where to compare hashes: the last checkpoint, not after `wanted` commands, that nodes still know
- * which have applied `now` commands, and some more until they are asked.
+ * Chooses the command count at which to compare hashes: the latest checkpoint at or before `wanted`
+ * that nodes still retain when they are slightly past `now`.
  */
 export function checkpointFor(wanted: number, now: number): number {
   const isRecent = now - wanted < CHECKPOINTS_MAX / 2;

@@ -1,4 +1,4 @@
-/** The state machine: commands in, results out, the same on every node. */
+/** The replicated state machine, which applies commands and serves reads. */
 import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
@@ -51,9 +51,9 @@ export type { KvRefusal, KvResult } from "./commands/result.ts";
 
 export type StoreChange = "applied" | "restored" | "users";
 
-/** Keys that are taken off their leases at once: so many take about a millisecond. */
+/** The number of deleted keys to detach from their leases per slice of about a millisecond. */
 const SETTLED_AT_ONCE = 64;
-/** Freed with each command, so that memory follows the compaction even where all are busy. */
+/** Each command purges this many changes, so that memory is freed even under constant load. */
 const PURGE_PER_COMMAND = 32;
 
 /**
@@ -61,7 +61,7 @@ const PURGE_PER_COMMAND = 32;
  * give equal states, results, digests and snapshots on every node.
  */
 export class KvStore {
-  /** For the changes that callers make outside the node's turn, and for listeners. */
+  /** Guards the changes that callers make outside the node's turn, and calls to listeners. */
   readonly guard: Guard;
   private hash = new StateHash({ commands: 0, hash: new Digest() });
   private state: State;
@@ -69,7 +69,7 @@ export class KvStore {
   private readonly timeline = new Timeline();
   private readonly listeners = new Set<(change: StoreChange) => void>();
 
-  /** `deletedSinglyMax`: see Keyspace; for tests. */
+  /** Tests can override the threshold for bulk deletions: see Keyspace. */
   constructor(deletedSinglyMax?: number, guard = UNGUARDED) {
     this.guard = guard;
     this.state = {
@@ -89,19 +89,19 @@ export class KvStore {
     return this.hash.commands;
   }
 
-  /** Changes with every command: equal on all nodes that have applied the same, to the same end. */
+  /** The state hash. It is equal on nodes that applied the same commands with the same results. */
   get digest(): string {
     return this.hash.text;
   }
 
-  /** What the digest was after so many commands; null: that is too long ago, or yet to come. */
+  /** The digest after `commands` commands, or null if that is too old or in the future. */
   digestAt(commands: number): string | null {
     return this.hash.at(commands);
   }
 
   /**
-   * Calls `listener` after every command that made a new revision or changed users, until the
-   * returned function is called. `restored`: the history has a gap, by a snapshot or a bump.
+   * Calls `listener` after each command that creates a revision or changes users. `restored` means
+   * that a snapshot or a bump left a gap in the history. Returns a function that unsubscribes.
    */
   listen(listener: (change: StoreChange) => void): () => void {
     this.listeners.add(listener);
@@ -111,8 +111,8 @@ export class KvStore {
   }
 
   /**
-   * The changes from `revision` on, which must not be older than the compaction revision, in order:
-   * one after another where they share a revision. Read it at once: a later command may purge.
+   * The changes from `revision` on, in order. `revision` must not be compacted. Consume the result
+   * immediately, because a later command may purge changes.
    */
   changesFrom(revision: number): Iterable<Change> {
     assert(revision >= this.compactRevision, "these changes are compacted");
@@ -124,17 +124,17 @@ export class KvStore {
     return unchangedUntil(this.keyspace.index, spanOf(range), revision) ?? this.revision;
   }
 
-  /** The number of the last change; 1 while there was none. */
+  /** The current revision. It is 1 in an empty store. */
   get revision(): number {
     return this.keyspace.revision;
   }
 
-  /** The oldest revision that can be read; 0: all can. */
+  /** The oldest readable revision, or 0 if the store was never compacted. */
   get compactRevision(): number {
     return this.keyspace.compactRevision;
   }
 
-  /** As in Keyspace. */
+  /** The previous compaction revision, which can differ between nodes. */
   get compactedBefore(): number {
     return this.keyspace.compactedBefore;
   }
@@ -147,22 +147,22 @@ export class KvStore {
     return this.keyspace.liveKeys;
   }
 
-  /** What the present keys and values account for in memory, about. */
+  /** The estimated memory of the current keys and values. */
   get liveBytes(): number {
     return this.keyspace.liveBytes;
   }
 
-  /** What only reads of the past need in memory, about. */
+  /** The estimated memory of the history. */
   get historyBytes(): number {
     return this.keyspace.historyBytes;
   }
 
-  /** What has been replaced and deleted so far: an open `freeze` keeps what came after it. */
+  /** The total size of all replaced and deleted versions. An open `freeze` retains its growth. */
   get replacedBytes(): number {
     return this.keyspace.replacedBytes;
   }
 
-  /** The memory of the state, about. */
+  /** The estimated memory of keys, history and users. */
   get heldBytes(): number {
     return this.liveBytes + this.historyBytes + this.state.users.bytes;
   }
@@ -175,7 +175,7 @@ export class KvStore {
     return this.state.quota;
   }
 
-  /** It may include one that has ended since the last command: see `activeAlarms`. */
+  /** May include an alarm that has expired since the last command: see `activeAlarms`. */
   get alarms(): State["alarms"] {
     return this.state.alarms;
   }
@@ -193,14 +193,14 @@ export class KvStore {
     return usedBytes(this.state);
   }
 
-  /** Whether a command would not be refused with NO_SPACE now; replays never are. */
+  /** Whether the command would currently pass the quota check. Idempotent replays always do. */
   hasRoom(bytes: Uint8Array): boolean {
-    // Leases whose keys are gone still count, but they go before the next command.
+    // Leases of deleted keys still count now, but are removed before the next command.
     if (!this.state.leases.isSettled || hasPlenty(this.state)) return true;
     const given = decode(bytes);
     const isAuthored = given.type === "as";
     const command = isAuthored ? given.command : given;
-    // Otherwise the room would tell clients without rights of the key.
+    // Authorize first, because a quota error could reveal a key's size to an unauthorized client.
     const author = isAuthored ? given.author : null;
     if (refusalOfCommand(this.state, command, author) !== null) return true;
     if (command.type === "once" && this.state.responses.has(command.key)) return true;
@@ -212,7 +212,7 @@ export class KvStore {
     return this.time;
   }
 
-  /** As in Keyspace. */
+  /** Returns an error code if this revision cannot be read, otherwise null. */
   problemAt(revision: number): RevisionProblem | null {
     return this.keyspace.problemAt(revision);
   }
@@ -222,40 +222,40 @@ export class KvStore {
     return live === null ? null : keyValueOf(live);
   }
 
-  /** The key as it was at a revision that `problemAt` accepts. */
+  /** Reads a key at `revision`, which must be readable. */
   getAt(key: Key, revision: number): KeyValue | null {
     assert(this.problemAt(revision) === null, "reading a revision that is not there");
     const live = this.keyspace.index.at(key, revision);
     return live === null ? null : keyValueOf(live);
   }
 
-  /** The first key from `start` on; null: there is none. */
+  /** The first key at or after `start`, or null if there is none. */
   firstFrom(start: Key): Key | null {
     const [first] = this.keyspace.liveFrom(start);
     return first?.key ?? null;
   }
 
   /**
-   * Answers a query about the keys as they are now, at once; null: its range has more than
-   * `keysMax` keys. 10,000 take about a millisecond.
+   * Runs a query on the current state without yielding. Returns null if the range has more than
+   * `keysMax` keys. 10,000 keys take about a millisecond.
    */
   read(query: Query, keysMax: number): RangeResult | null {
     if (this.sumsOf(query).count > keysMax) return null;
     return answer(this.keyspace.liveIn(query), query);
   }
 
-  /** Answers a query about one key as it is now. */
+  /** Runs a single-key query on the current state. */
   selectOne(query: Query): Selection {
     assert(query.end === undefined, "a range is read in slices");
     return select(this.keyspace.liveIn(query), query);
   }
 
-  /** As in Keyspace. */
+  /** The count and estimated memory of the live keys in a range. */
   sumsOf(range: KeyRange): { readonly count: number; readonly bytes: number } {
     return this.keyspace.sumsOf(range);
   }
 
-  /** To read only. */
+  /** Read-only access to the leases. */
   get leases(): Pick<
     Leases,
     "size" | "get" | "any" | "from" | "keysIn" | "keyFrom" | "spanOf" | "due"
@@ -263,12 +263,12 @@ export class KvStore {
     return this.state.leases;
   }
 
-  /** To read only. */
+  /** Read-only access to the users, roles and tokens. */
   get users(): Pick<Users, "isEnabled" | "revision" | "users" | "roles" | "tokens" | "refusalOf"> {
     return this.state.users;
   }
 
-  /** Runs a read-only transaction, a slice at a time. `author`: null if the client is anonymous. */
+  /** Runs a read-only transaction in slices. `author` is null for an anonymous client. */
   *readTxn(txn: Txn, author: Author | null, bytesMax: number): IncrementalRead<KvResult> {
     const { keyspace, revision } = this;
     const result =
@@ -279,38 +279,38 @@ export class KvStore {
   }
 
   /**
-   * Answers a query at a revision that `problemAt` accepts, a slice at a time; null: the answer
-   * has more than `bytesMax` bytes of keys and values.
+   * Runs a query in slices, at a readable revision. The result is null if its keys and values
+   * exceed `bytesMax`.
    */
   answer(query: Query, revision: number, bytesMax: number): IncrementalRead<Selection | null> {
     const { keyspace } = this;
     return keyspace.pinned(revision, readQuery(keyspace.index, { query, revision, bytesMax }));
   }
 
-  /** Reads a page of a query, a slice at a time, at a revision that `problemAt` accepts. */
+  /** Reads one page of a query in slices, at a readable revision. */
   readPage(query: PageQuery, revision: number, bytesMax: number): IncrementalRead<Page> {
     const { keyspace } = this;
     return keyspace.pinned(revision, readPage(keyspace.index, { query, revision, bytesMax }));
   }
 
-  /** Counts the keys and common prefixes on all pages. Otherwise as `readPage`. */
+  /** Counts the keys and common prefixes on all pages, in slices, at a readable revision. */
   countRange(query: PageQuery, revision: number): IncrementalRead<number> {
     return this.keyspace.pinned(revision, countRange(this.keyspace.index, query, revision));
   }
 
-  /** Reads keys, as `readKeys` says; otherwise as `readPage`. */
+  /** Reads specific keys in slices, at a readable revision. See `readKeys` in range.ts. */
   readKeys(query: KeysQuery): IncrementalRead<readonly (KeyValue | null)[] | null> {
     return this.keyspace.pinned(query.revision, readKeys(this.keyspace.index, query));
   }
 
-  /** Calls `tell` with every key as it was at a revision, in order; otherwise as `readPage`. */
+  /** Calls `onPage` with each page of all keys, in order, at a readable revision. */
   readAll(revision: number, tell: (page: Page) => void): IncrementalRead<void> {
     return this.keyspace.pinned(revision, readAll(this.keyspace.index, revision, tell));
   }
 
   /**
-   * Where to compact, given the cluster time now; null: nothing is too old or too much. By age the
-   * answer is rough, and after a restart nothing is old.
+   * The revision to compact at under this retention policy, or null if no compaction is due. Ages
+   * are approximate, and count from the last restart at most.
    */
   compactionDue(now: number, retention: Retention): number | null {
     const { ageMs, scarceBytesMax = retention.bytesMax } = retention;
@@ -324,8 +324,8 @@ export class KvStore {
   }
 
   /**
-   * Applies a command. One that cannot be read was written by a newer version (then the `cause` of
-   * the AssertionError is a NewerFormatError), or is a bug.
+   * Applies a committed command. Throws AssertionError if it cannot be decoded, with a
+   * NewerFormatError as the `cause` if a newer version wrote it.
    */
   apply(bytes: Uint8Array, time: number): KvResult {
     assert(time >= this.time, "cluster time goes back");
@@ -349,16 +349,16 @@ export class KvStore {
   }
 
   /**
-   * Does a part of what the last command has left: to take the keys that it deleted off their
-   * leases, which are listed until then. Returns whether that was all. `apply` does the rest of it.
+   * Detaches a batch of bulk-deleted keys from their leases, which list them until then. Returns
+   * true if none remain. The next `apply` detaches any remainder.
    */
   settle(): boolean {
     return this.guard.critical(() => this.state.leases.settle(SETTLED_AT_ONCE));
   }
 
   /**
-   * Frees the memory of up to `count` compacted changes, and returns how many: fewer if no more can
-   * be freed now. 4,096 take some milliseconds.
+   * Frees up to `count` compacted changes. Returns the number freed, which is less than `count` if
+   * nothing more can be freed now. 4,096 changes take a few milliseconds.
    */
   purge(count: number): number {
     return this.guard.critical(() => this.keyspace.purge(count));
@@ -372,12 +372,14 @@ export class KvStore {
     }
   }
 
-  /** See `resultBytes`. */
+  /** Estimates the memory that a result retains. */
   resultBytes(result: KvResult): number {
     return resultBytes(result);
   }
 
-  /** The state as it is now, to be encoded bit by bit while this one goes on. */
+  /**
+   * Captures the current state, so that it can be encoded incrementally while commands continue.
+   */
   freeze(): FrozenStore {
     const { keyspace, leases, responses, users, quota, format, clusterIds } = this.state;
     const view = this.guard.critical(() => {
@@ -411,7 +413,9 @@ export class KvStore {
     this.state = { ...this.state, keyspace, leases: new Leases(), responses };
   }
 
-  /** Reads a snapshot beside the present state, which `commit` replaces. */
+  /**
+   * Returns a reader that builds a state from a snapshot. Its `commit` replaces the current state.
+   */
   restorer(): SnapshotReader {
     const { deletedSinglyMax } = this.keyspace;
     return new SnapshotReader((state, { time, commands, hash }) => {

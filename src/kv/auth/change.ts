@@ -1,4 +1,4 @@
-/** Changes of users, roles and tokens. `needs.ts` has checked the rights of the author before. */
+/** Applies changes to users, roles and tokens. authorize.ts has already checked permissions. */
 import type { KeyRange } from "../mvcc/query.ts";
 import { FIXED } from "../rules.ts";
 import { lacksBcrypt, withBcrypt } from "./password-hash.ts";
@@ -15,7 +15,7 @@ import {
   type Users,
 } from "./users.ts";
 
-/** Makes the user, or changes what is not null. */
+/** Creates or updates a user. Null fields are left unchanged. */
 interface UserPut {
   readonly user: string;
   readonly passwordHash: string | null;
@@ -24,7 +24,7 @@ interface UserPut {
 
 type UserChange =
   | (UserPut & { readonly type: "putUser" })
-  /** `setPassword` gives none to a user who has none. */
+  /** `setPassword` does not give a password to a user who was created without one. */
   | (Omit<UserPut, "newRoles"> & { readonly type: "addUser" | "setPassword" })
   | { readonly type: "deleteUser"; readonly user: string }
   | { readonly type: "grantRole" | "revokeRole"; readonly user: string; readonly role: string };
@@ -41,7 +41,7 @@ type TokenChange =
   | { readonly type: "renewToken" | "deleteToken"; readonly hash: string };
 
 export type AuthChange =
-  /** `passwordHash`: that of root, who is made if need be. Null: root must be there. */
+  /** A `passwordHash` creates root or sets its password. With null, root must already exist. */
   | { readonly type: "enable"; readonly passwordHash: string | null }
   | { readonly type: "disable" }
   /** Adds a second hash of the same password, if the user still has `passwordHash`. */
@@ -75,13 +75,13 @@ type Outcome = AuthRefusal | "NO_CHANGE" | null;
 export interface ChangeOptions {
   /** Cluster time. */
   readonly time: number;
-  /** How many sessions there may be. Null: the rule of format 2, see `Tokens.addOrReplace`. */
+  /** The session limit. Null selects the rule of format 2: see `Tokens.addOrReplace`. */
   readonly sessionsMax: number | null;
 }
 
 /**
- * At most how much the change adds to `users.bytes`, for the quota. A full cluster must let its
- * users sign in, and let its operator enable authentication: these changes count as nothing.
+ * An upper bound on the bytes that the change adds, for the quota. Logins and enabling
+ * authentication count as zero, because they must work in a full cluster.
  */
 export function addedByChange({ users, roles }: Users, change: AuthChange): number {
   const user = "user" in change ? users.get(change.user) : undefined;
@@ -106,7 +106,7 @@ export function addedByChange({ users, roles }: Users, change: AuthChange): numb
   return Math.max(0, after - (role === undefined ? 0 : bytesOfRole(role)));
 }
 
-/** Makes the change, or says why not. */
+/** Applies the change. Returns an error code, or null on success. */
 export function changeUsers(
   users: Users,
   change: AuthChange,
@@ -133,7 +133,7 @@ function changeToken(
       return tokens.renew(change.hash, time) ? null : "TOKEN_NOT_FOUND";
     case "deleteToken":
       if (!tokens.delete(change.hash)) return "TOKEN_NOT_FOUND";
-      // Watches that it has opened end.
+      // A new auth revision cancels the watches that were opened with this token.
       users.changed();
       return null;
   }
@@ -145,7 +145,7 @@ function make(users: Users, change: Exclude<AuthChange, TokenChange>): Outcome {
     if (user?.passwordHash === change.passwordHash && lacksBcrypt(change.passwordHash)) {
       users.setUser({ ...user, passwordHash: withBcrypt(change.passwordHash, change.bcrypt) });
     }
-    // Rights and tokens are as they were.
+    // Permissions and tokens are unaffected, so the auth revision stays the same.
     return "NO_CHANGE";
   }
   if ("user" in change) return changeUser(users, change);
@@ -156,7 +156,7 @@ function make(users: Users, change: Exclude<AuthChange, TokenChange>): Outcome {
   return null;
 }
 
-/** A password makes root in the same step, so that nobody is locked out in between. */
+/** With a password, root is created in the same step, so that no lockout can occur in between. */
 function enable(users: Users, passwordHash: string | null): Outcome {
   if (users.isEnabled && passwordHash === null) return "NO_CHANGE";
   const root = users.users.get(ROOT);
@@ -169,7 +169,7 @@ function enable(users: Users, passwordHash: string | null): Outcome {
   return null;
 }
 
-/** The old password and the tokens of the user prove nothing any more. */
+/** Sets a new password, and invalidates the user's earlier logins and tokens. */
 function replaceUser(
   users: Users,
   { name, roles }: Pick<User, "name" | "roles">,
@@ -239,7 +239,7 @@ function changeRole(users: Users, change: RoleChange): Outcome {
       users.deleteRole(role);
       return null;
     case "grantPermission": {
-      // One range has one permission: a new one replaces it.
+      // A new permission replaces an existing one for the same range.
       const others = permissionsBut(role, change.permission);
       return putRole(users, { ...role, permissions: [...others, change.permission] });
     }
@@ -251,7 +251,7 @@ function changeRole(users: Users, change: RoleChange): Outcome {
   }
 }
 
-/** Makes the role, or replaces the one of this name. */
+/** Creates or replaces a role. */
 function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome {
   const isTooMany = !users.roles.has(name) && users.roles.size >= FIXED.usersMax;
   if (isTooMany || permissions.length > FIXED.grantsMax) return "TOO_MANY_USERS";
@@ -259,7 +259,7 @@ function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome
   return null;
 }
 
-/** The permissions of the role, without that for just this range. */
+/** The role's permissions, except the one for exactly this range. */
 function permissionsBut({ permissions }: Role, range: KeyRange): readonly Permission[] {
   return permissions.filter((each) => !isSameRange(each, range));
 }

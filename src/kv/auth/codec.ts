@@ -1,6 +1,6 @@
 /**
- * Changes of users, and the users of a snapshot, as bytes: see `byteCodecs`. New types and fields
- * go to the end. query.ts describes a range.
+ * Encodes auth changes and the auth records of snapshots. See `byteCodecs` for the primitives and
+ * query.ts for ranges. Append new types and fields at the end.
  */
 import type { ByteReader } from "../../lib/bytes.ts";
 import { byteCodecs, type Codec, merged } from "../../lib/codec.ts";
@@ -10,7 +10,7 @@ import type { AuthChange } from "./change.ts";
 import type { Token } from "./tokens.ts";
 import { RIGHTS, type Role, type User, type Users } from "./users.ts";
 
-/** Part of a snapshot. */
+/** One auth record in a snapshot. */
 export type UsersRecord =
   | { readonly type: "users"; readonly isEnabled: boolean; readonly revision: number }
   | (User & { readonly type: "user" })
@@ -53,7 +53,7 @@ export const recordCodec: Bytes<UsersRecord> = variants({
   token: fields({ ...token, endsAt: number }),
 });
 
-/** All that a snapshot needs. Later changes do not touch it. */
+/** Copies the auth state into snapshot records, which later changes do not affect. */
 export function recordsOf({ isEnabled, revision, users, roles, tokens }: Users): UsersRecord[] {
   return [
     { type: "users", isEnabled, revision },

@@ -3,7 +3,7 @@ import { FIRST_KEY, type Key } from "../mvcc/key.ts";
 import { type KeyRange, type Span, spanOf } from "../mvcc/query.ts";
 import { compareKeys } from "../mvcc/tree.ts";
 
-/** In order, without two that touch. */
+/** Sorted, and neither overlapping nor adjacent. */
 export type Spans = readonly Span[];
 
 export function spansOf(ranges: readonly KeyRange[]): Spans {
@@ -11,8 +11,8 @@ export function spansOf(ranges: readonly KeyRange[]): Spans {
 }
 
 /**
- * Searches the spans of each role, which all users of the role share. They are merged only when the
- * searches have cost as much as that does.
+ * Searches each role's spans, which are shared by all users of the role. The lists are merged
+ * lazily, once the searches have cost as much as a merge would.
  */
 export class KeyRanges {
   private lists: readonly Spans[];
@@ -23,15 +23,15 @@ export class KeyRanges {
     this.searchesLeft = lists.reduce((sum, { length }) => sum + length, lists.length);
   }
 
-  /** Whether every key of `range` is in it. */
+  /** Whether the union contains every key of `range`. */
   covers(range: KeyRange): boolean {
     const { start, end } = spanFrom(range);
     return this.coversFrom(start, (reached) => (end !== null && end <= reached ? null : reached));
   }
 
   /**
-   * Whether the ranges contain every key that `firstFrom` finds. It returns the first key that is
-   * not before `start`, or null if there is none.
+   * Whether the union contains every key of a set. `firstFrom` returns the set's first key at or
+   * after `start`, or null if there is none.
    */
   coversEach(firstFrom: (start: Key) => Key | null): boolean {
     return this.coversFrom(firstFrom(FIRST_KEY), firstFrom);
@@ -46,7 +46,7 @@ export class KeyRanges {
     return true;
   }
 
-  /** The latest end of a span that contains `key`; `key` itself if none does. */
+  /** The greatest end of the spans that contain `key`, or `key` itself if there are none. */
   private reach(key: Key): Key | null {
     this.searchesLeft -= this.lists.length;
     if (this.searchesLeft < 0 && this.lists.length > 1) this.lists = [merged(this.lists.flat())];
@@ -81,7 +81,7 @@ function lastUpTo(spans: Spans, key: Key): Span | undefined {
   return from === 0 ? undefined : spans[from - 1];
 }
 
-/** Nothing is before this key, so ranges that begin with no key at all begin here. */
+/** The smallest storable key. A range that starts at the empty key effectively starts here. */
 const FIRST = "\0" as Key;
 
 function spanFrom(range: KeyRange): Span {

@@ -1,4 +1,4 @@
-/** Which rights a command needs: all must be there, before any of it is done or answered. */
+/** Authorizes commands. All required permissions are checked before any part of a command runs. */
 import { unreachable } from "../../lib/assert.ts";
 import type { Once, PlainCommand } from "../commands/command.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
@@ -9,12 +9,12 @@ import type { KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";
 import { type AccessRefusal, type Author, type Need, ROOT, type Users } from "./users.ts";
 
-/** The right to all keys of the range. */
+/** Requires the permission for every key in the range. */
 export function needFor({ key, end }: KeyRange, right: "read" | "write"): Need {
   return end === undefined ? { key, right } : { key, end, right };
 }
 
-/** Why the author may not have this carried out. Null: they may. */
+/** Returns an error code if the author may not run the command, otherwise null. */
 export function refusalOfCommand(
   state: State,
   command: PlainCommand | Once,
@@ -23,7 +23,7 @@ export function refusalOfCommand(
   const { users } = state;
   const isOfNode = author === null && !isOfClient(command.type);
   if (!users.isEnabled || isOfNode) return null;
-  // The new token would outlive the one that has made it.
+  // A token cannot create tokens, because they could outlive it.
   const makesToken = command.type === "auth" && command.change.type === "addToken";
   if (makesToken && author?.token !== undefined) return "PERMISSION_DENIED";
   for (const need of needsOf(state, command)) {
@@ -33,7 +33,7 @@ export function refusalOfCommand(
   return null;
 }
 
-/** Nodes themselves send the other types. If a client asks for one, its node judges that first. */
+/** Nodes propose the other types themselves, after authorizing any client request behind them. */
 function isOfClient(type: (PlainCommand | Once)["type"]): boolean {
   return !["compact", "renew", "expire", "clock", "bump", "quota", "format", "alarm"].includes(
     type,
@@ -48,7 +48,7 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
     case "put":
     case "delete":
       yield { key: command.key, right: "write" };
-      // A condition that fails tells of the key.
+      // A failed condition reveals information about the key.
       if (command.returnPrevious || command.conditions.length > 0) {
         yield { key: command.key, right: "read" };
       }
@@ -80,7 +80,7 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
   }
 }
 
-/** Users may have tokens for themselves. All else is for root. */
+/** Users may manage their own tokens. All other changes require root. */
 function needOfChange({ tokens }: Users, change: AuthChange): Need {
   if (change.type === "addBcrypt") return { user: change.user };
   if (!("hash" in change)) return "root";
@@ -89,7 +89,7 @@ function needOfChange({ tokens }: Users, change: AuthChange): Need {
   };
 }
 
-/** Both lists count, as the answer would tell which compares hold. */
+/** Checks both branches, because otherwise an error would reveal the result of the compares. */
 function* needsOfTxn(state: State, txn: Txn): Generator<Need> {
   const leases = new Set<LeaseId>();
   for (const { compares, success, failure } of txnsIn(txn)) {
@@ -110,8 +110,8 @@ function* needsOfOperation(operation: Operation, leases: Set<LeaseId>): Generato
 }
 
 /**
- * The rights to all keys of a lease. A client needs them to revoke or renew the lease, and to
- * attach another key to it, as it decides then how long these keys live.
+ * Requires the permission for every key of a lease. Clients need it to revoke or renew the lease or
+ * to attach a key, because they then control the lifetime of those keys.
  */
 export function* needsOfKeys(
   { leases }: { readonly leases: Pick<State["leases"], "keyFrom" | "spanOf"> },
@@ -122,7 +122,7 @@ export function* needsOfKeys(
   if (span === null) return;
   const { first: key, last } = span;
   if (key === last) return yield { key, right };
-  // There may be very many, so they are not looked at one by one.
+  // A lease can have very many keys, so the check seeks through them instead of listing them.
   const firstFrom = (start: Key) => leases.keyFrom(id, start);
   yield { key, end: keyAfter(last), right, firstFrom };
 }

@@ -10,19 +10,19 @@
  * Earlier releases ignore what follows the scrypt hash, so they read the first form too.
  */
 
-/** No password matches it. */
+/** A placeholder hash that matches no password. */
 export const LOCKED = "locked";
-/** A check takes seconds at this cost, and other users wait for it. */
+/** At this cost, one check takes seconds and delays other logins. */
 export const BCRYPT_COST_MAX = 16;
 const BCRYPT_COST_MIN = 4;
 const BCRYPT = /\$2[aby]\$\d\d\$[./A-Za-z0-9]{53}$/;
 
-/** The bcrypt hash in a stored password; null: it has none. */
+/** Extracts the bcrypt hash from a stored password, or returns null if there is none. */
 export function bcryptIn(stored: string): string | null {
   return BCRYPT.exec(stored)?.[0] ?? null;
 }
 
-/** Null: this is not a bcrypt hash. */
+/** The cost factor of a bcrypt hash, or null if `hash` is not one. */
 export function bcryptCostOf(hash: string): number | null {
   const cost = bcryptIn(hash) === hash ? Number(hash.slice(4, 6)) : 0;
   return cost >= BCRYPT_COST_MIN ? cost : null;
@@ -32,7 +32,7 @@ export function withBcrypt(scrypt: string, bcrypt: string): string {
   return `${scrypt}$${bcrypt}`;
 }
 
-/** Whether this password is missing in a snapshot for etcd. */
+/** Whether the password has only an scrypt hash, so that it cannot be exported to etcd. */
 export function lacksBcrypt(stored: string | null): stored is string {
   return stored?.startsWith("scrypt$") === true && bcryptIn(stored) === null;
 }

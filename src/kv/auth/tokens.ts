@@ -1,4 +1,4 @@
-/** Tokens, by which clients prove who they are. Only their hashes are known here. */
+/** The table of authentication tokens. It stores only their hashes. */
 import { FIXED } from "../rules.ts";
 import { BTree } from "../mvcc/tree.ts";
 
@@ -6,10 +6,10 @@ export interface Token {
   /** SHA-256 of the token, as a byte string. */
   readonly hash: string;
   readonly user: string;
-  /** What it is for, in the words of its maker. Null: it is a session, got for a password. */
+  /** The creator's description of an API token. Null for a session from a password login. */
   readonly purpose: string | null;
   readonly ttlMs: number;
-  /** In cluster time. */
+  /** The expiry, in cluster time. */
   readonly endsAt: number;
 }
 
@@ -25,27 +25,27 @@ function compareEnds(a: End, b: End): number {
   return a.endsAt - b.endsAt || Number(a.hash > b.hash) - Number(a.hash < b.hash);
 }
 
-/** In the order in which they were made or renewed. */
+/** All tokens, in order of creation or last renewal. */
 export class Tokens {
-  /** The memory of all, as the quota counts it. */
+  /** The memory that the tokens count against the quota. */
   bytes = 0;
   private readonly all = new Map<string, Token>();
   private readonly ofPrograms = new Set<Token>();
   private readonly byUser = new Map<string, { readonly all: Set<Token>; sessions: number }>();
   private readonly byEnd = new BTree<End, true>(undefined, compareEnds);
 
-  /** Also one that has ended. */
+  /** Looks up a token, even if it has expired. */
   any(hash: string): Token | null {
     return this.all.get(hash) ?? null;
   }
 
-  /** Null: there is no such token, or it has ended. */
+  /** Looks up a token. Returns null if it is unknown or has expired. */
   find(hash: string, time: number): Token | null {
     const token = this.all.get(hash);
     return token === undefined || token.endsAt <= time ? null : token;
   }
 
-  /** When the next one ends after this time; null: none does. */
+  /** The next expiry after `time`, or null if there is none. */
   nextEnd(time: number): number | null {
     return this.byEnd.nextHigherKey({ endsAt: time, hash: "\uffff" })?.endsAt ?? null;
   }
@@ -54,12 +54,12 @@ export class Tokens {
     return this.all.values();
   }
 
-  /** All but the sessions. */
+  /** The API tokens, which excludes sessions. */
   forPrograms(): readonly Token[] {
     return [...this.ofPrograms];
   }
 
-  /** Adds a token, and never ends another one for it. Returns false if there are too many. */
+  /** Adds a token without evicting another. Returns false if a limit is reached. */
   add(token: NewToken, time: number, sessionsMax: number): boolean {
     const own = this.byUser.get(token.user);
     const sessions = own?.sessions ?? 0;
@@ -73,8 +73,8 @@ export class Tokens {
   }
 
   /**
-   * The rule of format 2: if there are too many tokens, the oldest session is deleted, of this user
-   * if that is who has too many. Returns false, and adds nothing, if all tokens are for programs.
+   * The rule of format 2: at a limit, evicts the oldest session (this user's, at the per-user
+   * limit). Returns false and adds nothing if there is no session to evict.
    */
   addOrReplace(token: NewToken, time: number): boolean {
     const own = () => this.byUser.get(token.user)?.all ?? new Set<Token>();
@@ -126,7 +126,7 @@ export class Tokens {
     for (const { hash } of this.byUser.get(user)?.all ?? []) this.delete(hash);
   }
 
-  /** Drops up to `count` tokens that have expired, the first to expire first. */
+  /** Drops up to `count` expired tokens, in order of expiry. */
   dropEnded(time: number, count: number): void {
     for (let dropped = 0; dropped < count; dropped++) {
       const first = this.byEnd.minKey();

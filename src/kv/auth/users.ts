@@ -1,8 +1,8 @@
 /**
- * Users, their roles, and what these may do: the model of etcd, with one more right, to operate the
- * cluster. It is part of the replicated state, so all nodes decide alike. Deterministic.
+ * Users, roles and permissions: etcd's model, plus an operator permission. They are part of the
+ * replicated state, so all nodes make the same decisions.
  *
- * Names are byte strings, as keys are. Passwords and tokens are here as hashes only.
+ * Names are byte strings, like keys. Passwords and tokens are stored only as hashes.
  */
 import { must } from "../../lib/assert.ts";
 import type { Key } from "../mvcc/key.ts";
@@ -11,26 +11,26 @@ import { KeyRanges, type Spans, spansOf } from "./key-ranges.ts";
 import { FIXED } from "../rules.ts";
 import { Tokens } from "./tokens.ts";
 
-/** Of the name of a user. */
+/** The maximum length of a user name. */
 export const USER_BYTES_MAX = FIXED.userBytesMax;
 
-/** Who sent a command. */
+/** The authenticated user who sent a command. */
 export interface Author {
   /** A byte string of 1 to USER_BYTES_MAX bytes. */
   readonly user: string;
-  /** The revision of the users when the author was identified. */
+  /** The auth revision at the time of authentication. */
   readonly authRevision: number;
-  /** The hash of the token that identified the author. Once it is revoked, it permits nothing. */
+  /** The hash of the token used, if any. The command is refused if the token has been revoked. */
   readonly token?: string;
 }
 
 export interface User {
   readonly name: string;
-  /** Null: the user has no password, and comes with a certificate or a token. */
+  /** Null if the user authenticates only by certificate or token. */
   readonly passwordHash: string | null;
   /** Sorted. */
   readonly roles: readonly string[];
-  /** The revision of the users that made this one, or changed the password. */
+  /** The auth revision at which the user was created or the password last changed. */
   readonly authRevision: number;
 }
 
@@ -49,23 +49,23 @@ export interface Role {
   readonly isOperator: boolean;
 }
 
-/** A right to a range, or only to some of its keys. */
+/** A required permission for a range, or for a subset of its keys. */
 interface KeysNeed extends KeyRange {
   readonly right: "read" | "write";
   /**
-   * Returns the first of these keys that is not before `start`, or null if there is none. Without
-   * this function, the right must cover the whole range.
+   * Returns the subset's first key at or after `start`, or null if there is none. If omitted, the
+   * permission must cover the whole range.
    */
   readonly firstFrom?: (start: Key) => Key | null;
 }
 
-/** What a request needs. `user`: to be any user, or this one. */
+/** The access that a request requires. `"user"` means any user, and `{ user }` a specific one. */
 export type Need = "user" | "operator" | "root" | { readonly user: string } | KeysNeed;
 
-/** AUTH_OUTDATED: the user was made anew, or its password has changed, or its token is revoked. */
+/** AUTH_OUTDATED: the user was recreated, the password changed, or the token was revoked. */
 export type AccessRefusal = "AUTH_REQUIRED" | "AUTH_OUTDATED" | "PERMISSION_DENIED";
 
-/** The first user, and the role that may do everything. */
+/** The name of the initial user, and of the role that has all permissions. */
 export const ROOT = "root";
 
 interface Rights {
@@ -90,14 +90,14 @@ export function bytesOfRole({ name, permissions }: Omit<Role, "isOperator">): nu
   return permissions.reduce((sum, each) => sum + bytesOfPermission(each), own);
 }
 
-/** The span of a single key has an end, too. */
+/** A single key counts twice, because its span also stores an end key. */
 export function bytesOfPermission({ key, end = key }: KeyRange): number {
   return FIXED.permissionBytes + key.length + (end?.length ?? 0);
 }
 
 export class Users {
   isEnabled = false;
-  /** Grows with each change, but not with new tokens. */
+  /** The auth revision. Every change increments it, except adding or renewing a token. */
   revision = 1;
   readonly tokens = new Tokens();
   private readonly userMap = new Map<string, User>();
@@ -105,9 +105,9 @@ export class Users {
   /** For each role, the names of its users. */
   private readonly holders = new Map<string, Set<string>>();
   private ownBytes = 0;
-  /** Made when a role is first used. The quota counts them with the role. */
+  /** Built on a role's first use. The quota includes this memory in the role's size. */
   private readonly spans = new WeakMap<Role, Readonly<Record<"read" | "write", Spans>>>();
-  /** Of the user who was checked last: a command may need thousands of checks. */
+  /** Caches the rights of the last user checked, because a command may need thousands of checks. */
   private lastRights: Rights | null = null;
 
   get users(): ReadonlyMap<string, User> {
@@ -123,7 +123,7 @@ export class Users {
     return this.ownBytes + this.tokens.bytes;
   }
 
-  /** Adds the user, or replaces the one of this name. */
+  /** Creates or replaces a user. */
   setUser(user: User): void {
     this.uncount(user.name);
     this.userMap.set(user.name, user);
@@ -139,14 +139,14 @@ export class Users {
     this.tokens.deleteOf(name);
   }
 
-  /** Adds the role, or replaces the one of this name. */
+  /** Creates or replaces a role. */
   setRole(role: Role): void {
     const before = this.roleMap.get(role.name);
     this.ownBytes += bytesOfRole(role) - (before === undefined ? 0 : bytesOfRole(before));
     this.roleMap.set(role.name, role);
   }
 
-  /** Also takes the role from its users. */
+  /** Deletes the role, and revokes it from its users. */
   deleteRole(role: Role): void {
     for (const name of this.holders.get(role.name) ?? []) {
       const user = must(this.userMap.get(name), "the holder of a role exists");
@@ -158,7 +158,7 @@ export class Users {
     this.ownBytes -= bytesOfRole(role);
   }
 
-  /** Null: the author may do it. */
+  /** Returns an error code if the author lacks the required access, otherwise null. */
   refusalOf(author: Author | null, need: Need): AccessRefusal | null {
     if (!this.isEnabled) return null;
     if (author === null) return "AUTH_REQUIRED";
@@ -171,7 +171,7 @@ export class Users {
     return isGranted(this.rightsOf(user), need) ? null : "PERMISSION_DENIED";
   }
 
-  /** To be called after each change. */
+  /** Increments the auth revision and drops cached rights. Call it after each change. */
   changed(): void {
     this.revision += 1;
     this.lastRights = null;

@@ -1,4 +1,6 @@
-/** What each command does to the state. Deterministic, and complete: it never throws. */
+/**
+ * Applies each type of command to the state. Deterministic, and never throws for a valid command.
+ */
 import { unreachable } from "../../lib/assert.ts";
 import { crc32c } from "../../lib/crc32c.ts";
 import { changedAlarms, hasAlarm } from "../alarms.ts";
@@ -20,7 +22,7 @@ import { keyValueOf, type LeaseId, type LiveVersion, metadataOf } from "../mvcc/
 /** The command of this type. */
 type Of<Type extends PlainCommand["type"]> = Extract<PlainCommand, { readonly type: Type }>;
 
-/** Carries the command out at this cluster time. */
+/** Applies a command at the given cluster time. */
 export function applyCommand(state: State, command: Command, time: number): KvResult {
   const isAuthored = command.type === "as";
   const whole = isAuthored ? command.command : command;
@@ -35,7 +37,7 @@ export function applyCommand(state: State, command: Command, time: number): KvRe
   return obstacle === null ? plain(state, whole, time) : refusal(state, obstacle, null);
 }
 
-/** A refusal that may pass. It is not cached, so that clients can retry. */
+/** Checks for a temporary refusal. These are not cached, so that a retry can succeed. */
 function obstacleOf(state: State, command: PlainCommand): KvRefusal | null {
   if (hasAlarm(state.alarms, "import") && disturbsImport(command)) return "IMPORT_IN_PROGRESS";
   return hasRoom(state, command) ? null : "NO_SPACE";
@@ -49,8 +51,8 @@ function disturbsImport(command: PlainCommand): boolean {
 }
 
 /**
- * The first command under a key is carried out, and later ones get its response. Without room for
- * the response the command is refused.
+ * Applies the first command with an idempotency key, and replays its response to retries. The
+ * command is refused if the response cache is full.
  */
 function once(
   state: State,
@@ -152,12 +154,12 @@ function compact(state: State, { revision }: Of<"compact">): KvResult {
   return done(state, {});
 }
 
-/** Clients also know lease ids from before: new ids must be greater than all of those. */
+/** Also raises the next lease id, because clients may still hold ids from before the restore. */
 function bump(state: State, { revision }: Of<"bump">): KvResult {
   const { keyspace, leases } = state;
   keyspace.bump(Math.max(revision, keyspace.revision + FIXED.bumpMin));
   leases.nextId = Math.max(leases.nextId, keyspace.revision);
-  // They are about the members of the old cluster.
+  // The alarms refer to members of the old cluster.
   state.alarms = [];
   return done(state, {});
 }
@@ -196,7 +198,7 @@ function revoke(state: State, { id }: Of<"revoke">): KvResult {
   return done(state, { deleted, leases: [lease] });
 }
 
-/** A lease that was renewed after this command was proposed stays. */
+/** Skips leases that were renewed after this command was proposed. */
 function expire(
   state: State,
   { ids }: { readonly ids: readonly LeaseId[] },

@@ -1,4 +1,4 @@
-/** Changes of keys and of the leases that they are attached to: the one way to write. */
+/** The single write path for keys, which also keeps their lease attachments up to date. */
 import { must } from "../../lib/assert.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
 import type { Keyspace, PutOptions } from "../mvcc/keyspace.ts";
@@ -20,8 +20,8 @@ export interface Keys {
 }
 
 /**
- * Why a put is impossible; null: it is possible. A key whose value or lease is to stay must exist.
- * So must the lease that the put names, which must not belong to another key.
+ * Returns an error code if a put cannot be applied. A put that keeps the value or lease needs an
+ * existing key. A named lease must exist, and must not be another key's TTL lease.
  */
 export function problemOfPut(
   { keyspace, leases }: Keys,
@@ -33,7 +33,7 @@ export function problemOfPut(
   return isPossible ? null : "LEASE_NOT_FOUND";
 }
 
-/** Writes at `revision`, the present one or the next; at `time`, of the cluster. */
+/** Writes a key at `revision`, which is the current or the next one. `time` is cluster time. */
 export function putKey(
   keys: Keys,
   { key, value, lease }: Write,
@@ -48,7 +48,7 @@ export function putKey(
   if (before !== undefined && kept === undefined) leases.detach(before, key);
   const attachedTo = kept ?? newLease(leases, lease, time);
   const version = keyspace.put(key, stored, { revision, lease: attachedTo, origin });
-  // The string of the map: another one would take the memory of the key twice.
+  // Reuse the keyspace's string, so that the key is not stored twice.
   if (attachedTo !== undefined && kept === undefined) leases.attach(attachedTo, version.key);
   return version;
 }
@@ -60,7 +60,7 @@ function newLease(leases: Leases, lease: LeaseChoice, time: number): LeaseId | u
   return leases.grant({ id, ttlMs: lease.ttlMs, isTtlLease: true }, time).id;
 }
 
-/** Deletes a key that is there; `expired`: because its lease is over. */
+/** Deletes an existing key. `expired` marks a deletion by lease expiry. */
 export function removeKey(
   { keyspace, leases }: Keys,
   live: LiveVersion,
@@ -70,7 +70,7 @@ export function removeKey(
   keyspace.delete(live, { revision, expired });
 }
 
-/** Deletes all keys of a range at `revision`, many as one change. Returns how many there were. */
+/** Deletes all keys in a range, and returns their number. `isBulk` records them as one change. */
 export function removeRange(
   keys: Keys,
   range: KeyRange,
@@ -93,7 +93,7 @@ export function removeRange(
   return count;
 }
 
-/** Ends a lease, and all its keys with it, in their order. Returns how many there were. */
+/** Removes a lease and deletes its keys, in key order. Returns the number of keys. */
 export function endLease(
   keys: Keys,
   id: LeaseId,
@@ -104,7 +104,7 @@ export function endLease(
   const span = isTtlLease ? null : leases.spanOf(id);
   if (span !== null && span.count > keyspace.deletedSinglyMax) {
     const range = { start: span.first, end: keyAfter(span.last) };
-    // Usually all keys of the span have this lease, and none has to be looked at.
+    // Usually all keys in the span have this lease, so they need not be filtered.
     const isAlone = keyspace.sumsOf({ key: range.start, end: range.end }).count === span.count;
     const deleted = keyspace.deleteRange({ ...range, lease: isAlone ? null : id }, about);
     leases.detachLater(deleted.leased());

@@ -1,4 +1,4 @@
-/** What can be asked of the store through the log. command.ts has the bytes. */
+/** The types of the commands in the log. command.ts encodes them. */
 import type { AuthChange } from "../auth/change.ts";
 import type { Author } from "../auth/users.ts";
 import type { Condition } from "./compare.ts";
@@ -11,30 +11,30 @@ import type { LeaseId } from "../mvcc/version.ts";
 /** A change of one key, made only if all the conditions hold. */
 export interface Change {
   readonly key: Key;
-  /** In the order in which they are judged: the first that fails decides. */
+  /** Evaluated in order. The first condition that fails determines the error code. */
   readonly conditions: readonly Condition[];
-  /** Whether the result shall carry what the key was before. */
+  /** Whether the result includes the key's previous version. */
   readonly returnPrevious: boolean;
 }
 
 export type Put = Change & {
   readonly type: "put";
   readonly value: ValueChoice;
-  /** Left out: none. */
+  /** Omitted for a key without a lease. */
   readonly lease?: LeaseChoice;
 };
 export type Delete = Change & { readonly type: "delete" };
-/** What all members have room for. */
+/** The cluster's storage limit, chosen so that the data fits on every member. */
 export interface Quota {
-  /** Of memory, as `usedBytes` in quota.ts counts it. */
+  /** The limit on `usedBytes` (see quota.ts). */
   readonly bytes: number;
   /** The disk of a member is nearly full, so nothing may be added. */
   readonly isDiskLow: boolean;
-  /** History counts as used until a client compacts it, as in etcd. By default it gives way. */
+  /** History counts as used until a client compacts it, as in etcd. Otherwise it is trimmed. */
   readonly keepsHistory?: true;
-  /** Above the capacity of the members, for data that the cluster held before it had a quota. */
+  /** The quota exceeds the members' capacity, to fit data stored before there was a quota. */
   readonly isInherited?: true;
-  /** It stands for etcd's quota, so data counts no more than it takes in etcd's database. */
+  /** The quota replaces etcd's, so data counts no more than it would in etcd's database. */
   readonly countsLikeEtcd?: true;
 }
 
@@ -43,7 +43,7 @@ export interface Alarm {
   readonly kind: "noSpace" | "corrupt" | "refused" | "import";
   /** For `refused` and `import`, a node id. Otherwise the operator's member id, in decimal. */
   readonly member: string;
-  /** For `refused`, the free space at which it ends. */
+  /** For `refused`, the free space needed to clear the alarm. */
   readonly neededBytes: number;
 }
 
@@ -58,34 +58,34 @@ export type PlainCommand =
   | (Txn & { readonly type: "txn" })
   /** Makes revisions before `revision` unreadable. */
   | { readonly type: "compact"; readonly revision: number }
-  /** Makes a lease. `id` 0: the next free one. */
+  /** Creates a lease. An `id` of 0 selects the next free id. */
   | { readonly type: "grant"; readonly id: LeaseId; readonly ttlMs: number }
   /** `renew` restarts their TTLs. `expire` revokes those whose deadline has passed. */
   | { readonly type: "renew" | "expire"; readonly ids: readonly LeaseId[] }
   /** Ends a lease, and deletes its keys. */
   | { readonly type: "revoke"; readonly id: LeaseId }
-  /** Only moves cluster time on. */
+  /** Only advances cluster time. */
   | { readonly type: "clock" }
   /**
    * Raises the revision to at least `revision`, and compacts there. It is the first command after a
-   * restore, when clients know later revisions than the state has.
+   * restore, because clients may have seen later revisions than the backup has.
    */
   | { readonly type: "bump"; readonly revision: number }
-  /** How much the state may hold from now on. */
+  /** Sets the quota. */
   | (Quota & { readonly type: "quota" })
-  /** All members can read commands of this format: see format.ts. It never goes back. */
+  /** Raises the command format, once all members support it (see format.ts). Never lowers it. */
   | { readonly type: "format"; readonly format: number; readonly clusterIds?: ClusterIds }
   /** Changes users, roles or tokens. */
   | { readonly type: "auth"; readonly change: AuthChange }
   | (AlarmChange & { readonly type: "alarm" })
   | (Import & { readonly type: "import" });
 
-/** Carried out once, however often it comes under this key. */
+/** A command with an idempotency key. Retries with the same key are applied only once. */
 export type Once = {
   readonly type: "once";
   /** 1 to IDEMPOTENCY_KEY_MAX characters of ASCII. */
   readonly key: string;
-  /** None of `renew`, `expire`, `bump`, `quota`, `format`, `auth` and `alarm`. */
+  /** Any type except `renew`, `expire`, `bump`, `quota`, `format`, `auth` and `alarm`. */
   readonly command: PlainCommand;
 };
 
@@ -93,7 +93,7 @@ export type Once = {
 export type As = {
   readonly type: "as";
   readonly author: Author;
-  /** Any command that `Once` can have, a `Once`, or `auth`. */
+  /** An `auth` or `once` command, or any command that `once` may wrap. */
   readonly command: PlainCommand | Once;
 };
 

@@ -1,5 +1,5 @@
 /**
- * The bytes of commands.
+ * The binary encoding of commands.
  *
  * ```
  * command    = format (u8, 1 to 4: see format.ts), op (u8), then by op:
@@ -11,14 +11,14 @@
  *   6 renew    count (varint), ids (varints)
  *   7 revoke   id (varint)
  *   8 expire   count (varint), ids (varints)
- *   9 clock    nothing: cluster time goes on
+ *   9 clock    no fields
  *  10 once     idempotency key (sized), then another command, its format and op included: none of
  *              renew, expire, bump, quota, format, auth, as and once
  *  11 bump     revision (varint)
  *  12 quota    bytes (varint), flags (u8: 1: a disk is low; 2: history is kept; 4: inherited)
  *  13 format   format (varint), and from format 3 on, optionally, two cluster ids (sized)
  *  14 as       user (sized), auth revision (varint), hash of the token (sized; empty: none), then a
- *              command as of `once`, once or auth
+ *              `once` or `auth` command, or one that `once` may wrap
  *  15 auth     change of users: see auth/codec.ts
  *  16 import   leases and revisions of another cluster: see import.ts
  *  17 alarm    change of alarms: see alarms.ts
@@ -80,9 +80,8 @@ import type { LeaseId } from "../mvcc/version.ts";
 
 export type { As, Command, Delete, Once, PlainCommand, Put, Quota } from "./command-types.ts";
 
-/** An idempotency key is no longer than that. */
 export const IDEMPOTENCY_KEY_MAX = FIXED.idempotencyKeyMax;
-/** Leases in one command. */
+/** The maximum number of lease ids in one command. */
 export const LEASES_MAX = FIXED.commandLeasesMax;
 
 const HAS_LEASE = 2;
@@ -105,12 +104,12 @@ const OPS = [
   "import",
   "alarm",
 ] as const satisfies readonly Command["type"][];
-/** Most commands, and most authors, have fewer bytes besides key and value. */
+/** An estimate of a command's or an author's encoded size, excluding key and value. */
 const SMALL_BYTES = 48;
-/** Most commands are needed only until the log has a copy. */
+/** Encoded commands are short-lived: most are needed only until the log has copied them. */
 const pool = new BytePool(256 * 1024);
 
-/** A writer that has to grow takes longer. */
+/** Estimates the encoded size, so that the writer rarely has to grow. */
 function usualLength(command: Command): number {
   if (command.type === "as" || command.type === "once") {
     return SMALL_BYTES + usualLength(command.command);
@@ -129,14 +128,14 @@ function lengthOf(part: Put | Operation | Compare): number {
   return SMALL_BYTES + part.key.length + ("value" in part ? part.value.length : 0);
 }
 
-/** The bytes of a command that the node itself has made: an invalid one is a bug. */
+/** Validates and encodes a command that the node created. An invalid command is a bug. */
 export function encodeCommand(command: Command): Uint8Array {
   const problem = validateCommand(command);
   if (problem !== null) throw new AssertionError(`an invalid command: ${problem.message}`);
   return encodeValid(command);
 }
 
-/** The bytes of a command that has passed `validateCommand`. */
+/** Encodes a command that has already passed `validateCommand`. */
 export function encodeValid(command: Command): Uint8Array {
   const out = new CommandWriter(pool.take(usualLength(command)));
   out.u8(0); // Replaced by the format, which is known at the end.
@@ -181,7 +180,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
       out.sizedString(command.key);
       return encodeInner(out, command.command);
     case "format":
-      // A node that lacks the rules of this format must stop here, and not go on with its own.
+      // A node that lacks the new format's rules must fail here instead of applying its old ones.
       out.isNew(Math.max(2, command.format));
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);
@@ -208,7 +207,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
   }
 }
 
-/** A command inside another one, whose format is at least as new. */
+/** Encodes a wrapped command, and raises the outer command's format to match. */
 function encodeInner(out: CommandWriter, command: PlainCommand | Once): void {
   const bytes = encodeValid(command);
   out.isNew(formatOf(bytes));
@@ -249,7 +248,7 @@ export function decodeCommand(bytes: Uint8Array): Command {
   return command;
 }
 
-/** Throws MalformedError unless these bytes from another node may enter the log. */
+/** Validates a command forwarded by a peer before it enters the log. Throws MalformedError. */
 export function checkForwarded(bytes: Uint8Array): void {
   mustPass(validateCommand(decodeCommand(bytes)));
 }
@@ -361,7 +360,7 @@ function decodeIds(source: ByteReader): LeaseId[] {
 function decodeOnce(source: ByteReader): Omit<Once, "type"> {
   const key = source.sizedString();
   const type = decodeOp(source);
-  // Before it is read: one in another without end would be too deep for the stack.
+  // Check before decoding, because unbounded nesting would overflow the stack.
   if (!mayBeOnce(type)) throw new MalformedError(`once of ${type}`);
   const once = { key, command: decodePlain(type, source) };
   mustPass(ofOnce(once));
@@ -391,7 +390,7 @@ function decodePut(source: ByteReader): Put {
   if (lease?.kind === "none") throw new MalformedError("a lease that is none");
   const { key, conditions, returnPrevious } = decodeChange(source, flags);
   const value = decodeValue(source, flags);
-  // Spreads would take as long as all the rest.
+  // Object spread would double the decoding time.
   if (lease === null) return { type: "put", key, conditions, returnPrevious, value };
   return { type: "put", key, conditions, returnPrevious, value, lease };
 }

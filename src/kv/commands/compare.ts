@@ -3,9 +3,9 @@
  * compares of a transaction.
  *
  * ```
- * conditions = count (u8), then each: kind (u8: its place in KINDS, from 1 on), and its number
- *              (varint) unless the kind says it
- * compare    = target (u8), relation (u8), key (sized), end, and what it is compared with: a number
+ * conditions = count (u8), then each: kind (u8: 1-based index in KINDS), and its number
+ *              (varint) unless the kind fixes it
+ * compare    = target (u8), relation (u8), key (sized), end, and the operand: a number
  *              (varint), or for `value` bytes (sized)
  * end        = see query.ts
  * ```
@@ -16,7 +16,7 @@ import { decodeRange, encodeRange, type KeyRange, oneOf } from "../mvcc/query.ts
 import { FIXED } from "../rules.ts";
 import { bytesOfStored, type LiveVersion, type Stored } from "../mvcc/version.ts";
 
-/** Order is their number. A missing key has zeros, and no value: that holds in no relation. */
+/** The index is the encoded value. A missing key compares as zero, and fails any value compare. */
 const TARGETS = ["version", "createRevision", "modRevision", "lease", "value"] as const;
 const RELATIONS = ["=", "!=", "<", ">"] as const;
 
@@ -31,7 +31,7 @@ type Comparison = { readonly relation: Relation } & (
 /** Must hold for every key in the range. An empty range is compared like a missing key. */
 export type Compare = KeyRange & Comparison;
 
-/** Must hold for the key that a command changes. Only those of KINDS can be encoded. */
+/** A precondition on the key of a put or delete. Only the forms in KINDS can be encoded. */
 export interface Condition {
   readonly target: "version" | "createRevision" | "modRevision";
   readonly relation: "=" | "!=";
@@ -41,7 +41,7 @@ export interface Condition {
 export const EXISTS: Condition = { target: "createRevision", relation: "!=", number: 0 };
 export const ABSENT: Condition = { target: "createRevision", relation: "=", number: 0 };
 
-/** Conditions without a number are followed by one. */
+/** The encodable conditions. If a kind has no fixed `number`, the number follows it. */
 const KINDS: readonly (Omit<Condition, "number"> & { readonly number?: number })[] = [
   { target: "version", relation: "=" },
   { target: "modRevision", relation: "=" },
@@ -50,10 +50,10 @@ const KINDS: readonly (Omit<Condition, "number"> & { readonly number?: number })
   ABSENT,
 ];
 
-/** More conditions than there are kinds, but few enough to judge at once. */
+/** The maximum number of conditions on one put or delete. */
 export const CONDITIONS_MAX = FIXED.conditionsMax;
 
-/** The place of the condition in KINDS; -1: it cannot be encoded. */
+/** The condition's index in KINDS, or -1 if it cannot be encoded. */
 export function kindOf({ target, relation, number }: Condition): number {
   return KINDS.findIndex(
     (kind) =>
@@ -97,7 +97,7 @@ export function decodeCompare(source: ByteReader): Compare {
   return numberCompare(range, { relation, target, number: source.varint64() });
 }
 
-/** Names each field, as a spread is slow and Kubernetes sends a compare with every write. */
+/** Avoids object spread, which is slow, because Kubernetes sends a compare with every write. */
 export function numberCompare(
   { key, end }: KeyRange,
   { relation, target, number }: Extract<Comparison, { readonly number: unknown }>,
@@ -106,7 +106,7 @@ export function numberCompare(
   return { key, end, relation, target, number };
 }
 
-/** The code of the first condition that does not hold; null: all hold. */
+/** The error code of the first condition that fails, or null if all hold. */
 export function failure(
   conditions: readonly Condition[],
   live: LiveVersion | null,
@@ -117,7 +117,7 @@ export function failure(
   return live === null ? "KEY_NOT_FOUND" : "VERSION_MISMATCH";
 }
 
-/** `live`: the key as it is; null: there is none. */
+/** Evaluates a comparison against the key's current version, which is null for a missing key. */
 export function holds(comparison: Comparison, live: LiveVersion | null): boolean {
   const { relation } = comparison;
   if (comparison.target !== "value") {
@@ -129,7 +129,7 @@ export function holds(comparison: Comparison, live: LiveVersion | null): boolean
   return relates(startOf(stored, value.length + 1), relation, startOf(value, stored.length + 1));
 }
 
-/** As much as it takes to compare it: one character a byte, so that they compare as bytes do. */
+/** A byte string of at least the first `length` bytes of a value, for bytewise comparison. */
 export function startOf(stored: Stored, length: number): string {
   return typeof stored === "string"
     ? stored

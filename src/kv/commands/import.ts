@@ -1,8 +1,8 @@
 /**
- * The command `import`: repeats changes of another cluster, with their revisions and versions.
+ * The `import` command replays changes from another cluster, with their revisions and versions.
  *
- * A revision of the source keeps its number if this store has not reached it yet. Otherwise it gets
- * the next one, so the revision never goes back, and the past never changes.
+ * A source revision keeps its number if this store has not reached it yet. Otherwise it gets the
+ * next number, so that the revision never decreases and history never changes.
  */
 import type { ByteReader } from "../../lib/bytes.ts";
 import { byteCodecs, type Codec } from "../../lib/codec.ts";
@@ -17,7 +17,7 @@ export const IMPORTED_NUMBER_MAX = FIXED.importedNumberMax;
 export const IMPORT_PARTS_MAX = FIXED.importPartsMax;
 
 export type ImportedChange =
-  /** `lease` 0: none. */
+  /** A `lease` of 0 means no lease. */
   | (Origin & {
       readonly type: "put";
       readonly key: Key;
@@ -29,7 +29,7 @@ export type ImportedChange =
 
 export interface ImportedRevision {
   readonly revision: number;
-  /** None: the revision of the store is only raised to this one. */
+  /** If empty, the store's revision is only raised to `revision`. */
   readonly changes: readonly ImportedChange[];
 }
 
@@ -64,7 +64,7 @@ export const importCodec: Bytes<Import> = fields({
   revisions: list(fields({ revision: number, changes: list(change) })),
 });
 
-/** Which part of the command is out of bounds; null: none is. */
+/** Returns an error message if a part of the import is out of range, otherwise null. */
 export function problemOfImport({ leases, revisions }: Import): string | null {
   const changeCount = revisions.reduce((sum, { changes }) => sum + changes.length, 0);
   if (Math.max(leases.length, revisions.length, changeCount) > IMPORT_PARTS_MAX) {
@@ -110,7 +110,7 @@ function isId(id: LeaseId): boolean {
     : BigInt.asUintN(64, id) === id;
 }
 
-/** At most how much the command adds, for the quota. */
+/** An upper bound on the bytes that the import adds, for the quota. */
 export function addedByImport(keys: Keys, { leases, revisions }: Import): number {
   let bytes = leases.filter(({ id }) => !keys.leases.has(id)).length * FIXED.leaseBytes;
   for (const each of revisions.flatMap(({ changes }) => changes)) {
@@ -119,7 +119,7 @@ export function addedByImport(keys: Keys, { leases, revisions }: Import): number
   return bytes;
 }
 
-/** Applies all of a valid command, or nothing. Returns why it is refused; null: it is applied. */
+/** Applies a valid import atomically. Returns an error code, or null on success. */
 export function applyImport(
   keys: Keys,
   command: Import,

@@ -1,6 +1,6 @@
 /**
- * Gives the values in a result memory of their own. A node keeps thousands of recent results, and
- * each view of a stored value would keep a whole slab from being freed.
+ * Copies the values in a result out of their slabs. A node retains thousands of recent results, and
+ * each view of a stored value would prevent a whole slab from being freed.
  */
 import type { KvResult, OperationResult, TxnResult } from "./result.ts";
 import { STRING_BYTES_MAX } from "../mvcc/value-store.ts";
@@ -29,7 +29,7 @@ function keptOperation(result: OperationResult): OperationResult {
   return { ...result, previous: keptValue(result.previous) };
 }
 
-/** A short value was a string, so it is a copy already. */
+/** Short values are stored as strings, so reading one has already copied it. */
 function keptValue(found: KeyValue): KeyValue {
   const { value } = found;
   const isOwn = value.length <= STRING_BYTES_MAX || value.length * 2 > value.buffer.byteLength;

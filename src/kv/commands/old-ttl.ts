@@ -1,10 +1,10 @@
-/** Puts with a TTL as the first release encodes them: with lease kind 3. It cannot read kind 4. */
+/** Converts puts with a TTL to lease kind 3, because the first release cannot read kind 4. */
 import type { Command, PlainCommand } from "./command.ts";
 import type { LeaseChoice, Operation, Txn } from "./operation.ts";
 
 /** The same command with `oldTtl` in place of each `ttl`. */
 export function withOldTtl(command: Command): Command {
-  // An author needs format 2 anyway.
+  // A command with an author needs format 2 anyway, which the first release cannot read.
   if (command.type === "as") return command;
   if (command.type === "once") return { ...command, command: ofPlain(command.command) };
   return ofPlain(command);

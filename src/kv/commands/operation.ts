@@ -1,5 +1,5 @@
 /**
- * What a transaction is made of, and its bytes.
+ * The types of transactions and their operations, and their binary encoding.
  *
  * ```
  * txn        = three lists, each a count (varint) and then: compares, operations if all of them
@@ -12,10 +12,10 @@
  *   5 txn        txn
  * compare    = see compare.ts
  * end, query = see query.ts
- * lease      = 0 (u8): none; 1: as before; 2, id (varint); 4, ttlMs (varint): one of its own;
+ * lease      = 0 (u8): none; 1: keep; 2, id (varint); 4, ttlMs (varint): a TTL lease;
  *              3, ttlMs (varint), see old-ttl.ts: the same, with an id among those of clients;
- *              5: as before, of a key that must be there
- * flags      = 1: return what was before; 4: no value follows, it stays (put)
+ *              5: keep, and the key must exist
+ * flags      = 1: return the previous version; 4: keep the value, so none follows (put)
  * ```
  */
 import { unreachable } from "../../lib/assert.ts";
@@ -37,13 +37,13 @@ import {
 import { FIXED } from "../rules.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 
-/** What a put does about the value. `keep`: it stays, and the key must exist. */
+/** The value of a put. `keep` retains the current value, and requires an existing key. */
 export type ValueChoice = Uint8Array | "keep";
 
 /**
- * What a put does about the key's lease. `keep`: it stays as it was. `mustKeep`: the same, and the
- * key must exist. `ttl`: the key gets a lease of its own, which ends with the value. `oldTtl`: the
- * same, as the first release writes it.
+ * The lease of a put. `keep` retains the current lease, and `mustKeep` also requires an existing
+ * key. `ttl` creates a lease for this version of the key alone. `oldTtl` is the first release's
+ * encoding of `ttl`.
  */
 export type LeaseChoice =
   | { readonly kind: "none" | "keep" | "mustKeep" }
@@ -66,19 +66,19 @@ export type Operation =
       readonly type: "increment";
       readonly key: Key;
       readonly by: number;
-      /** Where there is no key yet, before it is added to. */
+      /** The value to start from if the key does not exist. */
       readonly initial: number;
     }
   | (Txn & { readonly type: "txn" });
 
-/** If all compares hold, the one list is carried out, else the other: all of it or nothing. */
+/** Runs `success` if all compares hold, otherwise `failure`. It is applied atomically. */
 export interface Txn {
   readonly compares: readonly Compare[];
   readonly success: readonly Operation[];
   readonly failure: readonly Operation[];
 }
 
-/** The transaction and all that are nested in it, in either branch; each before its nested ones. */
+/** Lists the transaction and all nested ones in both branches, parents first. */
 export function txnsIn(txn: Txn): readonly Txn[] {
   const all = [txn];
   for (const { success, failure } of all) {
@@ -88,18 +88,18 @@ export function txnsIn(txn: Txn): readonly Txn[] {
   return all;
 }
 
-/** The operation that reads a query. It takes the object over, as a copy is slow. */
+/** Turns a query into a get operation. It mutates `query`, because copying is slow. */
 export function getOf(query: Query): Operation {
   const get = query as Query & { type: "get" };
   get.type = "get";
   return get;
 }
 
-/** In each list of a transaction, unless `--max-txn-ops` raises it for the etcd API. */
+/** The length limit for each list of a transaction. `--max-txn-ops` raises it for the etcd API. */
 export const TXN_LENGTH_MAX = FIXED.txnLengthMax;
-/** The highest value of that setting. */
+/** The maximum value of `--max-txn-ops`. */
 export const LONG_TXN_LENGTH_MAX = FIXED.longTxnLengthMax;
-/** Transactions in transactions. */
+/** The maximum nesting depth of transactions. */
 export const DEPTH_MAX = FIXED.largeTxnDepthMax;
 
 const OPERATIONS = ["put", "delete", "get", "increment", "txn"] as const;
@@ -107,7 +107,7 @@ export const RETURN_PREVIOUS = 1;
 export const VALUE_STAYS = 4;
 const LEASES = ["none", "keep", "lease", "oldTtl", "ttl", "mustKeep"] as const;
 
-/** The length of its longest list, without the transactions in it. */
+/** The length of the transaction's longest list, not counting nested lists. */
 export function longestListOf({ compares, success, failure }: Txn): number {
   return Math.max(compares.length, success.length, failure.length);
 }
@@ -157,7 +157,7 @@ export function encodeLease(out: CommandWriter, lease: LeaseChoice): void {
   if (lease.kind === "ttl" || lease.kind === "oldTtl") out.varint(lease.ttlMs);
 }
 
-/** Nothing where it stays, which the flags say. */
+/** Writes nothing for `keep`, which the flags already encode. */
 export function encodeValue(out: CommandWriter, value: ValueChoice): void {
   if (value === "keep") return out.isNew();
   if (value.length > FIXED.format1ValueBytesMax) out.isNew();
@@ -169,7 +169,7 @@ export function encodeSigned(out: ByteWriter, value: number): void {
   out.varint(Math.abs(value));
 }
 
-/** Reads a transaction. Throws MalformedError where anything is unknown or out of bounds. */
+/** Decodes a transaction. Throws MalformedError if any part is unknown or out of range. */
 export function decodeTxn(source: ByteReader, depth = 0): Txn {
   if (depth > DEPTH_MAX) throw new MalformedError("too many transactions in each other");
   const compares = decodeList(source, () => decodeCompare(source));

@@ -1,10 +1,10 @@
 /**
- * Limits what a transaction may read, as it blocks every node while it is applied. A transaction
- * that would read more is refused before it writes anything. All nodes must decide the same, so
- * only keys that exist are counted: it makes no difference what a node has purged.
+ * Limits how much a transaction may read, because applying it blocks every node. A transaction over
+ * the limit is refused before it writes anything. All nodes must reach the same decision, so the
+ * count never depends on how much history a node has purged.
  *
- * Range deletes without `returnPrevious` have no limit, as a client cannot delete a prefix in
- * parts. Each key is deleted only once, so they cost no more than the writes before them.
+ * Range deletes without `returnPrevious` are unlimited, because a client cannot delete a prefix in
+ * parts. Each key is deleted only once, so they cost no more than the writes that created the keys.
  */
 import { sizeOfItem } from "../mvcc/answer.ts";
 import type { Compare } from "./compare.ts";
@@ -17,22 +17,22 @@ import { compareKeys } from "../mvcc/tree.ts";
 import { placeOf } from "../mvcc/tree-node.ts";
 import type { LiveVersion } from "../mvcc/version.ts";
 
-/** An operation that has no others in it. */
+/** Any operation except a nested transaction. */
 export type Leaf = Exclude<Operation, { readonly type: "txn" }>;
 type Get = Extract<Leaf, { readonly type: "get" }>;
 type Write = Extract<Leaf, { readonly type: "put" | "increment" }>;
 
-/** Of one transaction. Once it is spent, it finds nothing more. */
+/** The read budget of one transaction. Once it is spent, lookups return no keys. */
 export class ReadBudget {
   private readonly keyspace: Keyspace;
   private readonly rules: Rules;
   private keys: number;
   private bytes: number;
   private revisions: number = FIXED.txnRevisionsMax;
-  /** All writes of the transaction and their keys, in the order of keys. */
+  /** The transaction's writes and their keys, sorted by key. */
   private writes: readonly Write[] = [];
   private written: readonly Key[] = [];
-  /** The deletes that come before the operation that is counted. */
+  /** The deletes that precede the operation being counted. */
   private readonly deletes: KeyRange[] = [];
 
   constructor(keyspace: Keyspace, rules: Rules) {
@@ -42,24 +42,24 @@ export class ReadBudget {
     this.bytes = rules.txnReadBytesMax;
   }
 
-  /** The transaction is too large. */
+  /** Whether the transaction has exceeded a limit. */
   get isSpent(): boolean {
     return this.keys < 0 || this.bytes < 0 || this.revisions < 0;
   }
 
-  /** The keys that are compared, as they are. */
+  /** Returns the current keys that a compare covers, and charges for reading them. */
   compared(compare: Compare): readonly LiveVersion[] {
     const found = this.find(compare);
     if (compare.target !== "value") return found;
-    // A comparison looks at no more than the shorter one.
+    // A comparison reads no further than the end of the shorter value.
     const sizeMax = compare.value.length;
     for (const { stored } of found) this.bytes -= Math.min(stored.length, sizeMax);
     return found;
   }
 
   /**
-   * Takes what these will read, which are to be done in this order. What they write counts as if it
-   * were there beside what is, so that it may be taken twice, and never too little.
+   * Charges for the reads of these operations, in execution order. The transaction's own writes
+   * count in addition to the existing keys, so the estimate may be high but is never low.
    */
   take(leaves: readonly Leaf[]): void {
     const { deletes } = this;
@@ -85,7 +85,7 @@ export class ReadBudget {
     }
   }
 
-  /** Counts the keys that the read looks at. The tree knows how many a range has at present. */
+  /** Charges for the keys that a get visits. Counting the current keys of a range is free. */
   private takeGet(get: Get): void {
     const { limit, countOnly, order, bounds, revision } = get;
     if (revision === undefined ? countOnly : !this.isReadable(revision)) return;
@@ -97,7 +97,7 @@ export class ReadBudget {
       this.takeChanged(get, revision);
     }
     if (countOnly || this.isSpent) return;
-    // Where keys are deleted before the read, others come into its page.
+    // Each key that an earlier operation deletes brings one more key into the page.
     const wanted = isPaged ? limit + deleted : Number.POSITIVE_INFINITY;
     const found = this.list(get, Math.min(wanted, this.keys + 1));
     this.keys -= Math.max(1, found.length);
@@ -114,9 +114,11 @@ export class ReadBudget {
     this.takeReturned(get, isFirstPage ? found.slice(0, limit) : found, hasDeletes ? 0 : limit);
   }
 
-  /** It is not known yet which `limit` keys are returned (0: all), so the largest are counted. */
+  /**
+   * Charges for the `limit` largest keys (0 means all), since the returned ones are not known yet.
+   */
   private takeReturned(get: Get, found: readonly LiveVersion[], limit: number) {
-    // Any two of the values may be compared up to their end.
+    // Sorting by value may compare each value in full.
     if (get.order?.by === "value") for (const { stored } of found) this.bytes -= stored.length;
     const sizes = found.map((version) => sizeOfItem(version, get));
     const isCut = limit > 0 && limit < sizes.length;
@@ -146,7 +148,9 @@ export class ReadBudget {
     while (!this.isSpent && changed.next().done !== true) this.keys--;
   }
 
-  /** At most how many keys of the range are deleted before it is read; one alone is not counted. */
+  /**
+   * An upper bound on the range's keys that earlier operations delete. It is 0 for a single key.
+   */
   private deletedBefore(range: KeyRange): number {
     if (range.end === undefined) return 0;
     this.keys -= this.deletes.length / FIXED.overlapsPerKey;
@@ -159,7 +163,9 @@ export class ReadBudget {
       this.bytes -= FIXED.readKeyBytes + key.length + stored.length;
   }
 
-  /** The present keys of a range; none if these are more than the transaction may still read. */
+  /**
+   * Charges for the current keys of a range and returns them, or none if that spends the budget.
+   */
   private find(range: KeyRange): readonly LiveVersion[] {
     if (this.isSpent) return [];
     this.keys -= range.end === undefined ? 1 : this.countIn(range);
@@ -191,7 +197,7 @@ export class ReadBudget {
     return this.keyspace.sumsOf(range).count;
   }
 
-  /** A transaction that reads any other revision is refused for that reason. */
+  /** Unreadable revisions are not charged, because the transaction fails with a revision error. */
   private isReadable(revision: number): boolean {
     return this.keyspace.problemAt(revision) === null;
   }

@@ -1,5 +1,5 @@
 /**
- * Results of commands, and their bytes: for cached responses and for the state hash.
+ * Results of commands, and their binary encoding for the response cache and the state hash.
  *
  * ```
  * result   = code (u8; 0: ok), revision (varint), current; if ok: previous, deleted (varint), more
@@ -7,7 +7,7 @@
  * metadata = version, createRevision, modRevision, lease (0: none) (varints)
  * previous = 0 (u8), or 1 and keyValue;  keyValue = key (sized), metadata, value (sized)
  * more     = 0 (u8); 1, txn; 2, leases: count (varint), each 0 (u8), or 1 and
- *            id, ttlMs, deadline (varints), own (u8)
+ *            id, ttlMs, deadline (varints), isTtlLease (u8)
  * txn      = succeeded (u8), count (varint), then each by type (u8): 0 put: metadata, previous;
  *            1 delete: deleted, count (varints), keyValues; 2 get: count (varint), more (u8),
  *            count (varint), keyValues; 3 increment: negative (u8), absolute (varint), metadata;
@@ -23,7 +23,7 @@ import type { Lease } from "../leases.ts";
 import { decodeSigned, DEPTH_MAX, encodeSigned } from "./operation.ts";
 import type { KeyValue, Metadata } from "../mvcc/version.ts";
 
-/** The order is a part of the digest. */
+/** The error codes of commands. The digest depends on their order, so only append. */
 export const REFUSALS = [
   "VERSION_MISMATCH",
   "KEY_NOT_FOUND",
@@ -66,23 +66,23 @@ export type OperationResult =
 
 export interface TxnResult {
   readonly succeeded: boolean;
-  /** Of the list that was carried out, in its order. */
+  /** The results of the branch that ran, in order. */
   readonly results: readonly OperationResult[];
 }
 
 export interface Done {
   readonly ok: true;
-  /** Of the store, afterwards. */
+  /** The store's revision after the command. */
   readonly revision: number;
-  /** What the key is now; null: it is not there, or the command was not about one key. */
+  /** The key's new metadata. Null if the key is absent or the command has no single key. */
   readonly current: Metadata | null;
-  /** What the key was before, if the command asked for that and it was there. */
+  /** The key's previous version, if it existed and the command asked for it. */
   readonly previous: KeyValue | null;
   /** How many keys were deleted. */
   readonly deleted: number;
-  /** Of a transaction. */
+  /** Set for a transaction. */
   readonly txn?: TxnResult;
-  /** Of commands about leases: each as it is now; null: it is not there. */
+  /** For lease commands, each lease after the command, or null if it does not exist. */
   readonly leases?: readonly (Lease | null)[];
   /** The cached response to an earlier command with the same idempotency key. */
   readonly isReplay?: true;
@@ -92,7 +92,7 @@ export interface Refused {
   readonly ok: false;
   readonly code: KvRefusal;
   readonly revision: number;
-  /** What the key is, so that clients need not read it. */
+  /** The key's current metadata, which saves the client a read. */
   readonly current: Metadata | null;
   readonly isReplay?: true;
 }
@@ -103,7 +103,7 @@ type Bytes<Value> = Codec<Value, ByteWriter, ByteReader>;
 
 const { bytes, fields, flag, list, maybe, number, text, uint64, variants } = byteCodecs();
 
-/** Written by hand, as every put has it. */
+/** Written by hand for speed, because every put result includes metadata. */
 const metadata: Bytes<Metadata> = {
   encode(out, { version, createRevision, modRevision, lease = 0 }) {
     out.varint(version);
@@ -118,7 +118,7 @@ const metadata: Bytes<Metadata> = {
     return lease > 0 ? { ...known, lease } : known;
   },
 };
-/** A copy: results outlive what they were read from. */
+/** Decodes to a copy, because results outlive the buffer that they were read from. */
 const value: Bytes<Uint8Array> = { ...bytes, decode: (source) => source.sized().slice() };
 export const keyValue = merged(
   merged(fields({ key: text as Bytes<Key> }), metadata),
@@ -185,10 +185,10 @@ export function decodeResult(source: ByteReader): KvResult {
   throw new MalformedError("a result of an unknown kind");
 }
 
-/** A result without the values it may carry. */
+/** The estimated memory of a result, excluding values. */
 const RESULT_BYTES = 256;
 
-/** How much memory a result keeps alive, about. */
+/** Estimates the memory that a result retains. */
 export function resultBytes(result: KvResult): number {
   if (!result.ok) return RESULT_BYTES;
   const own = RESULT_BYTES * (1 + (result.leases?.length ?? 0));

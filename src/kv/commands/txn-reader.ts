@@ -1,6 +1,6 @@
 /**
- * Transactions that only read. They take no entry of the log, so the read budget does not apply:
- * they run in slices at one revision, like any other read.
+ * Runs read-only transactions. They bypass the log, so the read budget does not apply: they run in
+ * slices at one revision, like any other read.
  */
 import { AssertionError } from "../../lib/assert.ts";
 import { itemOf, type RangeResult } from "../mvcc/answer.ts";
@@ -14,7 +14,7 @@ import { FIXED } from "../rules.ts";
 import type { TxnProblem } from "./txn.ts";
 import type { KeyValue } from "../mvcc/version.ts";
 
-/** The steps that it takes to find a range. */
+/** The cost of seeking to a range, in steps. */
 const SEEK_STEPS = 16;
 
 /** Reads one transaction. The caller must keep its revision pinned. */
@@ -24,7 +24,7 @@ export class TxnReader {
   private readonly budget = new SliceBudget();
   private bytesLeft: number;
 
-  /** `bytesMax`: of the returned keys, counted as the read budget does. */
+  /** `bytesMax` limits the size of the result, counted as in `ReadBudget`. */
   constructor(keyspace: Keyspace, bytesMax: number) {
     this.keyspace = keyspace;
     this.revision = keyspace.revision;
@@ -63,7 +63,7 @@ export class TxnReader {
   }
 
   private *get(query: Query): IncrementalRead<RangeResult | TxnProblem> {
-    // The work of these does not show in the number of present keys.
+    // The number of current keys underestimates the cost of these queries.
     const isCostly = query.revision !== undefined || query.order?.by === "value";
     if (this.isSliceDone(query) || (isCostly && query.end !== undefined)) yield;
     const { keyspace } = this;
@@ -84,7 +84,7 @@ export class TxnReader {
     return { items, count: found.count, more: found.more };
   }
 
-  /** A range that takes less than a slice does not yield by itself, and there may be thousands. */
+  /** Charges for a range. Small ranges never yield by themselves, but there may be thousands. */
   private isSliceDone(range: KeyRange): boolean {
     const count = range.end === undefined ? 1 : this.keyspace.sumsOf(range).count;
     return this.budget.spend(SEEK_STEPS + count);

@@ -1,4 +1,4 @@
-/** Checks a transaction as such, without the state: its size, and that it writes no key twice. */
+/** Stateless validation of a transaction: its size limits, and that it writes no key twice. */
 import type { Key } from "../mvcc/key.ts";
 import {
   DEPTH_MAX,
@@ -18,8 +18,8 @@ type Write = Extract<Operation, { readonly type: "put" | "increment" | "delete" 
 export const WRITTEN_TWICE = "a key is written twice in one transaction";
 
 /**
- * What is wrong with a transaction, in one sentence; null: nothing. A key that is written twice
- * under one revision would have no definite value.
+ * Returns an error message for an invalid transaction, otherwise null. Duplicate writes are invalid
+ * because a key can have only one value per revision.
  */
 export function validateTxn(txn: Txn): string | null {
   const all = txnsIn(txn);
@@ -40,26 +40,28 @@ export function validateTxn(txn: Txn): string | null {
   return writesTwice(txn, all) ? WRITTEN_TWICE : null;
 }
 
-/** Whether it needs format 3 or 4. Its result may then be too long for the cache of responses. */
+/**
+ * Whether the transaction needs format 3 or 4. Its result may exceed the response cache's limit.
+ */
 export function isLargeTxn(txn: Txn): boolean {
   return depthOf(txn) > FIXED.txnDepthMax || lengthOf(txn) > TXN_LENGTH_MAX;
 }
 
-/** How many transactions are in each other, the outermost not counted. */
+/** The nesting depth, which is 0 without nested transactions. */
 function depthOf({ success, failure }: Txn): number {
   const deeper = (depth: number, each: Operation) =>
     each.type === "txn" ? Math.max(depth, 1 + depthOf(each)) : depth;
   return failure.reduce(deeper, success.reduce(deeper, 0));
 }
 
-/** Of the longest list; a transaction in it counts, and what is in that does too. */
+/** The length of the longest list, including nested transactions and their contents. */
 function lengthOf({ compares, success, failure }: Txn): number {
   const longer = (sum: number, each: Operation) =>
     sum + 1 + (each.type === "txn" ? lengthOf(each) : 0);
   return Math.max(compares.length, success.reduce(longer, 0), failure.reduce(longer, 0));
 }
 
-/** `all`: as `txnsIn` returns them. */
+/** `all` is the result of `txnsIn(txn)`. */
 function writesTwice(txn: Txn, all: readonly Txn[]): boolean {
   if (all.length === 1 && txn.success.length < 2 && txn.failure.length < 2) return false;
   const keys = new Set<Key>();
@@ -80,12 +82,13 @@ function writesTwice(txn: Txn, all: readonly Txn[]): boolean {
 }
 
 /**
- * Walks through a transaction, and knows the writes that may precede the present operation. The two
- * branches exclude each other, so the writes of one are set aside while the other is checked. That
- * is done with the smaller one: then no operation is set aside more than log n times.
+ * Finds duplicate writes by walking a transaction and tracking the writes that may precede each
+ * operation. The branches are mutually exclusive, so one branch's writes are removed while the
+ * other is checked. Removing the smaller branch means that no operation is removed more than log n
+ * times.
  */
 class Writes {
-  /** All keys that are put; sorted, if a range is deleted. The counts are by their places here. */
+  /** All keys that are put, sorted if there is a range delete. The sums are indexed by position. */
   private readonly keys: readonly Key[];
   private readonly places = new Map<Key, number>();
   private readonly sizeOf: (list: List) => number;
@@ -141,7 +144,7 @@ class Writes {
     this.deletes.add(span.to, -by);
   }
 
-  /** Null: it deletes none of the keys that are put. */
+  /** The positions in `keys` that a write covers, or null if it covers none. */
   private placesOf(write: Write): { readonly from: number; readonly to: number } | null {
     if (write.type !== "delete" || write.end === undefined) {
       const from = this.places.get(write.key);
@@ -166,7 +169,7 @@ class PrefixSums {
     for (let at = place + 1; at < sums.length; at += at & -at) sums[at] = (sums[at] ?? 0) + by;
   }
 
-  /** The sum of all that was added before this place. */
+  /** The sum of all values at lower positions. */
   before(place: number): number {
     let sum = 0;
     for (let at = place; at > 0; at -= at & -at) sum += this.sums[at] ?? 0;

@@ -1,7 +1,6 @@
 /**
- * Transactions: all compares are judged first, those of transactions within too, then everything is
- * checked that could go wrong or take too long, and only then is anything written. So a transaction
- * is done as a whole or not at all, under one revision.
+ * Applies transactions in three phases: evaluate all compares, including nested ones; check for
+ * errors and limits; then write. So a transaction is applied atomically, at one revision.
  */
 import { must, unreachable } from "../../lib/assert.ts";
 import { bytesOf, byteString } from "../../lib/bytes.ts";
@@ -17,7 +16,7 @@ import type { OperationResult, TxnResult } from "./result.ts";
 import type { Rules } from "../rules.ts";
 import { keyValueOf, metadataOf, valueOf } from "../mvcc/version.ts";
 
-/** Why nothing of a transaction was done, though it was well-formed. */
+/** The errors with which a well-formed transaction can fail. It then changes nothing. */
 export type TxnProblem =
   | "TXN_TOO_LARGE"
   | "KEY_NOT_FOUND"
@@ -25,7 +24,7 @@ export type TxnProblem =
   | "NOT_A_NUMBER"
   | RevisionProblem;
 
-/** A transaction whose compares are judged. */
+/** The operations to run, after the compares have selected the branches. */
 interface Plan {
   readonly succeeded: boolean;
   readonly steps: readonly Step[];
@@ -34,18 +33,18 @@ interface Plan {
 type Step = Leaf | { readonly type: "txn"; readonly plan: Plan };
 
 export interface Moment {
-  /** Of the change, if there is one. */
+  /** The revision that any writes get. */
   readonly revision: number;
-  /** Of the cluster. */
+  /** Cluster time. */
   readonly time: number;
 }
 
 interface Manner extends Moment {
-  /** Its ranges have too many keys to delete them one by one. */
+  /** Whether the deleted ranges have too many keys to delete them individually. */
   readonly areMany: boolean;
 }
 
-/** Carries a transaction out, or says why it cannot be. */
+/** Applies a transaction, or returns an error code. */
 export function runTxn(
   keys: Keys,
   txn: Txn,
@@ -60,7 +59,7 @@ export function runTxn(
   return problemIn(keys, plan) ?? carryOut(keys, plan, { revision, time, areMany });
 }
 
-/** How many keys would be deleted; one that is in several ranges counts in each. */
+/** The number of keys in all deleted ranges. Overlapping ranges count a key more than once. */
 function deletesIn({ keyspace }: Keys, leaves: readonly Leaf[]): number {
   let count = 0;
   for (const leaf of leaves) {
@@ -81,7 +80,7 @@ function judge({ compares, success, failure }: Txn, budget: ReadBudget): Plan {
   return { succeeded, steps };
 }
 
-/** All that will be done, in its order. */
+/** Flattens a plan into its operations, in execution order. */
 function leavesOf({ steps }: Plan, leaves: Leaf[] = []): readonly Leaf[] {
   for (const step of steps) {
     if (step.type === "txn") leavesOf(step.plan, leaves);
@@ -155,7 +154,7 @@ function read({ keyspace }: Keys, query: Query): RangeResult {
   return { items: versions.map((version) => itemOf(version, query)), count, more };
 }
 
-/** What a counter will be; null: it is no whole number, or would leave those that are exact. */
+/** The counter's new value, or null if the old or the new value is not a safe integer. */
 function incremented(
   { keyspace }: Keys,
   { key, by, initial }: Extract<Operation, { readonly type: "increment" }>,
@@ -167,7 +166,7 @@ function incremented(
   return Number.isSafeInteger(value) && Number.isSafeInteger(Number(text)) ? value : null;
 }
 
-/** Whether nothing of it would be written, whichever list is carried out. */
+/** Whether neither branch contains a write. */
 export function isReadOnly({ success, failure }: Txn): boolean {
   return success.every(isRead) && failure.every(isRead);
 }

@@ -1,6 +1,6 @@
 /**
- * The gate before the log. Every node can decode a command that passes it, and applies it in
- * bounded time and memory. The encoders check nothing themselves.
+ * Validates commands before they enter the log. Every node can decode a valid command, and apply it
+ * in bounded time and memory. The encoders do no validation of their own.
  */
 import { unreachable } from "../../lib/assert.ts";
 import type { Uint64 } from "../../lib/bytes.ts";
@@ -37,7 +37,7 @@ export interface CommandProblem {
 
 type Problem = CommandProblem | null;
 
-/** Null: the command is valid. `valueBytesMax`: a node's own, lower limit for values. */
+/** Returns null if the command is valid. `valueBytesMax` is the node's configured value limit. */
 export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MAX): Problem {
   switch (command.type) {
     case "put":
@@ -83,7 +83,7 @@ export function validateCommand(command: Command, valueBytesMax = VALUE_BYTES_MA
   }
 }
 
-/** Commands without an idempotency key: clients do not send them, or their result is long. */
+/** Whether this type may have an idempotency key. The others are internal or have large results. */
 export function mayBeOnce(type: Command["type"]): type is PlainCommand["type"] {
   return !["once", "as", "renew", "expire", "bump", "quota", "format", "auth", "alarm"].includes(
     type,
@@ -94,7 +94,7 @@ export function mayHaveAuthor(type: Command["type"]): type is (PlainCommand | On
   return type === "once" || type === "auth" || mayBeOnce(type);
 }
 
-/** Whether it can be one: 1 to 128 visible characters of ASCII. */
+/** An idempotency key has 1 to 128 visible ASCII characters. */
 export function isIdempotencyKey(text: string): boolean {
   return text.length <= FIXED.idempotencyKeyMax && /^[!-~]+$/.test(text);
 }

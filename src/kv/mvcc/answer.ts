@@ -15,15 +15,15 @@ import {
 export interface RangeResult {
   /** The values are empty if the query is `keysOnly`. There are no items if it is `countOnly`. */
   readonly items: readonly KeyValue[];
-  /** The number of all keys in the range, also beyond the bounds and the limit. */
+  /** The number of keys in the range, ignoring the bounds and the limit. */
   readonly count: number;
   /** There are more keys than the limit allows. */
   readonly more: boolean;
 }
 
-/** As RangeResult, but with references to the stored versions: they take 8 bytes each. */
+/** Like RangeResult, but it references the stored versions instead of copying them. */
 export interface Selection extends Omit<RangeResult, "items"> {
-  /** They have their values even if the query is `keysOnly`. */
+  /** These include values even if the query is `keysOnly`. */
   readonly versions: readonly LiveVersion[];
   /** The size of the keys and values that the query returns. */
   readonly bytes: number;
@@ -32,16 +32,16 @@ export interface Selection extends Omit<RangeResult, "items"> {
 const NO_VALUE = new Uint8Array();
 const BY_KEY: Order = { by: "key", isReverse: false };
 
-/** Takes the keys of a range one by one, and keeps only those that the query returns. */
+/** Receives the keys of a range one at a time, and keeps those that the query returns. */
 export class Selected {
   /** There are more keys than the limit allows. */
   more = false;
   /** The size of the selected keys and values. */
   bytes = 0;
   private readonly query: Query;
-  /** Sorted by key. */
+  /** The selection, if the query sorts by key. */
   private readonly named: LiveVersion[] = [];
-  /** Sorted in another order; null: the query sorts by key. */
+  /** The selection, if the query sorts by anything else. Otherwise null. */
   private readonly sorted: BTree<LiveVersion, true> | null;
   private readonly compare: (a: LiveVersion, b: LiveVersion) => number;
 
@@ -80,7 +80,7 @@ export class Selected {
   }
 }
 
-/** Selects what a query returns, given all keys of its range in the order of their names. */
+/** Selects what a query returns from `found`, which holds all keys of its range in key order. */
 export function select(found: readonly LiveVersion[], query: Query): Selection {
   const selected = new Selected(query);
   const { by, isReverse } = query.order ?? BY_KEY;
@@ -92,13 +92,13 @@ export function select(found: readonly LiveVersion[], query: Query): Selection {
   return { versions: selected.versions(), bytes, count: found.length, more };
 }
 
-/** As `select`, with copies of the keys. */
+/** Like `select`, but returns items instead of stored versions. */
 export function answer(found: readonly LiveVersion[], query: Query): RangeResult {
   const { versions, count, more } = select(found, query);
   return { items: versions.map((version) => itemOf(version, query)), count, more };
 }
 
-/** A copy of what the query returns of a key. */
+/** Converts a stored version to the item that the query returns. */
 export function itemOf(version: LiveVersion, { keysOnly }: Pick<Query, "keysOnly">): KeyValue {
   if (!keysOnly) return keyValueOf(version);
   return { key: version.key, value: NO_VALUE, ...metadataOf(version) };
@@ -120,7 +120,7 @@ export function isWithin({ modRevision, createRevision }: LiveVersion, bounds?: 
   );
 }
 
-/** Keys that are equal otherwise come in the order of their names, as in etcd in either order. */
+/** Ties are broken by ascending key in both directions, as in etcd. */
 function compare(a: LiveVersion, b: LiveVersion, { by, isReverse }: Order): number {
   const difference = compareBy(a, b, by);
   if (difference === 0) return compareKeys(a.key, b.key);
@@ -142,7 +142,7 @@ function compareBy(a: LiveVersion, b: LiveVersion, by: Order["by"]): number {
   }
 }
 
-/** As bytes compare. Two large values are read in place, as a copy of them would take longer. */
+/** Compares bytewise. Two large values are compared in place, which is faster than copying. */
 function compareValues(a: Stored, b: Stored): number {
   if (typeof a === "string" || typeof b === "string") {
     const [one, other] = [startOf(a, b.length + 1), startOf(b, a.length + 1)];

@@ -1,4 +1,4 @@
-/** Many keys that were deleted together: one change of the history, however many they are. */
+/** A bulk deletion, which the history records as one change regardless of its size. */
 import { must } from "../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import { type LiveVersion, tombstoneOf, type Version, VERSION_BYTES } from "./version.ts";
@@ -7,13 +7,13 @@ import type { VersionTree } from "./version-tree.ts";
 /** When and why keys are deleted. */
 export interface DeleteOptions {
   readonly revision: number;
-  /** Their lease has expired. */
+  /** Whether the keys are deleted because their lease expired. */
   readonly expired: boolean;
 }
 
 /**
- * Holds the keys as they were, in the part of the tree that was cut out. Single deletions are made
- * when they are read. Immutable.
+ * Holds the deleted versions in the subtree that was cut out of the index. Tombstones are created
+ * on demand. Immutable.
  */
 export class DeletedRange {
   /** The first and the last deleted key. */
@@ -43,24 +43,24 @@ export class DeletedRange {
     return this.tree.sums.count;
   }
 
-  /** What it accounts for in the history: as much as the single deletions would. */
+  /** Its size in the history, which equals that of deleting the keys individually. */
   get bytes(): number {
     const { count, bytes } = this.tree.sums;
     return bytes + count * VERSION_BYTES;
   }
 
-  /** The deletion of this key; null: it was not among them. */
+  /** The tombstone of a key, or null if the range did not delete it. */
   of(key: Key): Version | null {
     const live = key < this.first || key > this.last ? null : this.tree.get(key);
     return live === null ? null : this.deletionOf(live);
   }
 
-  /** The deletions from `start` on and before `end`, in the order of keys. */
+  /** The tombstones in `[start, end)`, in key order. */
   *from(start: Key, end: Key | null = null): Generator<Version, void> {
     for (const live of this.tree.from(start, end)) yield this.deletionOf(live);
   }
 
-  /** The deletions from this place on, counted from 0. */
+  /** The tombstones from this zero-based position on. */
   *fromIndex(index: number): Generator<Version, void> {
     const first = this.tree.at(index);
     if (first !== null) yield* this.from(first.key);
@@ -71,12 +71,12 @@ export class DeletedRange {
     for (const live of this.tree.before(end, start)) yield this.deletionOf(live);
   }
 
-  /** What those keys were that had a lease, in order. */
+  /** The deleted versions that had a lease, in key order. */
   leased(): Iterator<LiveVersion> {
     return this.tree.leased();
   }
 
-  /** How many keys there were from `start` on and before `end`; null: to the last. */
+  /** The number of deleted keys in `[start, end)`. A null `end` is unbounded. */
   countIn(start: Key, end: Key | null): number {
     return this.tree.sumsOf(start, end).count;
   }
@@ -88,7 +88,7 @@ export class DeletedRange {
 
 export type Change = Version | DeletedRange;
 
-/** The changes of single keys, in order. */
+/** Expands each bulk deletion into the tombstones of its keys. */
 export function* singly(changes: Iterable<Change>): Generator<Version, void> {
   for (const change of changes) {
     if (change instanceof DeletedRange) yield* change.from(FIRST_KEY);

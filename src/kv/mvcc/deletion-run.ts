@@ -8,7 +8,7 @@ interface Run extends DeleteOptions {
   readonly start: Key;
   last: Key;
   count: number;
-  /** The live keys that follow. */
+  /** An iterator over the live keys after `last`. */
   readonly ahead: Iterator<LiveVersion>;
 }
 
@@ -21,7 +21,7 @@ export class DeletionRun {
     this.keyspace = keyspace;
   }
 
-  /** Returns what the key was; null: it is not there. */
+  /** Queues a deletion. Returns the key's live version, or null if it does not exist. */
   add(key: Key, options: DeleteOptions): LiveVersion | null {
     const { run } = this;
     if (run?.revision === options.revision && run.expired === options.expired) {
@@ -40,7 +40,7 @@ export class DeletionRun {
     return live;
   }
 
-  /** Carries out what was added. */
+  /** Applies the queued deletions. */
   finish(): void {
     const { run, keyspace } = this;
     if (run === null) return;

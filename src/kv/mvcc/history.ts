@@ -3,24 +3,21 @@ import { must } from "../../lib/assert.ts";
 import { type Change, DeletedRange } from "./deleted-range.ts";
 import { isLive, sizeOf } from "./version.ts";
 
-/** Changes per block. Blocks make growing and dropping cheap at any length. */
+/** Changes per block. Blocks keep appending and dropping cheap at any length. */
 const BLOCK = 1024;
 
 interface Block {
-  /** Null where dropped: a block must not keep old values alive. */
+  /** Dropped changes are set to null, so that their values can be collected. */
   readonly changes: (Change | null)[];
-  /** For each change: the bytes of history that it and all before it made. */
+  /** The running total of history bytes, up to and including each change. */
   readonly bytes: number[];
-  /** For each change: the number of versions that `bytes` covers. */
+  /** The running total of versions, likewise. */
   readonly versions: number[];
 }
 
-/**
- * A log of changes in revision order, one after another where they share a revision. Only its ends
- * change: `append` at the newest, `dropFirst` at the oldest.
- */
+/** A queue of changes in revision order. Changes with the same revision are adjacent. */
 export class History {
-  /** All full, except the last. */
+  /** All blocks except the last are full. */
   private readonly blocks: Block[] = [];
   /** How many changes of the first block have been dropped. */
   private dropped = 0;
@@ -57,7 +54,7 @@ export class History {
     this.count++;
   }
 
-  /** The oldest change. There must be one. */
+  /** The oldest change. The history must not be empty. */
   first(): Change {
     return must(this.blocks[0]?.changes[this.dropped], "the history is empty");
   }
@@ -73,7 +70,7 @@ export class History {
     this.dropped = 0;
   }
 
-  /** How much of `bytesTotal` a compaction at `revision` frees: its own changes stay. */
+  /** The part of `bytesTotal` from changes before `revision`, which a compaction there frees. */
   bytesBefore(revision: number): number {
     const position = this.search((block, at) => revisionAt(block, at) >= revision);
     if (position === 0) return this.droppedBytes;
@@ -89,7 +86,9 @@ export class History {
     return this.versions - must(block.versions[at], "no change at this position");
   }
 
-  /** The oldest revision from which on there are no more than `bytesMax` bytes; null: all are. */
+  /**
+   * The oldest compaction revision that leaves at most `bytesMax` bytes, or null if there is none.
+   */
   revisionLeaving(bytesMax: number): number | null {
     const enough = this.bytes - bytesMax;
     const position = this.search((block, at) => (block.bytes[at] ?? 0) >= enough);
@@ -99,8 +98,8 @@ export class History {
   }
 
   /**
-   * The changes from `revision` on, as far as they exist now; can be read more than once. Of those
-   * that are dropped while the caller reads, some may be missing.
+   * The current changes from `revision` on, as a reusable iterable. Changes that are dropped during
+   * iteration may be skipped.
    */
   from(revision: number): Iterable<Change> {
     const start = this.search((block, at) => revisionAt(block, at) >= revision) + this.dropped;
@@ -109,7 +108,7 @@ export class History {
     return { [Symbol.iterator]: () => walk(blocks, start % BLOCK, count) };
   }
 
-  /** The first position where `holds`, which must hold at every later one too; else `length`. */
+  /** Binary search for the first position that satisfies `holds`. Returns `length` if none does. */
   private search(holds: (block: Block, at: number) => boolean): number {
     let low = 0;
     let high = this.count;
@@ -129,7 +128,7 @@ export class History {
   }
 }
 
-/** What a change replaces or deletes, and the deletion itself. */
+/** The size of the version that a change replaces, plus that of its tombstone. */
 function bytesOf(change: Change): number {
   if (change instanceof DeletedRange) return change.bytes;
   const { prev } = change;

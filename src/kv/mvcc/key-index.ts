@@ -1,6 +1,6 @@
 /**
- * From every key to its newest version: live keys in one tree, deleted ones in another, and those
- * that were deleted in large numbers as they were cut out.
+ * Maps each key to its newest version. Live keys are in one tree, individually deleted keys in
+ * another, and each bulk deletion keeps the subtree that it cut out.
  */
 import { type Change, DeletedRange, type DeleteOptions } from "./deleted-range.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
@@ -18,13 +18,13 @@ const descending: IsBefore = (a, b) => a > b;
 /** Which keys to visit, and in which direction. */
 export interface Scan extends Span {
   readonly isReverse: boolean;
-  /** Only keys that were changed after this revision; 0: all. */
+  /** Visit only keys changed after this revision. 0 visits all keys. */
   readonly since: number;
 }
 
 type Place = Pick<Version, "key" | "modRevision">;
 
-/** A read of the past follows `prev` about this often at most. */
+/** The distance between waypoints, which bounds the `prev` links that a historical read follows. */
 const WAYPOINT_INTERVAL = 32;
 
 function isWaypoint({ version, prev }: Version): boolean {
@@ -36,35 +36,34 @@ function comparePlaces(a: Place, b: Place): number {
 }
 
 /**
- * A read at a revision visits the live keys of its range, and those that were deleted after that
- * revision. Its cost depends neither on earlier deletions, nor on changes of other keys, nor on how
- * much a node has purged.
+ * A read at a revision visits the live keys of its range, and the keys deleted after that revision.
+ * Its cost does not depend on earlier deletions, on changes to other keys, or on purging.
  *
- * What a key was before its range was deleted is found in that range alone: no version that was
- * written later leads to it.
+ * A version removed by a bulk deletion is reachable only through that DeletedRange: later versions
+ * of the key do not link to it.
  */
 export class KeyIndex {
   private live = new VersionTree<LiveVersion>();
   private deleted = new VersionTree<Version>();
-  /** The newest first. A key may be in several, and be there again. */
+  /** Bulk deletions, newest first. A key may be in several of them, and also be live. */
   private ranges: DeletedRange[] = [];
-  /** Entry points into the history of keys that are often written, or created again. */
+  /** Shortcuts into the version chains of keys that are often written or recreated. */
   private waypoints = new BTree<Place, Version>(undefined, comparePlaces);
-  /** The last lookup of a live key, as a write looks its key up several times. */
+  /** Caches the last lookup, because a write looks up its key several times. */
   private lastKey: Key | null = null;
   private lastLive: LiveVersion | null = null;
 
-  /** What all live keys are together. */
+  /** The totals of all live keys. */
   get liveSums(): Readonly<Sums> {
     return this.live.sums;
   }
 
-  /** What the live keys from `start` on and before `end` are together; null: to the last. */
+  /** The totals of the live keys in `[start, end)`. A null `end` is unbounded. */
   liveSumsOf(start: Key, end: Key | null): Readonly<Sums> {
     return this.live.sumsOf(start, end);
   }
 
-  /** The key as it is now; null: it is not there. */
+  /** The key's current version, or null if it does not exist. */
   liveOf(key: Key): LiveVersion | null {
     if (key !== this.lastKey) {
       this.lastKey = key;
@@ -73,17 +72,17 @@ export class KeyIndex {
     return this.lastLive;
   }
 
-  /** The live keys from `start` on and before `end`, in order; valid until the next change. */
+  /** The live keys in `[start, end)`, in order. The iterator is valid until the next change. */
   liveFrom(start: Key, end: Key | null = null): IterableIterator<LiveVersion> {
     return this.live.from(start, end);
   }
 
-  /** The version that the next one of this key follows. */
+  /** The key's newest version or tombstone, which becomes `prev` of the next version. */
   newestOf(key: Key): Version | null {
     return this.liveOf(key) ?? this.deleted.get(key);
   }
 
-  /** What the key was at `revision`; null: it was not there. */
+  /** The key's version at `revision`, or null if it did not exist then. */
   at(key: Key, revision: number): LiveVersion | null {
     let found = this.newestOf(key);
     for (const range of this.ranges) {
@@ -115,13 +114,13 @@ export class KeyIndex {
     return this.scan({ start, end, isReverse: false, since: revision }, revision);
   }
 
-  /** What the key of a version from `scan` was at `revision`; null: it was not there. */
+  /** Given a version from `scan`, returns the key's version at `revision`, or null if absent. */
   asOf(newest: Version, revision: number): LiveVersion | null {
     const version = newest.modRevision > revision ? this.firstAfter(newest, revision).prev : newest;
     return version !== null && isLive(version) ? version : null;
   }
 
-  /** The first change after `revision`, of the key of a version from `changedIn`. */
+  /** Given a version from `changedIn`, returns the key's first change after `revision`. */
   firstAfter(newest: Version, revision: number): Version {
     const { key, prev, modRevision } = newest;
     if (prev === null || prev.modRevision <= revision) return newest;
@@ -131,7 +130,7 @@ export class KeyIndex {
     return version;
   }
 
-  /** The newest version of every key, then its deletions in ranges after `revision`. */
+  /** For each key in order, its newest version and then its bulk deletions after `revision`. */
   allAt(revision: number): Iterable<Version> {
     const parts = [this.live, this.deleted, ...this.rangesAfter(revision)];
     return merged(
@@ -140,12 +139,12 @@ export class KeyIndex {
     );
   }
 
-  /** In how many places a read at `revision` looks for a key. */
+  /** The number of trees that a read at `revision` searches for a key. */
   placesAt(revision: number): number {
     return 2 + this.rangesAfter(revision).length;
   }
 
-  /** Adds a key after all others, to an index that nothing else has changed. */
+  /** Appends a key during a restore. Keys must be in order, and precede all other changes. */
   load(version: LiveVersion): void {
     this.lastKey = null;
     this.live.append(version);
@@ -178,7 +177,7 @@ export class KeyIndex {
     if (!isLive(change) && this.deleted.get(change.key) === change) this.deleted.delete(change.key);
   }
 
-  /** A copy that later changes do not touch. Takes no time. */
+  /** Returns a copy-on-write clone, in constant time. */
   clone(): KeyIndex {
     const copy = new KeyIndex();
     copy.live = this.live.clone();
@@ -188,7 +187,7 @@ export class KeyIndex {
     return copy;
   }
 
-  /** The newest first. */
+  /** The bulk deletions after `revision`, newest first. */
   private rangesAfter(revision: number): readonly DeletedRange[] {
     const older = this.ranges.findIndex(({ modRevision }) => modRevision <= revision);
     return older === -1 ? this.ranges : this.ranges.slice(0, older);
@@ -203,7 +202,7 @@ function* firstOfEachKey(versions: Versions): Versions {
   }
 }
 
-/** All in one order. Those of one key stay in the order of their parts. */
+/** Merges sorted sequences. The merge is stable: equal keys keep the order of `parts`. */
 function merged(parts: readonly Versions[], isBefore: IsBefore): Versions {
   const [only] = parts;
   if (only !== undefined && parts.length === 1) return only;

@@ -4,22 +4,22 @@ import { byteString, endOfPrefix } from "../../lib/bytes.ts";
 import { FIXED } from "../rules.ts";
 
 /**
- * A byte string: one character a byte, so that `<` compares bytewise and short keys cost little
- * memory. Any key may bound a range; only those of `isKeySize` can be stored.
+ * A byte string with one character per byte, so that `<` compares bytewise and short keys are
+ * compact. Any key can bound a range, but only keys that pass `isKeySize` can be stored.
  */
 export type Key = Brand<string, "Key">;
 
-/** The longest key: longer ones are data, and every comparison reads them. */
+/** Keys are limited in size, because every comparison reads them. */
 export const KEY_BYTES_MAX: number = FIXED.keyBytesMax;
-/** A bound of a range may be longer, but its further bytes do not change which keys are in it. */
+/** A longer range bound can be truncated to this length without changing which keys it selects. */
 export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 /**
- * The largest value that commands and snapshots take: one is copied, hashed and sent whole. What
- * serves clients sets smaller bounds.
+ * The largest value in commands and snapshots, which copy, hash and send values whole. The client
+ * APIs have lower limits.
  */
 export const VALUE_BYTES_MAX = FIXED.valueBytesMax;
 
-/** The first of all keys, as the start of a range. Not itself storable. */
+/** The lowest possible start of a range. It cannot be stored as a key. */
 export const FIRST_KEY = "" as Key;
 
 export function keyOf(bytes: Uint8Array): Key {
@@ -31,12 +31,12 @@ export function isKeySize(count: number): boolean {
   return count >= 1 && count <= KEY_BYTES_MAX;
 }
 
-/** The next possible key: where a range goes on after `key`. */
+/** The smallest key that is greater than `key`. */
 export function keyAfter(key: Key): Key {
   return `${key}\0` as Key;
 }
 
-/** The first key after all those that begin with `prefix`, or null where there is none. */
+/** The exclusive end of the range of keys with this prefix, or null if it is unbounded. */
 export function prefixEnd(prefix: Key): Key | null {
   return endOfPrefix(prefix) as Key | null;
 }

@@ -1,4 +1,4 @@
-/** The multi-version map: what every key is and was, under etcd's revision rules. */
+/** The multi-version key-value map, which follows etcd's revision rules. */
 import { assert } from "../../lib/assert.ts";
 import { type Change, DeletedRange, type DeleteOptions, singly } from "./deleted-range.ts";
 import { History } from "./history.ts";
@@ -23,43 +23,47 @@ import type { Cut } from "./version-tree.ts";
 
 export interface PutOptions {
   readonly revision: number;
-  /** Undefined: none. */
+  /** Undefined for a key without a lease. */
   readonly lease: LeaseId | undefined;
-  /** Left out: it follows from what the key was. */
+  /**
+   * Overrides the version and create revision, which otherwise follow from the previous version.
+   */
   readonly origin?: Origin | undefined;
 }
 
 export type RevisionProblem = "REVISION_COMPACTED" | "REVISION_IN_FUTURE";
 
-/** So many take some milliseconds. It bounds how many ranges reads of the past look into, too. */
+/**
+ * Deleting this many keys individually takes a few milliseconds. The threshold also limits the
+ * number of bulk deletions that a historical read must search.
+ */
 const DELETED_SINGLY_MAX = 4_096;
 
 /**
  * Keys and their history from `compactRevision` on.
  *
- * The revision is 1 while nothing was ever written, and goes up by one with every transaction that
- * changes something; all changes of one transaction share a revision. What was before
- * `compactRevision` (0: never compacted) cannot be read. It is freed bit by bit by `purge`, and
- * nothing that callers see depends on how far that came.
+ * The revision starts at 1, and each transaction that changes something increments it once.
+ * Revisions before `compactRevision` (0 if never compacted) cannot be read. `purge` frees them
+ * incrementally, and its progress is invisible to callers.
  */
 export class Keyspace {
   revision: number;
   compactRevision = 0;
-  /** What `compactRevision` was before. Snapshots lack it, so it can differ between nodes. */
+  /** The previous `compactRevision`. Snapshots omit it, so it can differ between nodes. */
   compactedBefore = 0;
-  /** The revision of the last bump; 0: none. Earlier revisions may belong to lost changes. */
+  /** The revision of the last bump, or 0. Earlier revisions may belong to lost changes. */
   bumpRevision = 0;
 
   readonly index = new KeyIndex();
-  /** Makes what `put` and `load` take as a stored value. */
+  /** Allocates the stored values that `put` and `load` take. */
   readonly values = new ValueStore();
   private readonly history = new History();
-  /** What of the history's bytes is compacted. */
+  /** The part of the history's total bytes that is compacted. */
   private compactedBytes = 0;
   private readonly views: View[] = [];
   private readonly pins = new Set<{ readonly revision: number }>();
 
-  /** A transaction deletes more keys as one range. Clients see no difference. */
+  /** Above this many keys, a delete is recorded as one range. Clients see no difference. */
   readonly deletedSinglyMax: number;
 
   constructor(revision = 1, deletedSinglyMax = DELETED_SINGLY_MAX) {
@@ -71,12 +75,12 @@ export class Keyspace {
     return this.index.liveSums.count;
   }
 
-  /** As `sizeOf` counts. */
+  /** The sum of `sizeOf` over all live keys. */
   get liveBytes(): number {
     return this.index.liveSums.bytes;
   }
 
-  /** What is in memory only for reads of the past and for watches. */
+  /** The memory used only for historical reads and watches. */
   get historyBytes(): number {
     return this.history.bytesTotal - this.compactedBytes;
   }
@@ -91,12 +95,12 @@ export class Keyspace {
     return this.history.versionsFrom(this.compactRevision + 1);
   }
 
-  /** The part of `historyBytes` that stays until there is another revision: see `purge`. */
+  /** The part of `historyBytes` that cannot be compacted until the next revision: see `purge`. */
   get lastDeletedBytes(): number {
     return this.history.bytesTotal - this.history.bytesBefore(this.revision);
   }
 
-  /** What has been replaced and deleted so far, compacted or not. Only grows. */
+  /** The total size of all versions ever replaced or deleted. It never decreases. */
   get replacedBytes(): number {
     return this.history.bytesTotal;
   }
@@ -110,15 +114,15 @@ export class Keyspace {
     return this.index.liveFrom(start);
   }
 
-  /** Why the state at this revision cannot be read; null: it can. */
+  /** Returns an error code if this revision cannot be read, otherwise null. */
   problemAt(revision: number): RevisionProblem | null {
     if (revision > this.revision) return "REVISION_IN_FUTURE";
     return revision < this.compactRevision ? "REVISION_COMPACTED" : null;
   }
 
   /**
-   * Does the work of `slices` with all kept that reading at `revision` needs, from the first slice
-   * to the last or until the work is given up by `return` or `throw`.
+   * Runs an incremental read, and prevents `revision` from being purged from its first slice until
+   * it finishes or is aborted by `return` or `throw`.
    */
   *pinned<Result>(revision: number, slices: IncrementalRead<Result>): IncrementalRead<Result> {
     assert(this.problemAt(revision) === null, "reading a revision that is not there");
@@ -138,7 +142,7 @@ export class Keyspace {
     return live === null ? [] : [live];
   }
 
-  /** Writes at `revision`: the present one, to add to its transaction, or the next. */
+  /** Writes a key at `revision`: the current one to extend its transaction, or the next one. */
   put(key: Key, stored: Stored, { revision, lease, origin }: PutOptions): Version {
     const newest = this.index.newestOf(key);
     const live = newest !== null && isLive(newest) ? newest : null;
@@ -150,18 +154,18 @@ export class Keyspace {
       modRevision: revision,
       prev: newest,
     };
-    // A field that most versions do without costs each of them memory, even where it is empty.
+    // Omit `lease` if unused, because even an undefined field costs memory in every version.
     const version: Version = lease === undefined ? plain : { ...plain, lease };
     this.change(version);
     return version;
   }
 
-  /** Deletes a key that exists, at `revision`: the present one or the next. */
+  /** Deletes an existing key, at the current or the next revision. */
   delete(live: LiveVersion, options: DeleteOptions): void {
     this.change(tombstoneOf(live, options));
   }
 
-  /** The number of present keys in a range, and about their memory. Does not look at each. */
+  /** The count and estimated memory of the live keys in a range, without visiting each key. */
   sumsOf({ key, end }: KeyRange): Readonly<Pick<Sums, "count" | "bytes">> {
     if (end !== undefined) return this.index.liveSumsOf(key, end);
     const live = this.get(key);
@@ -169,8 +173,8 @@ export class Keyspace {
   }
 
   /**
-   * Deletes keys, of which there must be some, as one change of the history. Takes no longer the
-   * more there are, unless only those of one lease go; for few, `delete` needs less memory.
+   * Deletes a non-empty set of keys as one history change. The time does not depend on their
+   * number, unless they are filtered by lease. For a few keys, `delete` uses less memory.
    */
   deleteRange(keys: Cut, options: DeleteOptions): DeletedRange {
     this.advance(options.revision);
@@ -192,7 +196,7 @@ export class Keyspace {
     this.compactedBytes = this.history.bytesBefore(revision);
   }
 
-  /** Raises the revision to at least this one, without a change: the history has a gap then. */
+  /** Raises the revision to at least `revision` without a change, leaving a gap in the history. */
   skipTo(revision: number): void {
     this.revision = Math.max(this.revision, revision);
   }
@@ -206,8 +210,8 @@ export class Keyspace {
   }
 
   /**
-   * The oldest revision to compact at so that at most `bytesMax` bytes of history remain, or the
-   * present one: what that has deleted can go only when there is another.
+   * The oldest compaction revision that leaves at most `bytesMax` bytes of history. It is capped at
+   * the current revision, whose deleted versions cannot be freed until the next one.
    */
   revisionLeaving(bytesMax: number): number | null {
     const revision = this.history.revisionLeaving(bytesMax);
@@ -215,10 +219,9 @@ export class Keyspace {
   }
 
   /**
-   * Frees up to `count` compacted changes, and returns how many it did. The changes at the
-   * compaction revision itself stay until the next one, for watches that start there. What an
-   * open view needs stays too, and so does what is being read. Steps that make the memory of values
-   * compact count as changes.
+   * Frees up to `count` compacted changes, and returns how many it freed. It keeps the changes at
+   * the compaction revision, for watches that start there, and whatever open views and reads need.
+   * Steps of slab defragmentation count as changes.
    */
   purge(count: number): number {
     let before = this.compactRevision;
@@ -237,7 +240,7 @@ export class Keyspace {
     return Math.min(count, purged + this.values.tidy(count));
   }
 
-  /** The keyspace as it is now, for as long as the view is not released. */
+  /** Returns a point-in-time view, which stays valid until `release`. */
   freeze(): View {
     const view = new View(this, this.history.from(this.compactRevision));
     this.views.push(view);
@@ -273,16 +276,16 @@ export class Keyspace {
 }
 
 /**
- * One step on the way through a view, so that the reader can bound its work: a version; `passed`, a
- * change passed over, of which there are equally many on every node; or `pause`, some more work
- * done, of which there is the more the less a node has purged.
+ * One step of iterating a view, which lets the reader bound its work. `passed` is a skipped change,
+ * and occurs equally often on every node. `pause` marks work on unpurged tombstones, and its
+ * frequency differs between nodes.
  */
 export type Step<Found extends Version> = Found | "passed" | "pause";
 
-/** Deleted and compacted keys, not yet purged, that are passed over at once. */
+/** The number of unpurged tombstones to skip between pauses. */
 const PAUSE_KEYS = 2048;
 
-/** A frozen keyspace: what it was before its compaction revision, and every change since. */
+/** A frozen keyspace: its state before the compaction revision, and every change since. */
 export class View {
   readonly revision: number;
   readonly compactRevision: number;

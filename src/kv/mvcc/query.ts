@@ -1,22 +1,22 @@
 /**
- * What can be read of a range of keys, and its bytes.
+ * The types of range queries, and their binary encoding.
  *
  * ```
  * query  = flags (u8), key (sized), end, limit (varint), [order,] [bounds,] [revision (varint)]
  * flags  = 2: keys only; 4: count only; and what follows: 8: an order; 16: bounds; 32: a revision
- * end    = 0 (u8): the key alone; 1: all from the key on; 2, end (sized): up to there
+ * end    = 0 (u8): a single key; 1: unbounded; 2, end (sized): the exclusive end
  * order  = by (u8: 0 key, 1 version, 2 create revision, 3 mod revision, 4 value; plus 8: reverse)
- * bounds = the least and the greatest mod revision, and the same of the create revision (varints)
+ * bounds = min and max mod revision, then min and max create revision (varints)
  * ```
  */
 import { type ByteReader, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import type { CommandWriter } from "../format.ts";
 import { isKeySize, type Key, keyAfter, keyOf, prefixEnd } from "./key.ts";
 
-/** One key, or all from `key` on and before `end`. */
+/** A single key, or the range `[key, end)`. */
 export interface KeyRange {
   readonly key: Key;
-  /** Null: all that follow. Left out: only the key itself. */
+  /** Null for an unbounded range. Omitted for a single key. */
   readonly end?: Key | null;
 }
 
@@ -25,16 +25,16 @@ export function prefixRange(prefix: Key): KeyRange & { readonly end: Key | null 
   return { key: prefix, end: prefixEnd(prefix) };
 }
 
-/** Whether the range has room for this key. */
+/** Whether the range contains this key. */
 export function isIn(name: Key, { key, end }: KeyRange): boolean {
   if (end === undefined) return name === key;
   return name >= key && (end === null || name < end);
 }
 
-/** The keys from `start` on and before `end`. */
+/** The half-open range `[start, end)`. */
 export interface Span {
   readonly start: Key;
-  /** Null: all that follow. */
+  /** Null for an unbounded range. */
   readonly end: Key | null;
 }
 
@@ -42,17 +42,17 @@ export function spanOf({ key, end }: KeyRange): Span {
   return { start: key, end: end === undefined ? keyAfter(key) : end };
 }
 
-/** By what keys can be put into an order. Their place here is their number. */
+/** The sort targets. The index is the encoded value. */
 const ORDERS = ["key", "version", "createRevision", "modRevision", "value"] as const;
 
-/** Keys that are equal in it are in the order of their names. */
+/** A sort order. Ties are broken by ascending key. */
 export interface Order {
   readonly by: (typeof ORDERS)[number];
-  /** From the greatest to the least, in which the names go backwards, too. */
+  /** Whether to sort in descending order. */
   readonly isReverse: boolean;
 }
 
-/** The revisions between which a key was created and last changed, inclusively; 0: any. */
+/** Inclusive filters on a key's mod and create revisions. 0 disables a filter. */
 export interface Bounds {
   readonly minModRevision: number;
   readonly maxModRevision: number;
@@ -60,36 +60,36 @@ export interface Bounds {
   readonly maxCreateRevision: number;
 }
 
-/** What to read of a range. The same inside transactions and outside. */
+/** A range read, inside or outside a transaction. */
 export interface Query extends KeyRange {
-  /** The greatest number of keys to return; 0: all. */
+  /** The maximum number of keys to return, or 0 for no limit. */
   readonly limit: number;
   readonly keysOnly: boolean;
   readonly countOnly: boolean;
-  /** Left out: by their names. */
+  /** Defaults to ascending key order. */
   readonly order?: Order;
   /** Only keys within these bounds are returned, but all keys of the range are counted. */
   readonly bounds?: Bounds;
-  /** Left out: as they are when it is read, in a transaction with what that has written so far. */
+  /** Defaults to the current state, including the enclosing transaction's earlier writes. */
   readonly revision?: number;
 }
 
 /** Groups keys by their prefix up to the delimiter, which is listed instead of the keys. */
 export interface Grouping {
-  /** The delimiter is searched after so many bytes of the key. */
+  /** The offset in the key at which the search for the delimiter starts. */
   readonly prefixBytes: number;
   /** At least one byte. */
   readonly delimiter: Key;
 }
 
-/** A query in the order of names: only that can be read in pages, and grouped. */
+/** A query in key order, the only order that supports paging and grouping. */
 export interface PageQuery extends Query {
   readonly order?: Order & { readonly by: "key" };
-  /** Each common prefix counts as one key for the limit. Left out: every key is listed. */
+  /** If set, each common prefix replaces its keys and counts once against the limit. */
   readonly grouping?: Grouping;
 }
 
-/** A query for all of a range, for the caller to narrow. Assignments are faster than spreads. */
+/** A mutable query for a whole range. Callers assign its fields, which is faster than spread. */
 export function queryOver({ key, end }: KeyRange): {
   -readonly [Name in keyof Query]: Query[Name];
 } {
@@ -134,7 +134,7 @@ export function encodeRange(out: CommandWriter, { key, end }: KeyRange): void {
   out.sizedString(key);
   if (end === undefined) return out.u8(SINGLE);
   if (end === null) return out.u8(FROM);
-  // Version 0.1 takes this end for the mark of a single key.
+  // Version 0.1 mistakes this end key for its marker of a single key.
   if (end === "single") out.isNew();
   out.u8(UP_TO);
   out.sizedString(end);
@@ -192,7 +192,7 @@ export function decodeKey(source: ByteReader): Key {
   return keyOf(key);
 }
 
-/** The item with this number. Throws NewerFormatError if this version does not know it. */
+/** Returns the item at a decoded index. Throws NewerFormatError for an unknown index. */
 export function oneOf<Item>(items: readonly Item[], at: number): Item {
   const item = items[at];
   if (item === undefined) throw new NewerFormatError(`a part of a command of kind ${at}`);

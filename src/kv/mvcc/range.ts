@@ -1,4 +1,4 @@
-/** Reading many keys as they were at one revision, a slice of the work at a time. */
+/** Incremental reads of many keys at one revision. */
 import { isWithin, itemOf, Selected, sizeOfItem, type Selection } from "./answer.ts";
 import { FIRST_KEY, type Key, keyAfter, prefixEnd } from "./key.ts";
 import type { KeyIndex, Scan } from "./key-index.ts";
@@ -6,8 +6,8 @@ import { type Grouping, type PageQuery, type Query, type Span, spanOf } from "./
 import { isLive, type KeyValue, keyValueOf, type LiveVersion } from "./version.ts";
 
 /**
- * Work of which each `next()` does a slice of about a millisecond, and the last one returns the
- * result. The map may change between two slices, as long as it keeps what the revision needs.
+ * A read in which each `next()` does about a millisecond of work, and the last one returns the
+ * result. The keyspace may change between slices, provided that the revision is not purged.
  */
 export type IncrementalRead<Result> = Generator<undefined, Result, undefined>;
 
@@ -18,7 +18,7 @@ interface Read<Wanted extends Query> {
   readonly bytesMax: number;
 }
 
-/** Keys to read at a revision, with at most so many bytes of keys and values together. */
+/** A read of specific keys at a revision. `bytesMax` limits the total size of keys and values. */
 export interface KeysQuery {
   readonly keys: readonly Key[];
   readonly revision: number;
@@ -29,18 +29,18 @@ export interface Page {
   /** The values are empty if the query is `keysOnly`. */
   readonly items: readonly KeyValue[];
   readonly prefixes: readonly Key[];
-  /** Where the rest begins or, in reverse, before which key it ends; null: this was the end. */
+  /** The next page's start, or its exclusive end in reverse order. Null after the last page. */
   readonly next: Key | null;
 }
 
-/** Keys and versions looked at in a slice, which takes about a millisecond. */
+/** The number of keys and versions that one slice visits, in about a millisecond. */
 export const SLICE_STEPS = 4_096;
-/** Bytes that are copied in the time of a step. */
+/** Copying this many bytes costs one step. */
 const BYTES_PER_STEP = 256;
-/** The steps that it takes to find what a changed key was. */
+/** The cost of finding the earlier version of a changed key. */
 const CHANGED_KEY_STEPS = 4;
 
-/** The steps that it takes to copy or compare so many bytes. */
+/** The cost in steps of copying or comparing `bytes` bytes. */
 export function stepsFor(bytes: number): number {
   return Math.ceil(bytes / BYTES_PER_STEP);
 }
@@ -57,7 +57,7 @@ export class SliceBudget {
   }
 }
 
-/** Does all slices at once. */
+/** Runs an incremental read to completion without yielding. */
 export function complete<Result>(slices: IncrementalRead<Result>): Result {
   for (;;) {
     const step = slices.next();
@@ -85,10 +85,10 @@ export function* readPage(
   return { items, prefixes, next };
 }
 
-/** A page of this size is about a millisecond of work for `tell`. */
+/** A page of this size gives `onPage` about a millisecond of work. */
 const PAGE = { limit: 256, bytesMax: 256 * 1024 };
 
-/** Calls `tell` with every key as it was at `revision`, in bytewise order. */
+/** Calls `onPage` with each page of the keys at `revision`, in key order. */
 export function* readAll(
   index: KeyIndex,
   revision: number,
@@ -104,7 +104,7 @@ export function* readAll(
   }
 }
 
-/** How many keys a range had at `revision`. Looks only at those that have changed since. */
+/** Counts a range's keys at `revision`, visiting only the keys that have changed since. */
 function* countKeys(index: KeyIndex, span: Span, revision: number): IncrementalRead<number> {
   const budget = new SliceBudget();
   let count = 0;
@@ -124,12 +124,12 @@ function* countKeys(index: KeyIndex, span: Span, revision: number): IncrementalR
   }
 }
 
-/** With more changed keys, it is not worth looking for the first change among them. */
+/** Beyond this many changed keys, searching for the earliest change is not worth the cost. */
 const CHANGED_KEYS_MAX = 64;
 
 /**
- * A revision, from `revision` on, up to which no key of the range has changed; usually the one
- * before the next change. Null: none has changed.
+ * Returns a revision at or after `revision` up to which the range is unchanged, usually the one
+ * before its next change. Returns null if the range has not changed at all.
  */
 export function unchangedUntil(index: KeyIndex, span: Span, revision: number): number | null {
   const firsts: number[] = [];
@@ -157,8 +157,8 @@ export function* countRange(
 }
 
 /**
- * What each of the keys was at a revision; null: it was not there. Returns null where keys and
- * values have more than `bytesMax` together.
+ * Reads each key at a revision, with null for a missing key. Returns null instead of a list if the
+ * keys and values exceed `bytesMax`.
  */
 export function* readKeys(
   index: KeyIndex,
@@ -178,7 +178,7 @@ export function* readKeys(
   return found;
 }
 
-/** Answers a query at a revision. Null: the result has more than `bytesMax` of keys and values. */
+/** Runs a query at a revision. Returns null if its keys and values exceed `bytesMax`. */
 export function* readQuery(
   index: KeyIndex,
   { query, revision, bytesMax }: Read<Query>,
@@ -196,9 +196,8 @@ export function* readQuery(
 }
 
 /**
- * Called for each entry. That is a key or, if `prefix` is not null, a group of keys, with the first
- * key that was found. Returns the number of steps that this took; null: the page is full without
- * it.
+ * Called for each key or, if `prefix` is not null, for the first key of each group. Returns the
+ * cost in steps, or null to end the page before this entry.
  */
 type Visit = (version: LiveVersion, prefix: Key | null) => number | null;
 
@@ -210,7 +209,7 @@ export function scanOf(query: Query): Scan {
   return { start, end, isReverse, since: Math.max(1, minModRevision, minCreateRevision) - 1 };
 }
 
-/** Visits the entries of a query. Returns where the next page begins; null: this was the last. */
+/** Visits the entries of a query. Returns the next page's start, or null after the last page. */
 export function* scan(
   index: KeyIndex,
   { query, revision }: { query: Query & Pick<PageQuery, "grouping">; revision: number },
@@ -237,7 +236,7 @@ export function* scan(
       if (rest === null) break;
       start = rest;
     }
-    // The map may change between two slices, and a group is skipped as a whole.
+    // Seek again after a yield, because the index may have changed, and to skip a group.
     if (budget.spend(steps)) yield;
     else if (prefix === null) continue;
     versions = index.scan({ start, end, isReverse, since }, revision);
@@ -245,7 +244,7 @@ export function* scan(
   return null;
 }
 
-/** The key up to and including the first delimiter behind the prefix; null: there is none. */
+/** The key up to and including the first delimiter after the prefix, or null without one. */
 function commonPrefix(key: Key, { prefixBytes, delimiter }: Grouping): Key | null {
   const at = key.indexOf(delimiter, prefixBytes);
   return at === -1 ? null : (key.slice(0, at + delimiter.length) as Key);

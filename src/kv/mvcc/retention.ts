@@ -1,4 +1,4 @@
-/** Which revision was the newest at which cluster time: what compaction by age needs. */
+/** Maps cluster time to revisions, for compaction by age. */
 
 export interface Retention {
   /** Younger history is kept, unless there is more than `bytesMax`. */
@@ -8,19 +8,19 @@ export interface Retention {
   readonly scarceBytesMax?: number;
 }
 
-/** The least time between samples: history is kept for minutes. */
+/** The minimum sample interval. It can be coarse, because history is kept for minutes. */
 const SAMPLE_MS = 1_000;
 const SAMPLES_MAX = 1_024;
 
 /**
- * A bounded list of samples, the wider apart the longer they reach back. Known to this node only,
- * and lost at a restart.
+ * A bounded list of samples, whose spacing doubles whenever it fills up. It is local to this node,
+ * and lost on restart.
  */
 export class Timeline {
   private samples: { readonly time: number; readonly revision: number }[] = [];
   private spacing = SAMPLE_MS;
 
-  /** At `time` the newest revision was `revision`. Neither goes back. */
+  /** Records the current revision at `time`. Neither value may decrease. */
   note(time: number, revision: number): void {
     const last = this.samples.at(-1);
     if (last !== undefined && time < last.time + this.spacing) return;

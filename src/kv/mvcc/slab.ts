@@ -8,9 +8,9 @@
 
 export class Slab {
   readonly buffer: ArrayBufferLike;
-  /** All values that were put here, released ones included. */
+  /** All values allocated in this slab, including released ones. */
   values: SlabValue[] = [];
-  /** Of the values that are neither released nor moved. */
+  /** The size of the values that are neither released nor moved. */
   usedBytes = 0;
 
   constructor(buffer: ArrayBufferLike) {
@@ -18,12 +18,12 @@ export class Slab {
   }
 }
 
-/** Where a value is. It takes half the memory of a Uint8Array, and can move to another slab. */
+/** A movable reference to a value in a slab. It takes half the memory of a Uint8Array. */
 export class SlabValue {
   readonly length: number;
   slab: Slab;
   offset: number;
-  /** No version that the keyspace keeps has this value. It can still be read. */
+  /** Whether the keyspace no longer references the value. It remains readable. */
   isReleased = false;
 
   constructor(slab: Slab, offset: number, length: number) {

@@ -1,19 +1,19 @@
-/** The nodes of a tree of versions, which know what is below them. */
+/** The nodes of a VersionTree. Each node stores the totals of its subtree. */
 import { must } from "../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import { sizeOf, type Version } from "./version.ts";
 
-/** What some versions are together. */
+/** Aggregate statistics of a set of versions. */
 export class Sums {
   count = 0;
-  /** As `sizeOf` says. */
+  /** The sum of `sizeOf`. */
   bytes = 0;
-  /** How many of them have a lease. */
+  /** The number of versions that have a lease. */
   leased = 0;
-  /** None of them was written after this revision. It does not fall when a version is gone. */
+  /** An upper bound on `modRevision`. It does not decrease when a version is removed. */
   newest = 0;
 
-  /** `by` is 1 for a version that is added, and -1 for one that is gone. */
+  /** Adds a version to the totals (`by` is 1), or removes it (-1). */
   change(version: Version, by: 1 | -1): void {
     this.count += by;
     this.bytes += by * sizeOf(version);
@@ -30,12 +30,12 @@ export class Sums {
 }
 
 /**
- * A leaf has versions and no children; its keys are theirs. Any other node has children, all of one
- * height, and from the second on `keys` has a bound for each: no key of the child is before it, and
- * all keys of the child before are. The first bound says nothing.
+ * A leaf holds versions and their keys. An inner node holds children of equal height, and `keys[i]`
+ * is the separator between child `i - 1` and child `i`, which may contain it. In an inner node,
+ * `keys[0]` is unused.
  */
 export class Node<V extends Version> extends Sums {
-  /** The tree that may change this node. Any other copies it first. */
+  /** The tree that may modify this node in place. Other trees copy it first. */
   readonly owner: object;
   readonly keys: Key[];
   readonly versions: V[];
@@ -57,7 +57,7 @@ export class Node<V extends Version> extends Sums {
     return must(this.children[at], "a node has this child");
   }
 
-  /** Which child has the key, if it is there. */
+  /** The index of the child whose range contains the key. */
   childWith(key: Key): number {
     const at = placeOf(this.keys, key);
     return this.keys[at] === key ? at : Math.max(0, at - 1);
@@ -71,7 +71,7 @@ export class Node<V extends Version> extends Sums {
     return copy;
   }
 
-  /** Moves the entries from `from` on and before `to` to another node. */
+  /** Moves the entries in `[from, to)` to a new node. */
   moveOut(from: number, to: number): Node<V> {
     const count = Math.max(0, to - from);
     const moved = new Node<V>(this.owner, {
@@ -85,7 +85,7 @@ export class Node<V extends Version> extends Sums {
     return moved;
   }
 
-  /** Adds a child behind all others. */
+  /** Appends a child. */
   push(bound: Key, child: Node<V>): void {
     this.keys.push(bound);
     this.children.push(child);
@@ -97,7 +97,7 @@ export function emptyNode<V extends Version>(owner: object): Node<V> {
   return new Node<V>(owner, { keys: [], versions: [], children: [] });
 }
 
-/** How many of the keys, which are in order, come before `key`. */
+/** Binary search: the number of sorted `keys` that are less than `key`. */
 export function placeOf(keys: readonly Key[], key: Key): number {
   let from = 0;
   let to = keys.length;
@@ -109,7 +109,7 @@ export function placeOf(keys: readonly Key[], key: Key): number {
   return from;
 }
 
-/** How many keys or bounds of the node come before `end`; null: all. */
+/** The number of the node's keys that are less than `end`. A null `end` counts all. */
 export function countBefore<V extends Version>({ keys }: Node<V>, end: Key | null): number {
   return end === null ? keys.length : placeOf(keys, end);
 }

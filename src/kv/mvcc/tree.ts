@@ -1,16 +1,16 @@
-/** Ordered maps by number: B+ trees whose copies share what neither side has changed since. */
+/** Sorted maps, as copy-on-write B+ trees from the sorted-btree package. */
 import * as sorted from "sorted-btree";
 import type { Key } from "./key.ts";
 
-// A CommonJS package: Node wraps what it exports once more, and test runners unwrap it.
+// The package is CommonJS. Node.js wraps its default export again, but test runners do not.
 const exported = sorted.default;
 
-/** A tree in the order of its comparison. `clone()` takes no time. */
+/** A sorted map with a custom comparator. `clone()` takes constant time. */
 export const BTree =
   "default" in exported ? exported.default : (exported as typeof sorted.default.default);
 export type BTree<Known, Value> = InstanceType<typeof sorted.default.default<Known, Value>>;
 
-/** By bytes. */
+/** Compares keys bytewise. */
 export function compareKeys(a: Key, b: Key): number {
   if (a === b) return 0;
   return a < b ? -1 : 1;

@@ -1,10 +1,10 @@
 /**
- * Decides where the values of a keyspace are in memory, and keeps the unused part of it small.
+ * Allocates the values of a keyspace in slabs, and limits fragmentation.
  *
- * A value usually stays in the buffer that it arrived in, a part of the Raft log or of a snapshot.
- * So it is not copied, and the log in memory costs little beside the state. When too much of all
- * slabs is unused, the values of the emptiest ones move to new slabs. Nothing that clients or other
- * nodes see depends on where a value is.
+ * A value usually stays in the buffer in which it arrived, which is part of the Raft log or a
+ * snapshot. That avoids a copy, and lets the in-memory log share memory with the state. When too
+ * much slab space is unused, values move from the emptiest slabs to new ones. A value's location is
+ * invisible to clients and peers.
  */
 import { byteString } from "../../lib/bytes.ts";
 import { Slab, SlabValue } from "./slab.ts";
@@ -15,40 +15,40 @@ const MIB = 1024 * KIB;
 
 /** Up to this size a value is a string in the heap, as a SlabValue itself takes 64 bytes. */
 export const STRING_BYTES_MAX = 128;
-/** A smaller value is copied: keys and headers would be too much of its buffer. */
+/** Smaller values are copied, because keys and headers would waste too much of their buffer. */
 const IN_PLACE_BYTES_MIN = KIB;
 /** Values are copied out of smaller buffers, as each buffer is work for the garbage collector. */
 const SLAB_BYTES_MIN = 64 * KIB;
 const SLAB_BYTES_MAX = MIB;
-/** A larger copy gets its own slab, so that little of the end of a shared one stays empty. */
+/** A larger value is copied to its own slab, to limit the waste at the end of shared slabs. */
 const SHARED_BYTES_MAX = 32 * KIB;
 
-/** Values move when more than this is unused, … */
+/** Defragmentation starts when the unused space exceeds both this size and UNUSED_SHARE. */
 export const UNUSED_BYTES_MIN = 8 * MIB;
-/** … and more than this share of what is used. A smaller share would need many more copies. */
+/** The tolerated ratio of unused to used space. A lower ratio would need many more copies. */
 export const UNUSED_SHARE = 1 / 8;
-/** One search for the emptiest slab takes all that are fuller by no more than this. */
+/** One search selects the slabs whose fill ratio is within this distance of the lowest. */
 const FILL_SPREAD = 1 / 16;
-/** A slab that is fuller is never emptied. Some slab is emptier while too much is unused. */
+/** Fuller slabs are never evacuated. While UNUSED_SHARE is exceeded, some slab is below this. */
 const FILL_MAX = 0.9;
-/** To copy so much is one step of `tidy`. */
+/** Copying this many bytes counts as one step of `tidy`. */
 const STEP_BYTES = KIB;
 
 export class ValueStore {
   /** The size of all values in slabs that are not released. */
   usedBytes = 0;
-  /** The size of all slabs that have such values. */
+  /** The total size of the slabs that hold unreleased values. */
   slabBytes = 0;
   private readonly slabs = new Map<ArrayBufferLike, Slab>();
   /** The slab that copies go to, and the offset of the next one. */
   private open = new Slab(new ArrayBuffer(0));
   private openOffset = 0;
-  /** Slabs to empty, the last one first. */
+  /** A stack of slabs to evacuate. */
   private sparse: Slab[] = [];
   /** Deletions whose values are yet to be released. */
   private readonly deletions: Iterator<Version>[] = [];
 
-  /** The form to store `value` in. Its bytes must never change afterwards. */
+  /** Stores a value. It may not be copied, so the caller must never modify its bytes. */
   keep(value: Uint8Array): Stored {
     const { length } = value;
     if (length <= STRING_BYTES_MAX) return byteString(value);
@@ -68,14 +68,14 @@ export class ValueStore {
     this.subtract(replaced);
   }
 
-  /** The same for many changes, in later calls of `tidy`. */
+  /** Queues the values of a bulk deletion, which `tidy` releases incrementally. */
   releaseLater(deletions: Iterator<Version>): void {
     if (this.usedBytes > 0) this.deletions.push(deletions);
   }
 
   /**
-   * Releases and moves values, for about `steps` microseconds. Returns how many steps it did: fewer
-   * if there is no more to do.
+   * Releases and moves values for about `steps` microseconds. Returns the number of steps done,
+   * which is less than `steps` if no work remains.
    */
   tidy(steps: number): number {
     let done = 0;
@@ -114,7 +114,7 @@ export class ValueStore {
     return slabBytes - usedBytes > Math.max(UNUSED_BYTES_MIN, usedBytes * UNUSED_SHARE);
   }
 
-  /** Together no more than it takes to stop being wasteful, but at least one if there is one. */
+  /** Selects a small batch of the emptiest slabs to evacuate. */
   private emptiest(): Slab[] {
     const fillOf = (slab: Slab) =>
       slab === this.open ? 1 : slab.usedBytes / slab.buffer.byteLength;
@@ -132,7 +132,7 @@ export class ValueStore {
     return found;
   }
 
-  /** The slab of the buffer that `value` is a part of; null: that buffer is too small for one. */
+  /** The slab for the buffer that contains `value`, or null if the buffer is too small. */
   private slabAround({ buffer, length }: Uint8Array): Slab | null {
     const known = this.slabs.get(buffer);
     if (known !== undefined) return known;

@@ -1,7 +1,7 @@
 /**
- * An ordered map from keys to versions: a B+ tree whose nodes know what is below them. So a range
- * is counted and weighed, and cut out of the tree, in a time that does not depend on its length,
- * and its recent changes are found without a look at the other keys.
+ * A sorted map from keys to versions: a copy-on-write B+ tree whose nodes store subtree totals. So
+ * counting, sizing or cutting out a range takes logarithmic time, and recent changes are found
+ * without visiting unchanged keys.
  */
 import { must } from "../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
@@ -11,23 +11,22 @@ import type { LeaseId, Version } from "./version.ts";
 
 /** A node with more entries is split. */
 const ENTRIES_MAX = 32;
-/** A node with fewer joins a neighbour that has room. */
+/** A node with fewer entries is merged into a neighbor that has room. */
 const ENTRIES_FEW = 8;
 
-/** Which keys to take out. */
+/** The keys to remove from a tree. */
 export interface Cut extends Span {
-  /** Only keys of this lease, for which all with a lease are looked at; null: all. */
+  /** If set, removes only the keys of this lease, which requires visiting all leased keys. */
   readonly lease: LeaseId | null;
 }
 
-/** By key, in bytewise order. Iterators are valid until the next change. */
+/** Versions in bytewise key order. Iterators are valid until the next change. */
 export class VersionTree<V extends Version> {
   private owner = {};
   private root: Node<V>;
   /**
-   * The key of the last search, what was found, and its place in each node from the root down. A
-   * write asks for its key several times, and to compare keys is most of its work in the tree.
-   * Null: the tree has changed since.
+   * Caches the last search: its key, its result, and its path from the root. A write looks up its
+   * key several times, and key comparisons dominate the cost. Any change resets `lastKey` to null.
    */
   private lastKey: Key | null = null;
   private lastFound: V | null = null;
@@ -37,7 +36,7 @@ export class VersionTree<V extends Version> {
     this.root = root;
   }
 
-  /** What all of it is together. */
+  /** The totals of the whole tree. */
   get sums(): Readonly<Sums> {
     return this.root;
   }
@@ -58,7 +57,7 @@ export class VersionTree<V extends Version> {
     return this.lastFound;
   }
 
-  /** The version at this place in the order of keys, from 0 on; null: there are not so many. */
+  /** The version at this zero-based position in key order, or null if it is out of range. */
   at(index: number): V | null {
     let node = this.root;
     let left = index;
@@ -72,7 +71,7 @@ export class VersionTree<V extends Version> {
     return node.versions[left] ?? null;
   }
 
-  /** Returns the version that it replaces. */
+  /** Inserts a version, and returns the one that it replaces. */
   set(version: V): V | null {
     const before = this.get(version.key);
     const root = this.ownedRoot();
@@ -85,8 +84,8 @@ export class VersionTree<V extends Version> {
   }
 
   /**
-   * Adds a version whose key is after all that the tree ever had. Compares no keys, and leaves all
-   * nodes full but the last of each height.
+   * Bulk loading: appends a version whose key is greater than any the tree has held. It compares no
+   * keys, and fills every node except the last on each level.
    */
   append(version: V): void {
     const root = this.ownedRoot();
@@ -97,7 +96,7 @@ export class VersionTree<V extends Version> {
     this.root.push(version.key, next);
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether the key existed. */
   delete(key: Key): boolean {
     if (this.get(key) === null) return false;
     this.deleteIn(this.ownedRoot(), key);
@@ -105,14 +104,14 @@ export class VersionTree<V extends Version> {
     return true;
   }
 
-  /** What the keys from `start` on and before `end` are together; null: to the last. */
+  /** The totals of the keys in `[start, end)`. A null `end` is unbounded. */
   sumsOf(start: Key, end: Key | null): Readonly<Sums> {
     const sums = new Sums();
     if (end === null || start < end) addUp(this.root, { start, end, sums });
     return sums;
   }
 
-  /** Takes these keys out, and returns them as a tree of their own. */
+  /** Removes the keys, and returns them as a new tree. */
   cut(cut: Cut): VersionTree<V> {
     if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree<V>();
     const root = this.ownedRoot();
@@ -121,12 +120,12 @@ export class VersionTree<V extends Version> {
     return new VersionTree(withoutIdle(taken));
   }
 
-  /** Those with a lease, in order. */
+  /** The versions that have a lease, in key order. */
   leased(): Generator<V, void> {
     return leasedBelow(this.root);
   }
 
-  /** From `start` on and before `end`, in order: the versions written after revision `since`. */
+  /** The versions in `[start, end)` that were written after revision `since`, in key order. */
   *from(start: Key, end: Key | null = null, since = -1): Generator<V, void> {
     for (let next: Key | null = start; next !== null && (end === null || next < end); ) {
       const first: Key = next;
@@ -146,7 +145,7 @@ export class VersionTree<V extends Version> {
     }
   }
 
-  /** The same in reverse order. */
+  /** Like `from`, in reverse order. */
   *before(end: Key | null, start = FIRST_KEY, since = -1): Generator<V, void> {
     for (let last = end; ; ) {
       let bound: Key | null = null;
@@ -167,13 +166,13 @@ export class VersionTree<V extends Version> {
     }
   }
 
-  /** As it is now. Takes no time: what neither side changes is shared. */
+  /** Returns a copy-on-write clone, in constant time. */
   clone(): VersionTree<V> {
     this.owner = {};
     return new VersionTree(this.root);
   }
 
-  /** Every change begins here. */
+  /** Prepares the root for a change. Every change must call this first. */
   private ownedRoot(): Node<V> {
     this.lastKey = null;
     this.root = this.owned(this.root);
@@ -190,7 +189,9 @@ export class VersionTree<V extends Version> {
     return child;
   }
 
-  /** Returns a new node with the version, to follow `node`, if there is no room below that. */
+  /**
+   * Appends below `node`. If that subtree is full, returns a new right sibling with the version.
+   */
   private appendIn(node: Node<V>, version: V): Node<V> | null {
     let child: Node<V> | null = null;
     if (!node.isLeaf) {
@@ -227,8 +228,9 @@ export class VersionTree<V extends Version> {
   }
 
   /**
-   * `key` has just made the child too large. Where keys come in order, nodes stay full: so a key
-   * near the end begins a new one, which joins the next if that is not half full.
+   * Splits a child that `key` has overfilled. If the key is near the end, the split is at the key,
+   * so that sequential inserts leave full nodes. The new node then merges with a small right
+   * sibling.
    */
   private split(node: Node<V>, at: number, key: Key): void {
     const child = node.child(at);
@@ -236,7 +238,7 @@ export class VersionTree<V extends Version> {
     const place = Math.min(placeOf(child.keys, key), length - 1);
     const isNearEnd = place >= length - ENTRIES_FEW / 2;
     const right = child.moveOut(isNearEnd ? place : length >>> 1, length);
-    // All keys of the first child may be before its bound, and bounds must stay in order.
+    // The first child's unused separator may exceed its keys, so reset it to keep `keys` sorted.
     if (at === 0) node.keys[0] = FIRST_KEY;
     node.keys.splice(at + 1, 0, must(right.keys[0], "a half has keys"));
     node.children.splice(at + 1, 0, right);
@@ -260,7 +262,7 @@ export class VersionTree<V extends Version> {
     return gone;
   }
 
-  /** Drops the child if it is empty. If it is small, it joins a neighbour that has room. */
+  /** Removes an empty child, or merges a small one into a neighbor that has room. */
   private tidy(node: Node<V>, at: number): void {
     const { length } = node.child(at).keys;
     if (length === 0) {
@@ -271,7 +273,7 @@ export class VersionTree<V extends Version> {
     }
   }
 
-  /** Makes one of a child and the next, if there are both and they fit. */
+  /** Merges a child with its right sibling, if both exist and fit into one node. */
   private join(node: Node<V>, at: number): boolean {
     const right = node.children[at + 1];
     if (at < 0 || right === undefined) return false;
@@ -286,12 +288,12 @@ export class VersionTree<V extends Version> {
     joined.changeAll(right, 1);
     node.keys.splice(at + 1, 1);
     node.children.splice(at + 1, 1);
-    // Two small ones can be neighbours now.
+    // The merge may have made two small children adjacent.
     if (seam > 0) for (const each of [seam, seam - 1]) this.tidy(joined, each);
     return true;
   }
 
-  /** Without a lease, only the nodes at the ends are looked into. Returns one of equal height. */
+  /** Returns the removed keys as a node of equal height. Without a lease, visits only the edges. */
   private cutIn(node: Node<V>, cut: Cut): Node<V> {
     const { start, end, lease } = cut;
     if (node.isLeaf) {
@@ -315,7 +317,7 @@ export class VersionTree<V extends Version> {
     return taken;
   }
 
-  /** Takes out the keys of the lease, of the entries from `from` on and before `to`. */
+  /** Removes the entries in `[from, to)` that belong to the lease. */
   private cutLeaf(
     leaf: Node<V>,
     { from, to, lease }: { from: number; to: number; lease: LeaseId },
@@ -339,7 +341,7 @@ export class VersionTree<V extends Version> {
   }
 }
 
-/** The topmost node that has more than one child, or is a leaf. */
+/** Skips root nodes that have only one child. */
 function withoutIdle<V extends Version>(root: Node<V>): Node<V> {
   let node = root;
   while (node.children.length === 1) node = node.child(0);

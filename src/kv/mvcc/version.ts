@@ -1,13 +1,13 @@
-/** One state of one key, and what callers see of it. */
+/** The stored versions of keys, and the form in which reads return them. */
 import { bytesOf, copyOfString, type Uint64 } from "../../lib/bytes.ts";
 import type { Key } from "./key.ts";
 import { FIXED } from "../rules.ts";
 import type { SlabValue } from "./slab.ts";
 
-/** Names a lease, from 1 on. Clients may choose any. */
+/** A lease id, from 1 up. Clients may choose their own. */
 export type LeaseId = Uint64;
 
-/** What is known of a key besides its value. */
+/** The metadata of a key. */
 export interface Metadata {
   /** Counts the puts since the key was created: 1, 2, 3…, and 1 again after a delete. */
   readonly version: number;
@@ -15,7 +15,7 @@ export interface Metadata {
   readonly createRevision: number;
   /** Revision of the last put. */
   readonly modRevision: number;
-  /** The lease that it lives as long as; left out: none. */
+  /** The lease that the key is attached to, if any. */
   readonly lease?: LeaseId | undefined;
 }
 
@@ -29,21 +29,20 @@ export interface KeyValue extends Metadata {
 }
 
 /**
- * A value in memory. A keyspace has short ones as byte strings, and the others in slabs: see
- * value-store.ts. Plain bytes are for versions that no keyspace keeps.
+ * A value in memory. A keyspace stores short values as byte strings, and others in slabs (see
+ * value-store.ts). Plain arrays occur only in versions outside a keyspace.
  */
 export type Stored = string | SlabValue | Uint8Array;
 
 /**
- * What a key became at `modRevision`. Nothing but `prev` ever changes, and that only from the
- * older version to null, by a purge. Whether `prev` still reaches below the compaction revision
- * is chance: never look there.
+ * The state of a key at `modRevision`. It is immutable, except that a purge sets `prev` to null.
+ * Never follow `prev` below the compaction revision, where the result depends on purge progress.
  */
 export interface Version extends Metadata {
   readonly key: Key;
-  /** Null: deleted (a tombstone, whose version and createRevision are 0). */
+  /** Null for a tombstone, whose version and createRevision are 0. */
   readonly stored: Stored | null;
-  /** Of a tombstone: the key's lease has expired. Left out: it was deleted. */
+  /** Set on a tombstone if the key was deleted because its lease expired. */
   readonly expired?: true;
   /** The version before this one. */
   prev: Version | null;
@@ -53,16 +52,16 @@ export interface Version extends Metadata {
 export type LiveVersion = Version & { readonly stored: Stored };
 
 /**
- * What a version costs beside key and value, roughly: objects, tree and history. Measured with a
- * million keys of 23 bytes and values of 32, which account for 183 bytes each: 207 to 215 bytes of
- * heap while in the history, 186 to 194 when that was purged.
+ * The approximate overhead of a version besides key and value: objects, tree and history. A million
+ * 23-byte keys with 32-byte values count as 183 bytes each. Their measured heap use is 207 to 215
+ * bytes while in the history, and 186 to 194 after a purge.
  */
 export const VERSION_BYTES = FIXED.versionBytes;
 
 /**
- * The string to keep for a new key: another one than `key`. Strings that were put into a Set or a
- * Map, as transactions do with their keys, are in a table of V8 for as long as they live, and its
- * collector walks over all of that while everything waits: 45 ms with a million keys.
+ * Copies a new key for storage. A string that was used in a Set or Map, as transactions do with
+ * keys, stays in a V8 table for life. The garbage collector scans that table during a pause, which
+ * takes 45 ms with a million keys.
  */
 export function storedKey(key: Key): Key {
   return copyOfString(key) as Key;
@@ -75,13 +74,13 @@ export function isLive(version: Version): version is LiveVersion {
 /** The part of the metadata that follows from the version before, unless an import sets it. */
 export type Origin = Pick<Metadata, "version" | "createRevision">;
 
-/** Whether the origin of a put does not follow from `prev`, which must not be purged. */
+/** Whether an import set the version or create revision. `prev` must not be purged yet. */
 export function hasOwnOrigin({ version, createRevision, modRevision, prev }: LiveVersion): boolean {
   if (prev === null || !isLive(prev)) return version !== 1 || createRevision !== modRevision;
   return version !== prev.version + 1 || createRevision !== prev.createRevision;
 }
 
-/** What a key becomes when it is deleted. */
+/** Creates the tombstone that deletes `prev`. */
 export function tombstoneOf(
   prev: LiveVersion,
   { revision, expired }: { readonly revision: number; readonly expired: boolean },
@@ -92,8 +91,8 @@ export function tombstoneOf(
 }
 
 /**
- * The memory that a version accounts for: the same number on every node. A tombstone shares its key
- * with what was deleted.
+ * The memory that a version counts for, which is equal on every node. A tombstone shares its key
+ * with the deleted version.
  */
 export function sizeOf({ key, stored }: Version): number {
   return VERSION_BYTES + (stored === null ? 0 : key.length + stored.length);

@@ -13,9 +13,9 @@ import { hasOwnOrigin, isLive } from "../mvcc/version.ts";
 export const LOWERED_FORMAT = 2;
 
 /**
- * The chunks of the state in the oldest format that holds it; null: it has that format already. The
- * digest does not cover the format, and the ids that are dropped belong to the old cluster. Members
- * may be restored by different releases, so all of them must decide this in the same way.
+ * Re-encodes the state in the oldest format that can represent it, or returns null if it already
+ * has that format. The digest does not cover the format, and the dropped ids belong to the old
+ * cluster. Different releases may restore different members, so all must decide this identically.
  */
 export function loweredChunks(view: KeysView, fields: FrozenFields): Iterator<Uint8Array> | null {
   if (fields.format <= LOWERED_FORMAT) return null;

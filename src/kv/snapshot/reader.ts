@@ -1,4 +1,4 @@
-/** A state from the chunks of a snapshot, built beside the present one. */
+/** Builds a new state from the chunks of a snapshot, without touching the current state. */
 import { ByteReader, bytesOf, MalformedError, NewerFormatError } from "../../lib/bytes.ts";
 import { type RaisedAlarm, raisedAlarmCodec } from "../alarms.ts";
 import { loadRecord, recordCodec } from "../auth/codec.ts";
@@ -51,17 +51,17 @@ interface Header extends StateFields {
   readonly compactRevision: number;
 }
 
-/** Throws a MalformedError for whatever is wrong with a chunk. */
+/** Decodes a snapshot chunk by chunk. Any invalid chunk throws MalformedError. */
 export class SnapshotReader {
   private readonly done: (state: State, fields: StateFields) => void;
   private readonly deletedSinglyMax: number | undefined;
   private keyspace = new Keyspace();
   private deletions = new DeletionRun(this.keyspace);
-  /** Of the last change. */
+  /** The revision of the last change read. */
   private revision = 0;
-  /** Null: it was not read yet. */
+  /** Null until the header has been read. */
   header: Header | null = null;
-  /** The kind of the last chunk that was not a part. They come in the order of their numbers. */
+  /** The kind of the last chunk other than PART. `mayFollow` defines the order of kinds. */
   private stage = 0;
   private parts: Uint8Array[] = [];
   private bases = 0;
@@ -80,15 +80,15 @@ export class SnapshotReader {
   private waiting = 0;
   private lastKey = "" as Key;
 
-  /** `done` is called by `commit`, with the whole state. `deletedSinglyMax`: see Keyspace. */
+  /** `commit` calls `done` with the complete state. See Keyspace for the threshold. */
   constructor(done: (state: State, fields: StateFields) => void, deletedSinglyMax?: number) {
     this.deletedSinglyMax = deletedSinglyMax;
     this.done = done;
   }
 
   /**
-   * Takes the next chunk, as it was cut, which must never change afterwards. Throws MalformedError
-   * where it makes no sense; then the reader is of no more use.
+   * Reads the next chunk, which must have its original boundaries and must never be modified
+   * afterwards. Throws MalformedError if it is invalid, after which the reader is unusable.
    */
   feed(chunk: Uint8Array): void {
     const source = new ByteReader(chunk);
@@ -225,7 +225,7 @@ export class SnapshotReader {
     this.keyspace.skipTo(this.revision);
   }
 
-  /** Moves a key from one lease to another; 0: none. */
+  /** Moves a key from one lease to another. An id of 0 means no lease. */
   private attach(key: Key, { from, to }: { from: LeaseId; to: LeaseId }): void {
     if (from > 0) {
       this.leased.delete(from, key);
@@ -299,7 +299,7 @@ export class SnapshotReader {
   }
 }
 
-/** Whether a chunk of `kind` may come when the last one that was not a part was of kind `stage`. */
+/** Whether a chunk of `kind` may follow a chunk of kind `stage`, ignoring PART chunks. */
 function mayFollow(kind: number, stage: number): boolean {
   switch (kind) {
     case HEADER:

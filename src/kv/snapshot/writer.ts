@@ -1,8 +1,8 @@
 /**
- * A frozen state as chunks of bytes, and back.
+ * Encodes a frozen state as the chunks of a snapshot. reader.ts decodes them.
  *
  * The chunks contain the history: the keys as they were just before the compaction revision, and
- * then every change since. To restore a snapshot is to replay it. Equal states have equal chunks,
+ * then every change since. A restore replays these changes. Equal states have equal chunks,
  * on every node and after any number of restores.
  *
  * ```
@@ -10,7 +10,7 @@
  *            chunk that they belong to
  * header   = 1 (u8), format (u8), revision, compactRevision, time, nextLease, commands (varints),
  *            hash (two u32), from format 4 on bumpRevision (varint; 0: none), from format 5 on
- *            quota: as command.ts says, and in format 6 the format of commands (varint), and the
+ *            quota: see command.ts, and in format 6 the format of commands (varint), and the
  *            cluster ids if there are any
  * format   = 3; 4 where there was a bump, and nothing was changed at the revision that it led to;
  *            5 where there is a quota; or 6 where all members understand commands of format 2+:
@@ -23,11 +23,11 @@
  *            where it has one, value. From command format 3 on, for imported changes: plus 8 where
  *            the number of skipped revisions (varint) follows the op, and plus 16 where version and
  *            createRevision (varints) follow the key
- * leases   = 4 (u8), then to the end of the chunk, ids ascending: as result.ts says
+ * leases   = 4 (u8), then to the end of the chunk, ids ascending: see result.ts
  * responses = 5 (u8), then to the end of the chunk, the oldest first: key, or key and user (sized),
  *            fingerprint (u32), time (varint), result (sized)
- * users    = 8 (u8), then to the end of the chunk: as auth/codec.ts says
- * alarms   = 9 (u8), then to the end of the chunk: as alarms.ts says. They follow the users, from
+ * users    = 8 (u8), then to the end of the chunk: see auth/codec.ts
+ * alarms   = 9 (u8), then to the end of the chunk: see alarms.ts. They follow the users, from
  *            command format 3 on
  * end      = 6 (u8), counts of bases, changes, leases, responses and users (varints)
  * part     = 7 (u8), then to the end of the chunk: the next part of a large value
@@ -56,26 +56,26 @@ import {
   type Version,
 } from "../mvcc/version.ts";
 
-/** What a snapshot says of the state as a whole. */
+/** The global fields in a snapshot's header. */
 export interface StateFields extends HashState {
   /** Cluster time of the last command. */
   readonly time: number;
   readonly nextLease: number;
 }
 
-/** All that is frozen beside keys and history. */
+/** The frozen state other than keys and history. */
 export interface FrozenFields extends StateFields {
   readonly leases: LeaseTree;
   readonly responses: ResponseTree;
   readonly users: readonly UsersRecord[];
   readonly quota: Quota;
-  /** Of commands: see format.ts. */
+  /** The command format: see format.ts. */
   readonly format: number;
   readonly clusterIds: ClusterIds | null;
   readonly alarms: readonly RaisedAlarm[];
 }
 
-/** The keys of a snapshot: a `View`, or the same from another source. */
+/** The keys and history of a snapshot: a `View`, or an equivalent from another source. */
 export interface KeysView extends Pick<View, "revision" | "compactRevision" | "bumpRevision"> {
   baseVersions(): Iterable<Step<LiveVersion>>;
   changes(): Iterable<Version>;
@@ -112,21 +112,21 @@ export const OWN_ORIGIN = 16;
 /** A chunk ends with the record that reaches this size: about a millisecond of work. */
 const CHUNK_BYTES = 32 * 1024;
 /**
- * Room for a chunk and one more record of the usual kind, so that nothing is copied, and nothing
- * left behind, as it grows: the collector would look through all the memory far more often.
+ * The initial buffer size: a chunk plus one typical record. Growing the buffer would copy it and
+ * create garbage, which makes full collections much more frequent.
  */
 const CHUNK_CAPACITY = CHUNK_BYTES + 8 * 1024;
-/** A chunk ends after this many steps, even where few of them had anything to write. */
+/** A chunk ends after this many steps, even if few of them produced a record. */
 const STEPS_MAX = 1024;
-/** Larger values travel in parts, so that no chunk grows much beyond its size. */
+/** Larger values are split into PART chunks, which keeps the size of chunks bounded. */
 export const INLINE_BYTES_MAX = 32 * 1024;
 export const PART_BYTES_MAX = 128 * 1024;
-/** An empty chunk: there was work, and nothing to write. */
+/** An empty chunk, which lets the caller yield during work that produces no output. */
 const PAUSE = new Uint8Array();
 
 /**
- * The chunks of a view, each made when it is asked for. The view must stay open meanwhile. An empty
- * chunk is only a pause in long work, and no part of the snapshot.
+ * Lazily encodes a view as chunks. The view must stay open until the end. Empty chunks only mark
+ * pauses, and are not part of the snapshot.
  */
 export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator<Uint8Array> {
   const { time, commands, hash, nextLease, quota, format } = fields;
@@ -169,7 +169,7 @@ export function* encodeSnapshot(view: KeysView, fields: FrozenFields): Generator
   yield end.finish();
 }
 
-/** The same for small records. */
+/** Encodes small records as chunks of one kind, and returns the number of records. */
 function* encodeRecords<Item>(
   kind: number,
   records: Iterable<Item>,
@@ -199,14 +199,14 @@ function encodeResponse(
   out.sizedString(result);
 }
 
-/** The revision from which the first change of the history counts. */
+/** The revision that precedes the first change in the history. */
 export function revisionBefore(view: Pick<View, "compactRevision" | "bumpRevision">): number {
   const { compactRevision, bumpRevision } = view;
   const isAtBump = bumpRevision > 0 && bumpRevision === compactRevision;
   return isAtBump ? bumpRevision : Math.max(compactRevision - 1, 1);
 }
 
-/** Makes chunks of one kind, and returns the number of records in them. */
+/** Encodes versions as chunks of one kind, and returns the number of records. */
 function* encodeAll<V extends Version>(
   kind: number,
   steps: Iterable<Step<V>>,
@@ -243,7 +243,7 @@ function chunkOf(kind: number): CommandWriter {
   return out;
 }
 
-/** The value, where it travels in parts. */
+/** Returns the value if it must be split into parts, otherwise null. */
 function largeValue({ stored }: Version): Uint8Array | null {
   return stored !== null && stored.length > INLINE_BYTES_MAX ? bytesOfStored(stored) : null;
 }
@@ -266,7 +266,7 @@ function encodeBase(out: ByteWriter, base: LiveVersion): void {
   encodeValue(out, base.stored);
 }
 
-/** `step`: how much later its revision is than that of the change before. */
+/** `step` is the difference between this change's revision and the previous one's. */
 function encodeChange(out: ByteWriter, change: Version, step: number): void {
   const marked = isLive(change) ? change.lease !== undefined : change.expired === true;
   const isOwn = isLive(change) && hasOwnOrigin(change);
