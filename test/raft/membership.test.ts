@@ -207,8 +207,10 @@ describe("the history of configurations", () => {
       const newest = list.at(-1)?.at ?? 0;
       if (random.chance(60)) {
         const at = newest + random.between(1, 3);
-        made.append(asIndex(at), second);
-        list.push({ at, config: second });
+        // A distinct object for each entry, so that returning the wrong one fails.
+        const config = { ...second };
+        made.append(asIndex(at), config);
+        list.push({ at, config });
       } else if (random.chance(50)) {
         const at = random.between(kept + 1, newest + 1);
         made.truncateFrom(asIndex(at));
