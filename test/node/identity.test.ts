@@ -28,7 +28,7 @@ const first = { incarnation: "first", since: 0, start: 0 };
 const second = { incarnation: "second", since: 0, start: 0 };
 
 test("a peer is admitted once its incarnation is durable, and only with that incarnation", () => {
-  const { disk, pump } = openRig();
+  const { disk, scheduler } = openRig();
   const registry = new PeerRegistry(disk);
   expect(registry.admit(n2, first)).toBe("later");
   expect(registry.admit(n2, first)).toBe("later");
@@ -38,7 +38,7 @@ test("a peer is admitted once its incarnation is durable, and only with that inc
     isDurable = true;
   });
   expect(isDurable).toBe(false);
-  pump.settle();
+  scheduler.settle();
   expect(isDurable).toBe(true);
   expect(registry.admit(n2, first)).toBe("yes");
   expect(registry.admit(n2, second)).toBe("no");
@@ -47,16 +47,16 @@ test("a peer is admitted once its incarnation is durable, and only with that inc
 });
 
 test("a recovered incarnation replaces the previous one", () => {
-  const { disk, pump } = openRig();
+  const { disk, scheduler } = openRig();
   const registry = new PeerRegistry(disk);
   registry.record(n2, first, () => {});
-  pump.settle();
+  scheduler.settle();
   const third = { incarnation: "third", since: 9, start: 0 };
   // A recovering peer does not count toward quorums, so it is admitted without being saved.
   expect(registry.admit(n2, { ...third, since: null })).toBe("yes");
   expect(registry.admit(n2, { ...third, since: 0 })).toBe("no");
   expect(registry.admit(n2, third)).toBe("later");
-  pump.settle();
+  scheduler.settle();
   expect(registry.admit(n2, third)).toBe("yes");
   expect(registry.admit(n2, { ...third, incarnation: "another" })).toBe("no");
   expect(registry.admit(n2, { ...third, incarnation: "another", since: 5 })).toBe("older");
@@ -72,12 +72,12 @@ function startOf(segment: number, chance: number): number {
 }
 
 test("a rolled-back data directory is detected by its start number", () => {
-  const { disk, pump } = openRig();
+  const { disk, scheduler } = openRig();
   const registry = new PeerRegistry(disk);
   const second = { ...first, start: startOf(2, 7) };
   for (const peer of [{ ...first, start: startOf(1, 900) }, second]) {
     expect(registry.admit(n2, peer)).toBe("later");
-    pump.settle();
+    scheduler.settle();
     expect(registry.admit(n2, peer)).toBe("yes");
   }
   // The copy was made before the second start, and begins the same segment.
@@ -93,10 +93,10 @@ test("a rolled-back data directory is detected by its start number", () => {
 });
 
 test("any flipped bit in identity.json or peers.json is detected or harmless", () => {
-  const { disk, pump } = openRig();
+  const { disk, scheduler } = openRig();
   new PeerRegistry(disk).record(n2, first, () => {});
   join(disk, identity, () => {});
-  pump.settle();
+  scheduler.settle();
   const found = must(readIdentity(disk), "the identity is there");
   expect(found).toEqual({ ...identity, joined: true });
   for (const name of ["identity.json", "peers.json"]) {

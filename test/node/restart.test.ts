@@ -9,33 +9,33 @@ import { coreOf } from "../sim/sim-node.ts";
 
 /** Three nodes that serve clients, and a follower that has applied `k=old`. */
 function serving() {
-  const world = new RepairCluster("restart");
-  world.startAll();
-  world.write("k", "old");
-  world.waitFor("whole", () => world.isConverged);
-  for (const { life } of world.nodes) life.node.commitRecorder.start();
-  const node = world.nodes.find((each) => each !== world.leader);
-  const idle = (ms) => world.runUntil(() => false, ms);
+  const cluster = new RepairCluster("restart");
+  cluster.startAll();
+  cluster.write("k", "old");
+  cluster.waitFor("whole", () => cluster.isConverged);
+  for (const { life } of cluster.nodes) life.node.commitRecorder.start();
+  const node = cluster.nodes.find((each) => each !== cluster.leader);
+  const idle = (ms) => cluster.runUntil(() => false, ms);
   const write = (value) => {
-    world.write("k", value);
-    world.waitFor("applied", () => world.read(node, "k") === value);
+    cluster.write("k", value);
+    cluster.waitFor("applied", () => cluster.read(node, "k") === value);
   };
   const shutDown = () => {
     let isDone = false;
     node.life.node.commitRecorder.finish(() => (isDone = true));
-    world.waitFor("the final record is durable", () => isDone);
+    cluster.waitFor("the final record is durable", () => isDone);
   };
   const cutPower = () => {
-    for (const each of world.nodes) if (each.isRunning) each.stop("power");
+    for (const each of cluster.nodes) if (each.isRunning) each.stop("power");
   };
   /** What the node serves if it starts alone. */
   const restart = () => {
     cutPower();
     node.start();
     idle(ELECTION_MS);
-    return hasRestoredState(node.life) ? world.read(node, "k") : "nothing";
+    return hasRestoredState(node.life) ? cluster.read(node, "k") : "nothing";
   };
-  return { world, node, idle, write, shutDown, cutPower, restart };
+  return { cluster, node, idle, write, shutDown, cutPower, restart };
 }
 
 test("the last write before a clean shutdown is served after restarts and later crashes", () => {

@@ -60,7 +60,7 @@ let calls: string[];
 
 beforeEach(() => {
   rig = openRig();
-  rig.pump.settle();
+  rig.scheduler.settle();
   raft = new Raft(raftOptions, nothingSaved, 0 as Millis);
   inputs = [];
   state = [];
@@ -128,7 +128,7 @@ function sendAllButLast(file: Uint8Array): number {
   let offset = 0;
   for (; offset + PART_BYTES < file.length; offset += PART_BYTES) {
     const response = send(file, offset);
-    rig.pump.settle();
+    rig.scheduler.settle();
     expect(response()).toEqual({ type: "want", offset: offset + PART_BYTES });
   }
   expect(offset).toBeGreaterThan(0);
@@ -139,12 +139,12 @@ function sendAllButLast(file: Uint8Array): number {
 test("a received snapshot reaches Raft only after its last chunk and rename are durable", () => {
   const file = peerSnapshotFile();
   const response = send(file, sendAllButLast(file));
-  while (rig.pump.waiting.length > 0) {
+  while (rig.scheduler.waiting.length > 0) {
     expect(inputs).toEqual([]);
     expect(response()).toBe(null);
-    rig.pump.step();
+    rig.scheduler.step();
   }
-  expect(rig.pump.began.at(-1)).toMatch(/^rename incoming-/);
+  expect(rig.scheduler.began.at(-1)).toMatch(/^rename incoming-/);
   expect(response()).toEqual({ type: "want", offset: file.length });
   expect(inputs).toEqual([
     { type: "message", message: expect.objectContaining({ type: "snapshot", from: n2, to: n1 }) },
@@ -161,7 +161,7 @@ test("a large state is freed before the received snapshot is loaded from disk", 
   heldBytes = LIMITS.liveLoadBytesMax + 1;
   const file = peerSnapshotFile();
   send(file, sendAllButLast(file));
-  rig.pump.settle();
+  rig.scheduler.settle();
   // The first chunk says whether this version can read the state.
   expect(calls.splice(0)).toEqual(["feed"]);
   snapshots.install(inputs[0].message.meta);
@@ -191,7 +191,7 @@ test("a large chunk is decoded over several turns, and duplicates are ignored", 
     turns += 1;
   }
   expect(turns).toBe(5);
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(responses).toEqual([{ type: "want", offset: data.length }]);
   expect(rig.disk.read(snapshotName(meta(5, 1)))).toEqual(data);
 });
@@ -204,7 +204,7 @@ test("a damaged snapshot is discarded, and leaves no file", () => {
     let offset = 0;
     for (; offset < file.length; offset += PART_BYTES) {
       const getResponse = send(damaged, offset);
-      rig.pump.settle();
+      rig.scheduler.settle();
       const response = getResponse();
       if (response?.type !== "want" || response.offset !== offset + PART_BYTES) {
         expect(response).toEqual({ type: "want", offset: 0 });
@@ -212,7 +212,7 @@ test("a damaged snapshot is discarded, and leaves no file", () => {
       }
     }
     expect(offset).toBeLessThan(file.length);
-    rig.pump.settle();
+    rig.scheduler.settle();
     expect(rig.disk.list().filter((name) => /^(incoming|snapshot)/.test(name))).toEqual([]);
   }
   expect(inputs).toEqual([]);
@@ -269,13 +269,13 @@ test("a repair snapshot does not reset the log after a newer snapshot was instal
   });
   snapshots.afterTurn(raft);
   // Hold the repair snapshot just before its rename completes.
-  const { waiting } = rig.pump;
-  while (!waiting.some(({ what }) => what.startsWith("rename"))) rig.pump.step();
+  const { waiting } = rig.scheduler;
+  while (!waiting.some(({ what }) => what.startsWith("rename"))) rig.scheduler.step();
   const [rename] = waiting.splice(0);
 
   const file = peerSnapshotFile();
   send(file, sendAllButLast(file));
-  rig.pump.settle();
+  rig.scheduler.settle();
   const [input] = inputs;
   const message = input?.type === "message" ? input.message : null;
   const theirs = must(message?.type === "snapshot" ? message.meta : null, "a snapshot");
@@ -283,7 +283,7 @@ test("a repair snapshot does not reset the log after a newer snapshot was instal
   writeNow(rig, { reset: theirs });
 
   must(rename, "the own snapshot").complete();
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(isHealed).toBe(false);
   const found = openRig(rig.disk).storage.saved;
   expect(found.snapshot).toEqual(theirs);

@@ -29,7 +29,7 @@ class SingleNode {
   /** The activity labels that the node passed to `runtime.doing`. */
   readonly labels: string[] = [];
   readonly machine = new KvStore();
-  readonly #pump = new DiskScheduler();
+  readonly #scheduler = new DiskScheduler();
   #deferred: (() => void)[] = [];
 
   open(): OpenNode<KvResult> {
@@ -50,7 +50,7 @@ class SingleNode {
         snapshots: { entries: 100, logBytes: 1e6, trailingEntries: 0 },
         segmentBytesMax: 1e6,
         recoveringAs: null,
-        disk: new SimDisk(this.#pump.schedule),
+        disk: new SimDisk(this.#scheduler.schedule),
         runtime: {
           now: () => this.now as Millis,
           nowWithSuspend: () => this.now,
@@ -69,7 +69,7 @@ class SingleNode {
         found = opened;
       },
     );
-    this.#pump.settle();
+    this.#scheduler.settle();
     const opened = must(found as OpenNode<KvResult> | StorageError | null, "it opens");
     if (opened instanceof StorageError) throw opened;
     return opened;
@@ -89,7 +89,7 @@ class SingleNode {
 
   /** `isWritten`: the disk has finished what it was writing. */
   turn(isWritten = true): void {
-    if (isWritten) this.#pump.settle();
+    if (isWritten) this.#scheduler.settle();
     this.applied.push(0);
     const runs = this.#deferred;
     this.#deferred = [];

@@ -10,31 +10,31 @@ const commitsIn = ({ messages }: Ready) =>
   messages.flatMap((message) => (message.type === "commit" ? [message.commit] : []));
 
 test("a commit that no client waits for is sent once, a tick later", () => {
-  const lead = new TestLeader("n1,n2");
-  const index = lead.propose();
-  lead.drain();
-  const ready = lead.receive(PEER, { type: "appended", matchIndex: index });
+  const leader = new TestLeader("n1,n2");
+  const index = leader.propose();
+  leader.drain();
+  const ready = leader.receive(PEER, { type: "appended", matchIndex: index });
   expect(ready.committed).toHaveLength(1);
   expect(commitsIn(ready)).toEqual([]);
-  expect(commitsIn(lead.tick())).toEqual([index]);
-  expect(commitsIn(lead.tick())).toEqual([]);
+  expect(commitsIn(leader.tick())).toEqual([index]);
+  expect(commitsIn(leader.tick())).toEqual([]);
 });
 
 test("the next append carries the commit index instead of a separate message", () => {
-  const lead = new TestLeader("n1,n2");
-  const index = lead.propose();
-  lead.drain();
-  lead.receive(PEER, { type: "appended", matchIndex: index });
-  lead.propose();
-  expect(lead.drain().messages).toMatchObject([{ type: "append", commit: index }]);
-  expect(commitsIn(lead.tick())).toEqual([]);
+  const leader = new TestLeader("n1,n2");
+  const index = leader.propose();
+  leader.drain();
+  leader.receive(PEER, { type: "appended", matchIndex: index });
+  leader.propose();
+  expect(leader.drain().messages).toMatchObject([{ type: "append", commit: index }]);
+  expect(commitsIn(leader.tick())).toEqual([]);
 });
 
 test("a follower with waiting clients is sent the commit index at once", () => {
-  const lead = new TestLeader("n1,n2");
-  const index = lead.propose();
-  lead.raft.awaitCommit(PEER, index);
-  lead.drain();
-  expect(commitsIn(lead.receive(PEER, { type: "appended", matchIndex: index }))).toEqual([index]);
-  expect(commitsIn(lead.tick())).toEqual([]);
+  const leader = new TestLeader("n1,n2");
+  const index = leader.propose();
+  leader.raft.awaitCommit(PEER, index);
+  leader.drain();
+  expect(commitsIn(leader.receive(PEER, { type: "appended", matchIndex: index }))).toEqual([index]);
+  expect(commitsIn(leader.tick())).toEqual([]);
 });

@@ -11,19 +11,19 @@ import { TICK_MS } from "./defaults.ts";
 const REMOVED = "n3" as NodeId;
 
 /** Removes n3. Only n2 acknowledges the joint entry. */
-function remove(lead: TestLeader): Index {
-  const taken = lead.raft.change([{ type: "remove", id: REMOVED }], lead.now as Millis);
+function remove(leader: TestLeader): Index {
+  const taken = leader.raft.change([{ type: "remove", id: REMOVED }], leader.now as Millis);
   if ("refused" in taken) throw new Error(taken.refused);
-  lead.drain();
-  lead.receive("n2", { type: "appended", matchIndex: taken.index });
+  leader.drain();
+  leader.receive("n2", { type: "appended", matchIndex: taken.index });
   return taken.index;
 }
 
 /** Removes n3 while one of its clients is waiting for a write. */
-function removeAfterWrite(lead: TestLeader): Index {
-  lead.raft.awaitCommit(REMOVED, lead.propose());
-  const index = remove(lead);
-  lead.tick();
+function removeAfterWrite(leader: TestLeader): Index {
+  leader.raft.awaitCommit(REMOVED, leader.propose());
+  const index = remove(leader);
+  leader.tick();
   return index;
 }
 
@@ -32,34 +32,34 @@ function isChanging({ raft }: TestLeader): boolean {
 }
 
 test("the joint configuration lasts until the removed member is sent the commit it awaits", () => {
-  const lead = new TestLeader("n1,n2,n3");
-  const joint = removeAfterWrite(lead);
-  expect(lead.raft.core.log.committed).toBe(joint);
-  expect(isChanging(lead)).toBe(true);
-  const { messages } = lead.receive(REMOVED, { type: "appended", matchIndex: joint });
+  const leader = new TestLeader("n1,n2,n3");
+  const joint = removeAfterWrite(leader);
+  expect(leader.raft.core.log.committed).toBe(joint);
+  expect(isChanging(leader)).toBe(true);
+  const { messages } = leader.receive(REMOVED, { type: "appended", matchIndex: joint });
   expect(messages).toContainEqual(
     expect.objectContaining({ to: REMOVED, type: "commit", commit: joint }),
   );
-  lead.tick();
-  expect(isChanging(lead)).toBe(false);
+  leader.tick();
+  expect(isChanging(leader)).toBe(false);
 });
 
 test("the leader waits at most an election timeout for a lagging removed member", () => {
-  const lead = new TestLeader("n1,n2,n3");
-  removeAfterWrite(lead);
-  const end = lead.now + ELECTION_MS;
-  while (lead.now < end - 2 * TICK_MS) {
-    for (const id of ["n2", REMOVED]) lead.receive(id, { type: "heartbeatResponse", readSeq: 0 });
-    lead.tick();
-    expect(isChanging(lead)).toBe(true);
+  const leader = new TestLeader("n1,n2,n3");
+  removeAfterWrite(leader);
+  const end = leader.now + ELECTION_MS;
+  while (leader.now < end - 2 * TICK_MS) {
+    for (const id of ["n2", REMOVED]) leader.receive(id, { type: "heartbeatResponse", readSeq: 0 });
+    leader.tick();
+    expect(isChanging(leader)).toBe(true);
   }
-  for (let left = 3; left > 0; left--) lead.tick();
-  expect(isChanging(lead)).toBe(false);
+  for (let left = 3; left > 0; left--) leader.tick();
+  expect(isChanging(leader)).toBe(false);
 });
 
 test("a remaining member that awaits a commit does not delay the change", () => {
-  const lead = new TestLeader("n1,n2,n3");
-  lead.raft.awaitCommit("n2" as NodeId, 5 as Index);
-  remove(lead);
-  expect(isChanging(lead)).toBe(false);
+  const leader = new TestLeader("n1,n2,n3");
+  leader.raft.awaitCommit("n2" as NodeId, 5 as Index);
+  remove(leader);
+  expect(isChanging(leader)).toBe(false);
 });

@@ -171,14 +171,14 @@ export function populatedCluster(): {
   readonly disks: Files[];
   readonly acknowledged: Acknowledged;
 } {
-  const world = new RepairCluster("usual");
-  world.startAll();
+  const cluster = new RepairCluster("usual");
+  cluster.startAll();
   const acknowledged = new Map<string, string>();
   for (let i = 0; i < 20; i++) {
     const [key, value] = [`key${i % 4}`, `value ${i}${"x".repeat((i * 37) % 120)}`];
-    assert(world.write(key, value), () => world.lines.join("\n"));
+    assert(cluster.write(key, value), () => cluster.lines.join("\n"));
     acknowledged.set(key, value);
   }
-  world.waitFor("all have the same", () => world.isConverged);
-  return { disks: world.shutDown(), acknowledged };
+  cluster.waitFor("all have the same", () => cluster.isConverged);
+  return { disks: cluster.shutDown(), acknowledged };
 }

@@ -36,12 +36,12 @@ function diskOf(files: Files): SimDisk {
 
 /** One node startup on a copy of the disk, which the test advances operation by operation. */
 class Start {
-  readonly pump = new DiskScheduler();
+  readonly scheduler = new DiskScheduler();
   readonly disk: SimDisk;
   result: Repaired<KvResult> | StorageError | null = null;
 
   constructor(disk: SimDisk, voters: readonly NodeId[] = VOTERS) {
-    this.disk = disk.fork(this.pump.schedule);
+    this.disk = disk.fork(this.scheduler.schedule);
     const newIncarnation = () => `new-${++names}`;
     const fresh = { ...original, incarnation: newIncarnation(), joined: false };
     recoverIdentity(this.disk, fresh, (found) => {
@@ -55,7 +55,7 @@ class Start {
 
   /** Completes the startup, and returns the node's identity. */
   finish(): NodeIdentity {
-    this.pump.settle();
+    this.scheduler.settle();
     const { result } = this;
     if (result === null || result instanceof StorageError) throw new Error(String(result));
     return result.identity;
@@ -133,8 +133,8 @@ describe.each([
       }
     };
     here();
-    while (start.pump.waiting.length > 0) {
-      start.pump.step();
+    while (start.scheduler.waiting.length > 0) {
+      start.scheduler.step();
       here();
     }
     expect(start.finish().since).toBe(null);
@@ -154,7 +154,7 @@ function afterCrash(disk: SimDisk): void {
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {
     isReady = true;
   });
-  start.pump.settle();
+  start.scheduler.settle();
   expect(isReady).toBe(true);
   start.disk.powerCut(loseAll);
   const again = new Start(start.disk).finish();
@@ -177,7 +177,7 @@ test("only the latest set of damaged files is kept", () => {
   expect(before).toEqual(segments.map((name) => `${name}.damaged`));
   const { opened } = first.result as Repaired<KvResult>;
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {});
-  first.pump.settle();
+  first.scheduler.settle();
   const [log] = first.disk.list().filter((name) => /^wal-\d+\.log$/.test(name));
   const name = must(log ?? null, "a new log");
   first.disk.corrupt(name, new Uint8Array(700).fill(1));
@@ -204,7 +204,7 @@ test.each([1, 2])("a cluster of %i cannot recover, so startup fails without chan
   const disk = diskOf(damaged(middle, "flip"));
   const before = disk.list().map((name) => [name, disk.read(name)]);
   const start = new Start(disk, VOTERS.slice(0, count));
-  start.pump.settle();
+  start.scheduler.settle();
   const { result } = start;
   const message = result instanceof StorageError ? result.message : "it starts";
   expect(message).toMatch(/with \d members the others cannot restore them/);

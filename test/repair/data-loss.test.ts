@@ -6,16 +6,16 @@ import { coreOf, type SimNode } from "../sim/sim-node.ts";
 import { RepairCluster } from "./cluster.ts";
 
 /** Three healthy nodes with a few writes. */
-function cluster(seed: string): RepairCluster {
-  const world = new RepairCluster(seed);
-  world.startAll();
-  for (let i = 0; i < 5; i++) world.write("key", `value ${i}`);
-  world.waitFor("all have the same", () => world.isConverged);
-  return world;
+function healthyCluster(seed: string): RepairCluster {
+  const cluster = new RepairCluster(seed);
+  cluster.startAll();
+  for (let i = 0; i < 5; i++) cluster.write("key", `value ${i}`);
+  cluster.waitFor("all have the same", () => cluster.isConverged);
+  return cluster;
 }
 
-function linksOf(world: RepairCluster, node: SimNode): string[] {
-  const others = world.nodes.filter((other) => other !== node);
+function linksOf(cluster: RepairCluster, node: SimNode): string[] {
+  const others = cluster.nodes.filter((other) => other !== node);
   return others.flatMap(({ id }) => [`${id}>${node.id}`, `${node.id}>${id}`]);
 }
 
@@ -33,21 +33,21 @@ function clusterAfterLoss(
   { wiped, stopped, absent }: (typeof parts)[number],
   how: "disk" | "bit",
 ): RepairCluster {
-  const world = cluster(`${wiped}${stopped}${how}`);
-  const [lost, holder, away] = [wiped, stopped, absent].map((id) => world.node(id));
+  const cluster = healthyCluster(`${wiped}${stopped}${how}`);
+  const [lost, holder, away] = [wiped, stopped, absent].map((id) => cluster.node(id));
   if (!lost || !holder || !away) throw new Error("three nodes");
-  world.network.partition(linksOf(world, away));
-  const isFollowed = () => world.leader !== null && world.leader !== away;
-  world.waitFor("one of the two leads", isFollowed);
-  expect(world.write("key", "acknowledged by two")).toBe(true);
+  cluster.network.partition(linksOf(cluster, away));
+  const isFollowed = () => cluster.leader !== null && cluster.leader !== away;
+  cluster.waitFor("one of the two leads", isFollowed);
+  expect(cluster.write("key", "acknowledged by two")).toBe(true);
   lost.stop("power");
   holder.stop("power");
   if (how === "disk") lost.lose("disk");
   else damageLog(lost);
-  world.network.partition([]);
+  cluster.network.partition([]);
   lost.start();
-  world.waitFor("it is up", () => lost.isUp);
-  return world;
+  cluster.waitFor("it is up", () => lost.isUp);
+  return cluster;
 }
 
 /** Flips a bit near the end of the newest segment. */
@@ -64,19 +64,19 @@ describe.each(["one node has %s damage while another is stopped", "bit"] as cons
     test.each(parts)(
       "%o: the cluster is unavailable until the stopped node returns, and loses nothing",
       (part) => {
-        const world = clusterAfterLoss(part, how);
-        const absent = world.node(part.absent);
+        const cluster = clusterAfterLoss(part, how);
+        const absent = cluster.node(part.absent);
         // The remaining node lacks the write, so the wiped node must not vote for it.
-        expect(world.write("key", "too early", 10_000)).toBe(false);
-        expect(coreOf(world.node(part.wiped)).recovering).not.toBe(null);
-        expect(world.read(absent, "key")).toBe("value 4");
+        expect(cluster.write("key", "too early", 10_000)).toBe(false);
+        expect(coreOf(cluster.node(part.wiped)).recovering).not.toBe(null);
+        expect(cluster.read(absent, "key")).toBe("value 4");
 
-        world.node(part.stopped).start();
-        world.waitFor("all are whole", () => world.isConverged);
-        for (const node of world.nodes) {
-          expect(["acknowledged by two", "too early"]).toContain(world.read(node, "key"));
+        cluster.node(part.stopped).start();
+        cluster.waitFor("all are whole", () => cluster.isConverged);
+        for (const node of cluster.nodes) {
+          expect(["acknowledged by two", "too early"]).toContain(cluster.read(node, "key"));
         }
-        const values = world.nodes.map((node) => world.read(node, "key"));
+        const values = cluster.nodes.map((node) => cluster.read(node, "key"));
         expect(new Set(values).size).toBe(1);
       },
     );
@@ -87,20 +87,20 @@ describe("two of three nodes lose data", () => {
   test.each(["with %s damage, the cluster elects no leader and accepts no writes", "bit"] as const)(
     "(%s): nobody is certain, so nothing goes on",
     (how) => {
-      const world = cluster(`two/${how}`);
-      for (const node of world.nodes) node.stop("power");
-      const [first, second, third] = world.nodes;
+      const cluster = healthyCluster(`two/${how}`);
+      for (const node of cluster.nodes) node.stop("power");
+      const [first, second, third] = cluster.nodes;
       if (!first || !second || !third) throw new Error("three nodes");
       for (const node of [first, second]) {
         if (how === "disk") node.lose("disk");
         else damageLog(node);
       }
-      world.startAll();
-      world.waitFor("all are up", () => world.nodes.every(({ isUp }) => isUp));
-      expect(world.write("key", "never", 20_000)).toBe(false);
+      cluster.startAll();
+      cluster.waitFor("all are up", () => cluster.nodes.every(({ isUp }) => isUp));
+      expect(cluster.write("key", "never", 20_000)).toBe(false);
       expect([first, second].map((node) => coreOf(node).recovering !== null)).toEqual([true, true]);
       expect(coreOf(third).recovering).toBe(null);
-      expect(world.leader).toBe(null);
+      expect(cluster.leader).toBe(null);
       // The intact node still has its log.
       expect(coreOf(third).log.lastIndex).toBeGreaterThanOrEqual(5);
     },
@@ -108,14 +108,14 @@ describe("two of three nodes lose data", () => {
 });
 
 test("nodes that lose their disks one after another each recover", () => {
-  const world = cluster("one by one");
-  for (const node of world.nodes) {
+  const cluster = healthyCluster("one by one");
+  for (const node of cluster.nodes) {
     node.stop("power");
     node.lose("disk");
-    expect(world.write("key", `while ${node.id} was away`)).toBe(true);
+    expect(cluster.write("key", `while ${node.id} was away`)).toBe(true);
     node.start();
-    world.waitFor("all are whole", () => world.isConverged);
-    expect(world.read(node, "key")).toBe(`while ${node.id} was away`);
+    cluster.waitFor("all are whole", () => cluster.isConverged);
+    expect(cluster.read(node, "key")).toBe(`while ${node.id} was away`);
   }
 });
 
@@ -126,50 +126,50 @@ function rollBack(node: SimNode): void {
 }
 
 /** A cluster in which one node's disk was copied, before it restarted and acknowledged a write. */
-function clusterWithCopy(seed: string, id: string): { world: RepairCluster; node: SimNode } {
-  const world = cluster(seed);
-  const node = world.node(id);
+function clusterWithCopy(seed: string, id: string): { cluster: RepairCluster; node: SimNode } {
+  const cluster = healthyCluster(seed);
+  const node = cluster.node(id);
   node.stop("power");
   node.copies.make(node.disk);
   node.start();
-  world.waitFor("all have the same again", () => world.isConverged);
-  expect(world.write("key", "acknowledged by all")).toBe(true);
-  world.waitFor("all have that", () => world.isConverged);
-  return { world, node };
+  cluster.waitFor("all have the same again", () => cluster.isConverged);
+  expect(cluster.write("key", "acknowledged by all")).toBe(true);
+  cluster.waitFor("all have that", () => cluster.isConverged);
+  return { cluster, node };
 }
 
 describe("a disk is rolled back to an older copy (M13)", () => {
   test.each(IDS)("%s recovers the lost entries, and counts toward quorums again", (id) => {
-    const { world, node } = clusterWithCopy(`copy/${id}`, id);
+    const { cluster, node } = clusterWithCopy(`copy/${id}`, id);
     rollBack(node);
-    expect(world.write("key", "while it was away")).toBe(true);
+    expect(cluster.write("key", "while it was away")).toBe(true);
     node.start();
-    world.waitFor("it is in doubt", () => node.isUp && coreOf(node).recovering !== null);
-    world.waitFor("all are whole", () => world.isConverged);
-    expect(world.read(node, "key")).toBe("while it was away");
+    cluster.waitFor("it is in doubt", () => node.isUp && coreOf(node).recovering !== null);
+    cluster.waitFor("all are whole", () => cluster.isConverged);
+    expect(cluster.read(node, "key")).toBe("while it was away");
   });
 
   test.each(parts)(
     "%o: the node does not vote for a candidate that lacks its lost entries",
     (part) => {
-      const { world, node } = clusterWithCopy(`copy/${part.wiped}/${part.stopped}`, part.wiped);
-      const [holder, behind] = [world.node(part.stopped), world.node(part.absent)];
-      world.network.partition(linksOf(world, behind));
-      const isFollowed = () => world.leader !== null && world.leader !== behind;
-      world.waitFor("one of the two leads", isFollowed);
-      expect(world.write("key", "acknowledged by two")).toBe(true);
-      for (const each of world.nodes) if (each !== node) each.stop("power");
+      const { cluster, node } = clusterWithCopy(`copy/${part.wiped}/${part.stopped}`, part.wiped);
+      const [holder, behind] = [cluster.node(part.stopped), cluster.node(part.absent)];
+      cluster.network.partition(linksOf(cluster, behind));
+      const isFollowed = () => cluster.leader !== null && cluster.leader !== behind;
+      cluster.waitFor("one of the two leads", isFollowed);
+      expect(cluster.write("key", "acknowledged by two")).toBe(true);
+      for (const each of cluster.nodes) if (each !== node) each.stop("power");
       rollBack(node);
-      world.network.partition([]);
+      cluster.network.partition([]);
       node.start();
       behind.start();
-      expect(world.write("key", "too early", 10_000)).toBe(false);
+      expect(cluster.write("key", "too early", 10_000)).toBe(false);
       expect(coreOf(node).recovering).not.toBe(null);
 
       holder.start();
-      world.waitFor("all are whole", () => world.isConverged);
-      for (const each of world.nodes) {
-        expect(["acknowledged by two", "too early"]).toContain(world.read(each, "key"));
+      cluster.waitFor("all are whole", () => cluster.isConverged);
+      for (const each of cluster.nodes) {
+        expect(["acknowledged by two", "too early"]).toContain(cluster.read(each, "key"));
       }
     },
   );

@@ -12,27 +12,27 @@ export const intactFiles = must(first ?? null, "three");
 
 /** Starts the cluster with a damaged disk for n1, and checks that n1 fully recovers. */
 export function expectRecovery(seed: string, damaged: Files): void {
-  const world = new RepairCluster(seed, [damaged, ...others]);
-  world.startAll();
-  world.waitFor("all are whole", () => world.isConverged);
-  expectAll(world, usual.acknowledged);
+  const cluster = new RepairCluster(seed, [damaged, ...others]);
+  cluster.startAll();
+  cluster.waitFor("all are whole", () => cluster.isConverged);
+  expectAll(cluster, usual.acknowledged);
   // Stop n3, so that the next write needs the recovered node.
-  world.node("n3").stop("power");
+  cluster.node("n3").stop("power");
   const more = new Map([...usual.acknowledged, ["key1", "one more"]]);
-  expect(world.write("key1", "one more"), world.lines.join("\n")).toBe(true);
-  world.node("n3").start();
-  world.waitFor("all are whole again", () => world.isConverged);
-  expectAll(world, more);
-  const n1 = world.node("n1");
+  expect(cluster.write("key1", "one more"), cluster.lines.join("\n")).toBe(true);
+  cluster.node("n3").start();
+  cluster.waitFor("all are whole again", () => cluster.isConverged);
+  expectAll(cluster, more);
+  const n1 = cluster.node("n1");
   const { scrub } = must(n1.life, "it runs");
-  world.waitFor("all of it was read", () => scrub.counters().rounds > 0);
+  cluster.waitFor("all of it was read", () => scrub.counters().rounds > 0);
   expectNoDamage(n1);
 }
 
-function expectAll(world: RepairCluster, acknowledged: Acknowledged): void {
-  for (const node of world.nodes) {
+function expectAll(cluster: RepairCluster, acknowledged: Acknowledged): void {
+  for (const node of cluster.nodes) {
     for (const [key, value] of acknowledged) {
-      const found = world.read(node, key);
+      const found = cluster.read(node, key);
       if (found !== value) throw new Error(`${node.id}: ${key} is ${found}, not ${value}`);
     }
   }

@@ -6,8 +6,8 @@ import type { SimNode } from "../sim/sim-node.ts";
 
 /** Throws if startup or a full scrub would find a problem. */
 export function expectNoDamage(node: SimNode): void {
-  const { disk, pump, storage } = openRig(node.disk);
-  pump.settle();
+  const { disk, scheduler, storage } = openRig(node.disk);
+  scheduler.settle();
   if (storage.notes.length > 0) throw new Error(storage.notes.join("; "));
   if (readIdentity(disk)?.since === null) throw new Error("it is in doubt");
   const scrub = new Scrub({
@@ -20,6 +20,6 @@ export function expectNoDamage(node: SimNode): void {
   });
   while (scrub.counters().rounds === 0) {
     scrub.step();
-    pump.settle();
+    scheduler.settle();
   }
 }

@@ -22,16 +22,16 @@ const PAUSE_MS = 59_500;
 
 /** A cluster with some writes, in which every node is about to start a scrub round. */
 function running(seed: string): RepairCluster {
-  const world = new RepairCluster(seed);
-  world.startAll();
-  for (let i = 0; i < 20; i++) world.write(`key${i % 4}`, `value ${i}`);
-  world.waitFor("all have the same", () => world.isConverged);
+  const cluster = new RepairCluster(seed);
+  cluster.startAll();
+  for (let i = 0; i < 20; i++) cluster.write(`key${i % 4}`, `value ${i}`);
+  cluster.waitFor("all have the same", () => cluster.isConverged);
   const isOnce = ({ life }: SimNode) => life?.scrub.counters().rounds === 1;
-  world.waitFor("each has looked once", () => world.nodes.every(isOnce));
-  const { now } = world.events;
-  world.runUntil(() => world.events.now > now + PAUSE_MS, PAUSE_MS);
-  for (const node of world.nodes) node.hasFlipped = true;
-  return world;
+  cluster.waitFor("each has looked once", () => cluster.nodes.every(isOnce));
+  const { now } = cluster.events;
+  cluster.runUntil(() => cluster.events.now > now + PAUSE_MS, PAUSE_MS);
+  for (const node of cluster.nodes) node.hasFlipped = true;
+  return cluster;
 }
 
 function flip({ disk }: SimNode, name: string, at: number): void {
@@ -45,33 +45,33 @@ function damagesOf(node: SimNode): number {
 }
 
 /** Runs until the damage is found and repaired, and another scrub round has completed. */
-function awaitRepair(world: RepairCluster, node: SimNode): void {
-  world.waitFor("the damage is found", () => damagesOf(node) > 0);
+function awaitRepair(cluster: RepairCluster, node: SimNode): void {
+  cluster.waitFor("the damage is found", () => damagesOf(node) > 0);
   const { scrub } = must(node.life, "it never stopped");
   const { rounds } = scrub.counters();
-  world.waitFor("everything was read again", () => scrub.counters().rounds > rounds);
+  cluster.waitFor("everything was read again", () => scrub.counters().rounds > rounds);
   expect(scrub.counters().damages).toBe(1);
-  expect(world.lines.filter((line) => line.includes('"type":"healed"')).length).toBe(1);
+  expect(cluster.lines.filter((line) => line.includes('"type":"healed"')).length).toBe(1);
   expectNoDamage(node);
 }
 
 test(`a running leader or follower repairs a random damaged byte, ${BYTES} times`, () => {
   const random = new Prng("while it runs");
   for (let tried = 0; tried < BYTES; tried++) {
-    const world = running(String(tried));
-    const node = random.pick(world.nodes);
+    const cluster = running(String(tried));
+    const node = random.pick(cluster.nodes);
     const files = [...filesOf(node.disk)].filter(([name]) => /^(wal|snapshot)-/.test(name));
     const [name, bytes] = random.pick(files);
     const at = random.below(bytes.length);
     flip(node, name, at);
     try {
-      expect(world.write("key1", "written meanwhile")).toBe(true);
-      awaitRepair(world, node);
-      world.waitFor("all have the same", () => world.isConverged);
-      expect(world.nodes.map((each) => world.read(each, "key1"))).toEqual(
-        world.nodes.map(() => "written meanwhile"),
+      expect(cluster.write("key1", "written meanwhile")).toBe(true);
+      awaitRepair(cluster, node);
+      cluster.waitFor("all have the same", () => cluster.isConverged);
+      expect(cluster.nodes.map((each) => cluster.read(each, "key1"))).toEqual(
+        cluster.nodes.map(() => "written meanwhile"),
       );
-      expectCleanRestart(world, node);
+      expectCleanRestart(cluster, node);
     } catch (cause) {
       throw new Error(`byte ${at} of ${name} of ${node.id}, ${tried}`, { cause });
     }
@@ -79,41 +79,41 @@ test(`a running leader or follower repairs a random damaged byte, ${BYTES} times
 });
 
 /** Checks that the node restarts with its full log, without recovering from peers. */
-function expectCleanRestart(world: RepairCluster, node: SimNode): void {
+function expectCleanRestart(cluster: RepairCluster, node: SimNode): void {
   const { lastIndex } = coreOf(node).log;
   node.stop("power");
   node.start();
-  world.waitFor("it is up", () => node.isUp);
+  cluster.waitFor("it is up", () => node.isUp);
   expect(coreOf(node).recovering).toBe(null);
   expect(coreOf(node).log.lastIndex).toBeGreaterThanOrEqual(lastIndex);
-  world.waitFor("all are whole", () => world.isConverged);
+  cluster.waitFor("all are whole", () => cluster.isConverged);
 }
 
 describe("a crash during repair leaves either detectable damage or all acknowledged data", () => {
   test.each(["oldest segment", "newest segment", "newest snapshot", "older snapshot"])(
     "with damage in the %s",
     (what) => {
-      const world = running(`a crash, ${what}`);
-      const node = world.node("n2");
+      const cluster = running(`a crash, ${what}`);
+      const node = cluster.node("n2");
       const kind = what.endsWith("segment") ? "wal" : "snapshot";
       const names = node.disk.list().filter((name) => new RegExp(`^${kind}-.*[gp]$`).test(name));
       const name = must((/^(older|oldest)/.test(what) ? names[0] : names.at(-1)) ?? null, "some");
       flip(node, name, node.disk.read(name).length - 30);
-      world.waitFor("the damage is found", () => damagesOf(node) > 0);
+      cluster.waitFor("the damage is found", () => damagesOf(node) > 0);
       const outcomes = { damaged: 0, whole: 0 };
       let writes = 0;
       let submittedAt = 0;
       const isOver = () => {
         for (const lose of [loseAll, loseNothing]) outcomes[afterCrash(node, lose)] += 1;
-        if (world.events.now > submittedAt) world.submit("key3", `meanwhile ${writes++}`);
-        submittedAt = world.events.now;
-        return world.lines.some((line) => line.includes('"type":"healed"'));
+        if (cluster.events.now > submittedAt) cluster.submit("key3", `meanwhile ${writes++}`);
+        submittedAt = cluster.events.now;
+        return cluster.lines.some((line) => line.includes('"type":"healed"'));
       };
-      world.waitFor("it is healed", isOver);
+      cluster.waitFor("it is healed", isOver);
       // The repair must hold, whichever removals a crash undoes.
       for (let i = 0; i < 200; i++) {
-        if (i % 7 === 0) world.submit("key3", `afterwards ${i}`);
-        world.events.step();
+        if (i % 7 === 0) cluster.submit("key3", `afterwards ${i}`);
+        cluster.events.step();
         for (const lose of [loseAll, loseNothing]) expect(afterCrash(node, lose)).toBe("whole");
       }
       expect(outcomes.whole).toBeGreaterThan(0);

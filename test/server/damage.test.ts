@@ -25,7 +25,7 @@ beforeEach(() => {
 
 /** n1, whose data directory says that there were so many voters, and whose log names these. */
 function n1(voters: number, names: readonly string[]) {
-  const { disk, pump, storage } = openRig();
+  const { disk, scheduler, storage } = openRig();
   const bootstrap = configurationOf({ voters: names as readonly NodeId[] });
   const about = { cluster: "c", id: "n1" as NodeId, incarnation: "first", joined: true };
   const self = new LocalIdentity({ ...about, since: 0, voters, bootstrap }, "http://n1.test");
@@ -41,23 +41,23 @@ function n1(voters: number, names: readonly string[]) {
     enqueue: ({ incarnation }: { incarnation: string }) => doubts.push(incarnation),
   };
   const opened = { node, wal: storage.wal } as unknown as OpenNode<KvResult>;
-  return { disk, pump, self, opened, doubts, status };
+  return { disk, scheduler, self, opened, doubts, status };
 }
 
 test("that it is in doubt is on disk before it goes on", () => {
-  const { disk, pump, self, opened, doubts } = n1(3, ["n1", "n2", "n3"]);
+  const { disk, scheduler, self, opened, doubts } = n1(3, ["n1", "n2", "n3"]);
   beginRecovery({ disk, self, opened }, log);
   expect(doubts).toEqual([]);
-  pump.settle();
+  scheduler.settle();
   expect(readIdentity(disk)).toMatchObject({ since: null, incarnation: doubts[0] });
   expect(beyondHelp({ self, opened })).toBe(null);
 });
 
 test("one of two voters ends, and so does each start after that", () => {
-  const { disk, pump, self, opened, doubts } = n1(2, ["n1", "n2"]);
+  const { disk, scheduler, self, opened, doubts } = n1(2, ["n1", "n2"]);
   expect(beyondHelp({ self, opened })).toBe(null);
   beginRecovery({ disk, self, opened }, log);
-  expect(() => pump.settle()).toThrow("ended");
+  expect(() => scheduler.settle()).toThrow("ended");
   expect(said).toEqual([expect.stringMatching(/^the data directory was replaced .* 2 voters/)]);
   expect(readIdentity(disk)?.since).toBe(null);
   expect(beyondHelp({ self, opened })).not.toBe(null);
@@ -65,18 +65,18 @@ test("one of two voters ends, and so does each start after that", () => {
 });
 
 test("a doubt that begins while the end of another is written down stays", () => {
-  const { disk, pump, self, opened, status } = n1(3, ["n1", "n2", "n3"]);
+  const { disk, scheduler, self, opened, status } = n1(3, ["n1", "n2", "n3"]);
   const end = () => endRecovery({ disk, self, opened }, status as unknown as RaftStatus, log);
   // The disk has something to do before it.
   opened.wal.write({ number: 1, hardState: null, reset: null, entries: [] }, () => {});
   end();
   status.isRolledBack = true;
   beginRecovery({ disk, self, opened }, log);
-  pump.settle();
+  scheduler.settle();
   expect(readIdentity(disk)?.since).toBe(null);
   status.isRolledBack = false;
   end();
-  pump.settle();
+  scheduler.settle();
   expect(readIdentity(disk)?.since).toBe(7);
 });
 
@@ -86,9 +86,9 @@ test("a copy from before the cluster grew does not decide that nobody can help",
     { voters: 3, names: ["n1", "n2"] },
     { voters: 2, names: ["n2", "n3"] },
   ]) {
-    const { disk, pump, self, opened, doubts } = n1(voters, names);
+    const { disk, scheduler, self, opened, doubts } = n1(voters, names);
     beginRecovery({ disk, self, opened }, log);
-    pump.settle();
+    scheduler.settle();
     expect(doubts).toHaveLength(1);
   }
 });

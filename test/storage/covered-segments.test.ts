@@ -45,10 +45,10 @@ test("covered segments are not read, and stay until they are released", () => {
   const rig = openRig(before.disk);
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.storage.wal.release(meta(2, 1).index);
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(segmentsOf(rig)).toEqual([1, 2, 3, 4, 5, 6].map(segmentName));
   rig.storage.wal.release(meta(3, 1).index);
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(segmentsOf(rig)).toEqual([4, 5, 6].map(segmentName));
 });
 
@@ -56,14 +56,14 @@ test("covered segments can replace a snapshot that is damaged later", () => {
   const rig = openRig(written(3).disk);
   writeNow(rig, { entries: [entry(6, 1)] });
   rig.disk.append(snapshotName(meta(3, 1)), [new Uint8Array(1)], () => {});
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(positionsOf(openRig(rig.disk).storage.saved.entries)).toBe("1@1 2@1 3@1 4@1 5@1 6@1");
 });
 
 test("startup does not skip to a segment whose first append may be torn", () => {
   const rig = written(4);
   rig.disk.replaceEnd(segmentName(5), { offset: 512, bytes: new Uint8Array() }, () => {});
-  rig.pump.settle();
+  rig.scheduler.settle();
   const { saved, notes } = openRig(rig.disk).storage;
   expect(positionsOf(saved.entries)).toBe("4@1");
   expect(notes).toEqual([expect.stringContaining("an incomplete append")]);

@@ -94,13 +94,13 @@ export function crashEverywhere(rows: number) {
       here();
     }
     for (let left = step; typeof left === "number" && left > 0; left--) {
-      if (machine.pump.waiting.length === 0) break;
-      machine.pump.step();
+      if (machine.scheduler.waiting.length === 0) break;
+      machine.scheduler.step();
       here();
     }
   }
   const writes = steps.filter((step) => typeof step === "function").length;
-  return { writes, points, states, unfinished: machine.pump.waiting };
+  return { writes, points, states, unfinished: machine.scheduler.waiting };
 }
 
 function afterCrash(
@@ -125,8 +125,8 @@ function afterCrash(
       machine.check(again, copy);
       if (crash === "powerCut") expect(summary(again)).toBe(summary(saved));
     }
-    if (repair.pump.waiting.length === 0) break;
-    repair.pump.step();
+    if (repair.scheduler.waiting.length === 0) break;
+    repair.scheduler.step();
   }
 
   // After a write barrier, the node may act on the recovered state, so it must be durable.
@@ -134,7 +134,7 @@ function afterCrash(
   rig.storage.wal.write(null, () => {
     isReady = true;
   });
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(isReady).toBe(true);
   rig.disk.powerCut(loseAll);
   const again = openRig(rig.disk);
@@ -148,7 +148,7 @@ function expectWritable(rig: Rig): void {
   const term = saved.hardState.term + 1;
   const next = (saved.entries.at(-1) ?? saved.base).index + 1;
   wal.write(write({ hardState: hardState(term), entries: [entry(next, term)] }), () => {});
-  rig.pump.settle();
+  rig.scheduler.settle();
   rig.disk.powerCut(loseAll);
   const after = openRig(rig.disk).storage.saved;
   const expected = [...saved.entries, entry(next, term)];

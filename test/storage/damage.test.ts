@@ -193,12 +193,12 @@ test("opening a damaged log does not modify the disk", () => {
   rig.disk.corrupt("left.tmp", new Uint8Array(3));
   const after = fingerprint(rig.disk);
   expect(after).not.toBe(before);
-  const began = rig.pump.began.length;
+  const began = rig.scheduler.began.length;
   expect(() => openStorage(rig.disk, { segmentBytesMax: SEGMENT_BYTES_MAX })).toThrow(
     "the log is damaged: wal-0000000000000001.log, byte 0: the batch's checksum is wrong",
   );
   expect(fingerprint(rig.disk)).toBe(after);
-  expect(rig.pump.began.length).toBe(began);
+  expect(rig.scheduler.began.length).toBe(began);
 });
 
 function fingerprint(disk: SimDisk): string {

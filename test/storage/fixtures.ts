@@ -75,10 +75,10 @@ export class DiskScheduler {
   }
 }
 
-/** A disk, its pump, and the storage opened on it. */
+/** A disk, its scheduler, and the storage opened on it. */
 export interface Rig {
   readonly disk: SimDisk;
-  readonly pump: DiskScheduler;
+  readonly scheduler: DiskScheduler;
   readonly storage: OpenStorage;
 }
 
@@ -86,9 +86,13 @@ export const SEGMENT_BYTES_MAX = 2048;
 
 /** Opens the storage on a copy of `disk`, or on an empty disk. Its operations are still pending. */
 export function openRig(disk: SimDisk = new SimDisk(() => {})): Rig {
-  const pump = new DiskScheduler();
-  const copy = disk.fork(pump.schedule);
-  return { disk: copy, pump, storage: openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX }) };
+  const scheduler = new DiskScheduler();
+  const copy = disk.fork(scheduler.schedule);
+  return {
+    disk: copy,
+    scheduler,
+    storage: openStorage(copy, { segmentBytesMax: SEGMENT_BYTES_MAX }),
+  };
 }
 
 /** Writes and waits until it is durable. */
@@ -97,28 +101,28 @@ export function writeNow(rig: Rig, fields: Partial<Omit<Write, "number">>): void
   rig.storage.wal.write(write(fields), () => {
     isDone = true;
   });
-  rig.pump.settle();
+  rig.scheduler.settle();
   must(isDone || null, "the write did not end");
 }
 
 /** Saves a snapshot with these chunks and waits until it is durable. */
 export function saveNow(rig: Rig, at: SnapshotMeta, chunks: readonly string[]): void {
   rig.storage.snapshots.save({ meta: at, chunks: chunks.map(text).values() }, () => {});
-  rig.pump.settle();
+  rig.scheduler.settle();
 }
 
 /** The chunks of a snapshot file as text, or an error message. */
 export function chunksOf(disk: SimDisk, name: string): string[] | string {
-  const pump = new DiskScheduler();
+  const scheduler = new DiskScheduler();
   const chunks: string[] = [];
   let problem: string | null = null;
-  readSnapshotChunks(disk.fork(pump.schedule), name, {
+  readSnapshotChunks(disk.fork(scheduler.schedule), name, {
     onChunk: (chunk) => chunks.push(new TextDecoder().decode(chunk)),
     onEnd: (error) => {
       problem = error?.message ?? null;
     },
   });
-  pump.settle();
+  scheduler.settle();
   return problem ?? chunks;
 }
 

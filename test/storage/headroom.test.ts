@@ -17,7 +17,7 @@ let headroom: Headroom;
 
 beforeEach(() => {
   rig = openRig();
-  rig.pump.settle();
+  rig.scheduler.settle();
   rig.disk.resize(CAPACITY);
   state = { heldBytes: STATE_BYTES, lastDeletedBytes: 0 };
   const { wal, snapshots } = rig.storage;
@@ -27,7 +27,7 @@ beforeEach(() => {
 
 function check(): void {
   headroom.check();
-  rig.pump.settle();
+  rig.scheduler.settle();
 }
 
 /** Fills the disk with a foreign file, leaving `free` bytes. */
@@ -73,7 +73,7 @@ test("the reserve shrinks when the quota is lowered", () => {
   const smaller = CAPACITY / 8;
   rig.disk.resize(smaller);
   headroom.shrinkReserve(check);
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
   headroom.shrinkReserve(check);
   expect(rig.disk.read(RESERVE).length).toBe(smaller / 32);
@@ -86,11 +86,11 @@ test("a write to a full disk without a reserve resumes once space is freed", () 
   wal.write({ number: 1, hardState: null, reset: null, entries: entries(1, 9, 1) }, () => {
     isDone = true;
   });
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect([isDone, rig.disk.isStuck]).toEqual([false, true]);
   leaveFree(100_000);
   rig.disk.resize(CAPACITY);
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(isDone).toBe(true);
   expect(openRig(rig.disk).storage.saved.entries.length).toBe(9);
 });
@@ -155,7 +155,7 @@ test("a snapshot that does not fit is abandoned, and leaves no file", () => {
   rig.storage.snapshots.save(source, (file) => {
     saved = file;
   });
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(saved).toBe(null);
   expect(rig.disk.list().filter((name) => name.endsWith(".tmp"))).toEqual([]);
 });

@@ -54,7 +54,7 @@ describe("a damaged newest snapshot", () => {
     rig.storage.wal.release(rig.storage.snapshots.releasable);
     damage(rig, snapshotName(meta(6, 1)));
     const next = openRig(rig.disk);
-    next.pump.settle();
+    next.scheduler.settle();
     expect(next.storage.saved.snapshot).toEqual(meta(3, 1));
     expect(next.storage.notes).toEqual([
       "snapshot-0000000000000006-1.snap is damaged (the checksum of chunk 1 is wrong) and set " +
@@ -168,7 +168,7 @@ test("snapshots whose removal a crash has undone are removed again", () => {
   saveNow(rig, meta(8, 1), ["state at 8"]);
   rig.disk.corrupt(snapshotName(meta(3, 1)), oldest);
   const next = openRig(rig.disk);
-  next.pump.settle();
+  next.scheduler.settle();
   const snapshots = next.disk.list().filter((name) => name.endsWith(".snap"));
   expect(snapshots).toEqual([6, 8].map((index) => snapshotName(meta(index, 1))));
 });
@@ -179,7 +179,7 @@ test("temporary files are removed, others are left alone", () => {
     rig.disk.corrupt(name, text("x"));
   }
   const next = openRig(rig.disk);
-  next.pump.settle();
+  next.scheduler.settle();
   expect(next.disk.list()).toEqual([
     "notes.txt",
     ...[3, 6].map((index) => snapshotName(meta(index, 1))),
@@ -199,7 +199,7 @@ test("segments whose removal a crash has undone are removed again", () => {
   rig.disk.corrupt(segmentName(1), first);
   const next = openRig(rig.disk);
   expect(next.storage.saved).toEqual(saved);
-  next.pump.settle();
+  next.scheduler.settle();
   expect(next.disk.list()).toEqual(rig.disk.list().filter((name) => name !== segmentName(1)));
 });
 

@@ -51,7 +51,7 @@ function round(rounds = 1): number {
   for (; scrub.counters().rounds < rounds && found.length === 0; steps++) {
     if (steps > 10_000) throw new Error("a round never ends");
     scrub.step();
-    rig.pump.settle();
+    rig.scheduler.settle();
   }
   return steps;
 }
@@ -64,7 +64,7 @@ function corrupt(name: string, at: number): void {
 }
 
 test("an intact disk is read in slices, with a pause between rounds", () => {
-  const reads = () => rig.pump.began.filter((what) => what.startsWith("read "));
+  const reads = () => rig.scheduler.began.filter((what) => what.startsWith("read "));
   const before = reads().length;
   round();
   expect(found).toEqual([]);
@@ -79,7 +79,7 @@ test("an intact disk is read in slices, with a pause between rounds", () => {
 
 test("only one slice is read at a time", () => {
   for (let i = 0; i < 10; i++) scrub.step();
-  expect(rig.pump.waiting.map(({ what }) => what)).toEqual([`read ${segmentName(1)}`]);
+  expect(rig.scheduler.waiting.map(({ what }) => what)).toEqual([`read ${segmentName(1)}`]);
 });
 
 describe("damage is found", () => {
@@ -121,7 +121,7 @@ test("the scrub pauses during a repair, and restarts right after it", () => {
   corrupt(segmentName(1), 600);
   round();
   for (let i = 0; i < 700; i++) scrub.step();
-  expect(rig.pump.waiting).toEqual([]);
+  expect(rig.scheduler.waiting).toEqual([]);
   corrupt(segmentName(1), 600);
   found = [];
   healed();
@@ -142,12 +142,12 @@ test("files that the node removes during a round are not reported as damage", ()
 
 test("a snapshot is not removed while it is being read", () => {
   const name = snapshotName(meta(3, 1));
-  while (rig.pump.waiting[0]?.what !== `read ${name}`) {
-    rig.pump.settle();
+  while (rig.scheduler.waiting[0]?.what !== `read ${name}`) {
+    rig.scheduler.settle();
     scrub.step();
   }
   rig.storage.snapshots.save({ meta: meta(7, 1), chunks: [].values() }, () => {});
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(rig.disk.list()).toContain(name);
   round();
   expect(found).toEqual([]);
@@ -161,9 +161,9 @@ test("a suspect snapshot is read next, without the pause", () => {
   scrub.suspect(name);
   scrub.suspect("snapshot-that-is-gone");
   scrub.step();
-  rig.pump.settle();
+  rig.scheduler.settle();
   scrub.step();
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(found).toEqual([{ of: "snapshot", name, what: expect.any(String) }]);
 });
 

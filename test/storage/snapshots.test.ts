@@ -104,7 +104,7 @@ test("snapshot file names encode the position", () => {
 describe("writing a snapshot", () => {
   test("skips empty chunks", () => {
     const rig = openRig();
-    rig.pump.settle();
+    rig.scheduler.settle();
     const pauses = Array.from({ length: 20 }, () => "");
     saveNow(rig, meta(7, 3), [...pauses, "first", "", "second", ...pauses]);
     expect(chunksOf(rig.disk, snapshotName(meta(7, 3)))).toEqual(["first", "second"]);
@@ -119,8 +119,8 @@ describe("writing a snapshot", () => {
   }
 
   test("encodes the next slice only when the previous one is durable", () => {
-    const pump = new DiskScheduler();
-    const disk = new SimDisk(pump.schedule);
+    const scheduler = new DiskScheduler();
+    const disk = new SimDisk(scheduler.schedule);
     const made = { count: 0 };
     const writer = new SnapshotWriter(disk, "x.tmp", {
       meta: meta(1, 1),
@@ -131,10 +131,10 @@ describe("writing a snapshot", () => {
       bytes = length;
     });
     expect(made.count).toBe(4);
-    expect(pump.waiting.length).toBe(1);
-    pump.step();
+    expect(scheduler.waiting.length).toBe(1);
+    scheduler.step();
     expect(made.count).toBe(8);
-    pump.settle();
+    scheduler.settle();
     expect(made.count).toBe(10);
     expect(bytes).toBe(disk.read("x.tmp").length);
     expect(scan(disk.read("x.tmp")).chunks.length).toBe(10);
@@ -144,61 +144,63 @@ describe("writing a snapshot", () => {
     ["even if they are small", text("small"), 26],
     ["doubling the limit after the first 2 MiB", new Uint8Array(32 * 1024), 16 + 5],
   ])("limits the chunks per slice, %s", (_how, chunk, slices) => {
-    const pump = new DiskScheduler();
-    const disk = new SimDisk(pump.schedule);
+    const scheduler = new DiskScheduler();
+    const disk = new SimDisk(scheduler.schedule);
     const chunks = Array.from({ length: 100 }, () => chunk).values();
     new SnapshotWriter(disk, "x.tmp", { meta: meta(1, 1), chunks }).start(() => {});
-    pump.settle();
-    expect(pump.began.length).toBe(slices);
+    scheduler.settle();
+    expect(scheduler.began.length).toBe(slices);
   });
 
   test.each([
     ["up to 4 MiB if encoding is instant", 0, 16 + 2],
     ["up to the time limit", 1, 16 + 25],
   ])("grows slices when given a clock, %s", (_how, msPerChunk, slices) => {
-    const pump = new DiskScheduler();
+    const scheduler = new DiskScheduler();
     const chunk = new Uint8Array(32 * 1024);
     let time = 0;
     function* chunks() {
       for (let count = 0; count < 260; count++, time += msPerChunk) yield chunk;
     }
     const source = { meta: meta(1, 1), chunks: chunks(), now: () => time };
-    const disk = { tryAppend: (name, _parts, done) => pump.schedule({ name }, () => done(true)) };
+    const disk = {
+      tryAppend: (name, _parts, done) => scheduler.schedule({ name }, () => done(true)),
+    };
     new SnapshotWriter(disk, "x.tmp", source).start(() => {});
-    pump.settle();
-    expect(pump.began.length).toBe(slices);
+    scheduler.settle();
+    expect(scheduler.began.length).toBe(slices);
   });
 
   test("can be aborted, and leaves no file", () => {
-    const pump = new DiskScheduler();
-    const disk = new SimDisk(pump.schedule);
+    const scheduler = new DiskScheduler();
+    const disk = new SimDisk(scheduler.schedule);
     const store = new SnapshotStore(disk, null, []);
     const source = { meta: meta(1, 1), chunks: chunksMade(10, { count: 0 }) };
     const writer = store.save(source, () => expect.fail("it was given up"));
-    pump.step();
+    scheduler.step();
     expect(disk.list()).toEqual([`${snapshotName(meta(1, 1))}.1.tmp`]);
     writer.abort();
-    pump.settle();
+    scheduler.settle();
     expect(disk.list()).toEqual([]);
     expect(store.newest).toBeNull();
   });
 
   test("can be retried right after an abort", () => {
-    const pump = new DiskScheduler();
-    const disk = new SimDisk(pump.schedule);
+    const scheduler = new DiskScheduler();
+    const disk = new SimDisk(scheduler.schedule);
     const store = new SnapshotStore(disk, null, []);
     const source = () => ({ meta: meta(1, 1), chunks: chunksMade(10, { count: 0 }) });
     const first = store.save(source(), () => expect.fail("it was given up"));
     first.abort();
     store.save(source(), () => {});
-    pump.settle();
+    scheduler.settle();
     expect(newestSnapshot(disk).newest).toEqual(store.newest);
     expect(store.newest?.meta.index).toBe(1);
   });
 
   test("uses the final file name only when complete", () => {
-    const pump = new DiskScheduler();
-    const disk = new SimDisk(pump.schedule);
+    const scheduler = new DiskScheduler();
+    const disk = new SimDisk(scheduler.schedule);
     const store = new SnapshotStore(disk, null, []);
     let saved = 0;
     store.save({ meta: meta(5, 2), chunks: ["a", "b"].map(text).values() }, (file) => {
@@ -206,7 +208,7 @@ describe("writing a snapshot", () => {
       expect(file).toEqual(store.newest);
     });
     expect(newestSnapshot(disk).newest).toBeNull();
-    pump.settle();
+    scheduler.settle();
     expect(saved).toBe(1);
     expect(newestSnapshot(disk).newest).toEqual(store.newest);
     expect(chunksOf(disk, snapshotName(meta(5, 2)))).toEqual(["a", "b"]);
@@ -215,12 +217,12 @@ describe("writing a snapshot", () => {
 
 describe("the store", () => {
   function storeWith(...indexes: number[]) {
-    const pump = new DiskScheduler();
-    const disk = new SimDisk(pump.schedule);
+    const scheduler = new DiskScheduler();
+    const disk = new SimDisk(scheduler.schedule);
     const store = new SnapshotStore(disk, null, []);
     const save = (index: number) => {
       store.save({ meta: meta(index, 1), chunks: [text("state")].values() }, () => {});
-      pump.settle();
+      scheduler.settle();
     };
     for (const index of indexes) save(index);
     return { disk, store, save };
@@ -263,8 +265,8 @@ describe("the store", () => {
 });
 
 test("reading a damaged snapshot reports the bad chunk", () => {
-  const pump = new DiskScheduler();
-  const disk = new SimDisk(pump.schedule);
+  const scheduler = new DiskScheduler();
+  const disk = new SimDisk(scheduler.schedule);
   const bytes = encode(meta(1, 1), ["one", "two"]);
   bytes[bytes.length - 14] = 0;
   disk.corrupt("bad.snap", bytes);

@@ -36,7 +36,7 @@ function chunksAt(at: Position): string[] {
 /** Runs one process: issues operations, and records which were acknowledged. */
 export class StorageModel {
   private readonly rig = openRig();
-  readonly pump = this.rig.pump;
+  readonly scheduler = this.rig.scheduler;
   /** States after 0, 1, 2… writes. */
   private readonly states: State[] = [EMPTY];
   private durableWrites = 0;

@@ -55,42 +55,42 @@ test("the last hard state in a batch wins", () => {
   for (const state of [hardState(1, "n1"), hardState(2, "n2"), hardState(3, "n3")]) {
     rig.storage.wal.write(write({ hardState: state }), () => {});
   }
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(reopened(rig).hardState).toEqual(hardState(3, "n3"));
 });
 
 test("one append is in flight at a time, and queued writes share the next", () => {
-  const { pump, storage } = openRig();
+  const { scheduler, storage } = openRig();
   const { wal } = storage;
   const done: number[] = [];
   for (let index = 1; index <= 4; index++) {
     wal.write(write({ entries: [entry(index, 1)] }), () => done.push(index));
   }
   wal.write(null, () => done.push(5));
-  expect(pump.waiting.length).toBe(1);
-  pump.step();
+  expect(scheduler.waiting.length).toBe(1);
+  scheduler.step();
   expect(done).toEqual([1]);
-  expect(pump.waiting.length).toBe(1);
-  pump.step();
+  expect(scheduler.waiting.length).toBe(1);
+  scheduler.step();
   expect(done).toEqual([1, 2, 3, 4, 5]);
-  expect(pump.waiting.length).toBe(0);
+  expect(scheduler.waiting.length).toBe(0);
   expect(wal.counters().batches).toBe(2);
 });
 
 test("large writes are split into bounded batches, to keep the event loop responsive (T1)", () => {
-  const { pump, storage } = openRig();
+  const { scheduler, storage } = openRig();
   const { wal } = storage;
   const data = new Uint8Array(900_000);
   for (let index = 1; index <= 7; index++) {
     wal.write(write({ entries: [entry(index, 1, data)] }), () => {});
   }
-  pump.settle();
+  scheduler.settle();
   // The first one began at once.
   expect(wal.counters().batches).toBe(1 + 3);
 });
 
 test("a barrier waits for pending writes, and completes at once if there are none", () => {
-  const { pump, storage } = openRig();
+  const { scheduler, storage } = openRig();
   const { wal } = storage;
   const done: string[] = [];
   wal.write(null, () => done.push("idle"));
@@ -98,20 +98,20 @@ test("a barrier waits for pending writes, and completes at once if there are non
   wal.write(write({ hardState: hardState(1) }), () => done.push("write"));
   wal.write(null, () => done.push("barrier"));
   expect(done).toEqual(["idle"]);
-  pump.settle();
+  scheduler.settle();
   expect(done).toEqual(["idle", "write", "barrier"]);
   expect(wal.counters().batches).toBe(1);
 });
 
 test("a write from a callback is queued after earlier writes", () => {
-  const { pump, storage } = openRig();
+  const { scheduler, storage } = openRig();
   const done: string[] = [];
   storage.wal.write(write({ entries: [entry(1, 1)] }), () => {
     done.push("first");
     storage.wal.write(null, () => done.push("from the callback"));
   });
   storage.wal.write(null, () => done.push("second"));
-  pump.settle();
+  scheduler.settle();
   expect(done).toEqual(["first", "second", "from the callback"]);
 });
 
@@ -123,7 +123,7 @@ test("a reset drops earlier entries in the same batch", () => {
   wal.write(write({ entries: entries(1, 3, 1) }), () => {});
   wal.write(write({ hardState: hardState(2), reset: meta(10, 2) }), () => {});
   wal.write(write({ entries: entries(11, 12, 2) }), () => {});
-  rig.pump.settle();
+  rig.scheduler.settle();
   expect(wal.counters().batches).toBe(2);
   const saved = reopened(rig);
   expect(saved.base).toEqual(position(10, 2));
@@ -170,11 +170,11 @@ test("a released last segment is removed once the next one is durable", () => {
   saveNow(rig, meta(4, 1), ["state"]);
   rig.storage.wal.release(asIndex(4));
   const next = openRig(rig.disk);
-  next.pump.settle();
+  next.scheduler.settle();
   next.storage.wal.release(asIndex(4));
   next.storage.wal.write(write({ entries: [entry(5, 1)] }), () => {});
   expect(segmentsOf(next)).toEqual([1, 2].map(segmentName));
-  next.pump.settle();
+  next.scheduler.settle();
   expect(segmentsOf(next)).toEqual([segmentName(2)]);
   expect(positionsOf(reopened(next).entries)).toBe("5@1");
 });
@@ -183,7 +183,7 @@ test("overwriting entries from before the oldest segment moves the base", () => 
   const rig = openRig();
   writeNow(rig, { hardState: hardState(1), entries: entries(1, 8, 1) });
   const next = openRig(rig.disk); // Opens a second segment, which begins after entry 8.
-  next.pump.settle();
+  next.scheduler.settle();
   writeNow(next, { hardState: hardState(2), entries: entries(6, 9, 2) });
   saveNow(next, meta(9, 2), ["state"]);
   next.storage.wal.release(asIndex(9));
