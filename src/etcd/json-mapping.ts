@@ -1,7 +1,7 @@
 /**
- * Reads a message from JSON as etcd does. The protobuf library differs from Go's: it skips invalid
- * characters in base64, reads integers by JavaScript's rules, and counts `null` in a oneof as a
- * value.
+ * Reads a message from JSON. Accepts what etcd accepts, and other input that has only one meaning.
+ * The protobuf library alone would decode plain text as base64, refuse the integer "1.0", and count
+ * `null` in a oneof as a value.
  */
 import {
   type DescField,
@@ -21,6 +21,10 @@ const INTEGERS: ReadonlySet<ScalarType | undefined> = new Set([
 /** A JSON number: its sign, whole part, fraction and exponent. */
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 const INTEGER_DIGITS_MAX = 20;
+/** Words on one line. Encoders wrap at 60 characters or more, so longer runs are joined lines. */
+const WORDS = /(?:^|\s)\S{1,59}[ \t]+\S/;
+/** Several padded base64 texts, one after the other, exactly as an encoder writes them. */
+const CONCATENATED = /^(?:[\w+/-]{4}|[\w+/-]{2}[AEIMQUYcgkosw048]=|[\w+/-][AQgw]==)+$/;
 
 /** Throws if the text is not a valid message. */
 export function messageFromJson(schema: DescMessage, text: string): Message {
@@ -54,31 +58,24 @@ function normalize(schema: DescMessage, json: JsonValue): void {
 function normalized(field: DescField, value: JsonValue): JsonValue {
   if (field.message !== undefined) normalize(field.message, value);
   if (typeof value !== "string") return value;
-  if (field.scalar === ScalarType.BYTES) return base64Of(value) ?? invalid(field, "base64");
-  return INTEGERS.has(field.scalar) ? (integerOf(value) ?? invalid(field, "an integer")) : value;
+  if (INTEGERS.has(field.scalar)) return integerOf(value) ?? value;
+  if (field.scalar !== ScalarType.BYTES) return value;
+  const base64 = value.replace(/[ \t\r\n]+/g, "");
+  const hasWords = base64.length < value.length && (WORDS.test(value) || /^[ \t]+$/.test(value));
+  if (!hasWords && isBase64(base64)) return base64;
+  throw new Error(`the value of ${field.name} is not base64`);
 }
 
-function invalid(field: DescField, expected: string): never {
-  throw new Error(`the value of ${field.name} is not ${expected}`);
+/** Accepts both alphabets, and any amount of final padding. */
+function isBase64(text: string): boolean {
+  if (/[^\w+/=-]/.test(text)) return false;
+  const paddingAt = text.indexOf("=");
+  if (paddingAt === -1) return text.length % 4 !== 1;
+  if (/[^=]/.test(text.slice(paddingAt))) return CONCATENATED.test(text);
+  return paddingAt > 0 && paddingAt % 4 !== 1;
 }
 
-/**
- * Takes either alphabet. As in Go, line breaks are skipped, and padding is expected only if the
- * length of the text is a multiple of four.
- */
-function base64Of(text: string): string | null {
-  const joined = text.replace(/[\r\n]/g, "");
-  const isPadded = text.length % 4 === 0;
-  const digits =
-    isPadded && joined.endsWith("=")
-      ? joined.slice(0, -2) + joined.slice(-2).replace(/=+$/, "")
-      : joined;
-  const foreign = /[-_]/.test(digits) ? /[^\w-]/ : /[^A-Za-z\d+/]/;
-  const hasValidLength = isPadded ? joined.length % 4 === 0 : joined.length % 4 !== 1;
-  return hasValidLength && !foreign.test(digits) ? joined : null;
-}
-
-/** Returns the decimal digits of a whole number, which may be written as `1.0` or `1e3`. */
+/** Rewrites an integer such as `1.0` or `1e3` as digits. Null leaves the text to the library. */
 function integerOf(text: string): string | null {
   const [, sign, whole, fraction = "", exponent = "0"] = NUMBER.exec(text) ?? [];
   if (whole === undefined) return null;

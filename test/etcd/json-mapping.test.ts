@@ -1,4 +1,4 @@
-/** The gateway reads JSON as etcd 3.7 does. */
+/** The gateway reads JSON as etcd 3.7 does, and also the unambiguous input that 0.2.0 read. */
 import { expect, test } from "vitest";
 import { requestIn } from "../../src/etcd/json-requests.ts";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
@@ -15,11 +15,21 @@ test.each([
   ["+/8=", "fbff"],
   ["-_8", "fbff"],
   ["YWJj\nYWJj", "616263616263"],
+  ["YQ==\n", "61"],
+  ["YWI=\r\n", "6162"],
+  [" YQ== ", "61"],
+  ["YWJj\t", "616263"],
+  ["YWJj \n  YWJj", "616263616263"],
+  [`${"YWJj".repeat(19)} YQ==`, `${"616263".repeat(19)}61`],
+  ["YQ=", "61"],
+  ["YQ===", "61"],
+  ["YQ==YWI=YWJj", "616162616263"],
+  ["+/-_", "fbffbf"],
 ])("the base64 text %j is read", (text, hex) => {
   expect(Buffer.from(put(text).value).toString("hex")).toBe(hex);
 });
 
-test.each(["hello world", "hello", "YQ=", "YQ===", "YQ==YQ==", " YQ==", "+/-_", "====", "YWJj\t"])(
+test.each(["hello world", "this that", "hello", "name=test", "key=test", "a=", "====", " ", "é"])(
   "the text %j is refused as base64",
   (text) => expect(() => put(text)).toThrow("the value of value is not base64"),
 );
@@ -31,13 +41,17 @@ test("base64 is checked at any depth, under either name of a field", () => {
 
 test.each([
   ['"1.0"', 1n],
+  ['"01"', 1n],
+  ['"+1"', 1n],
+  ['" 1\\n"', 1n],
+  ['"0x1f"', 31n],
   ['"-15e1"', -150n],
   ['"10e-1"', 1n],
   ['"0e999999999"', 0n],
   ["9223372036854775807.0", 2n ** 63n - 1n],
 ])("the integer %s is read", (text, number) => expect(range(text).limit).toBe(number));
 
-test.each(['""', '"1.5"', '"0x1"', '" 1"', '"01"', '"1e19"', '"1e999999999"'])(
+test.each(['""', '"1.5"', '"1 2"', '"1f"', '"1e19"', '"1e999999999"'])(
   "%s is refused as an integer",
   (text) => expect(() => range(text)).toThrow(/limit/),
 );
