@@ -12,7 +12,7 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { must } from "../lib/assert.ts";
 import type { Millis } from "../lib/clock.ts";
 import { type Call } from "../request/call.ts";
-import { SMALL_BYTES, UNCOUNTED_BYTES, workBytes } from "../request/limits.ts";
+import { UNCOUNTED_BYTES } from "../request/limits.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 import {
@@ -27,6 +27,7 @@ import type { Encoding } from "./encoding.ts";
 import { asRpcError, failure } from "./errors.ts";
 import type { Exchange, Served } from "./exchange.ts";
 import { fieldsMaxFor } from "./field-count.ts";
+import { InboundQueue, type QueueOwner } from "./inbound-queue.ts";
 import { type MessageFormat, protobufFormat } from "./message-format.ts";
 import { encoded } from "./messages.ts";
 
@@ -48,10 +49,6 @@ const PATIENCE_MS = 60_000;
 /** A call that ends at its deadline gives its handler this much longer to fail first. */
 const DEADLINE_SLACK_MS = 5;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
-/** The requests of one stream that are handled at once. */
-const PENDING_MAX = 1_000;
-/** The memory of a waiting request besides its bytes. */
-const MESSAGE_BYTES = 128;
 /** The memory of a call that stays open for long, besides its request. */
 const OPEN_CALL_BYTES = 2 * 1024;
 
@@ -73,7 +70,10 @@ export function rpcMethodsOf(
   return new Map(all);
 }
 
-export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> {
+/** In the state `midMessage`, a large message is partly written, so no status can follow. */
+type OutputState = "open" | "midMessage" | "ended";
+
+export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<DescMessage> {
   /** Whether a handler has been given a request. */
   isServing = false;
   readonly #target: CallTarget;
@@ -81,29 +81,9 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   readonly #sender: AuthRequest;
   readonly #transport: RpcTransport;
   readonly #isBidi: boolean;
+  readonly #inbound: InboundQueue;
   #scope: RequestScope | null = null;
-  /** Null: the call is not admitted yet. */
-  #onMessage: ((message: never) => unknown) | null = null;
-  #onEnd: (() => unknown) | null = null;
-  /** Requests that wait to be handled, and the size of those that no reservation covers. */
-  readonly #inbox: (Uint8Array | CompressedMessage)[] = [];
-  #inboxBytes = 0;
-  #transportBytes = 0;
-  /** Of the credentials, if they are large. They are all that is kept of the headers. */
-  #headerBytes = 0;
-  /** The results of a stream's requests that are being handled. */
-  readonly #pending: Promise<unknown>[] = [];
-  #hasRequest = false;
-  #hasAllRequests = false;
-  /** The next request waits for its turn. */
-  #isWaiting = false;
-  #isExpecting = false;
-  /** The reservation covers a large request that is still arriving. */
-  #isReceiving = false;
-  #isPaused = false;
-  /** A large message is partly written, so the call cannot end with a status. */
-  #isInMessage = false;
-  #hasEnded = false;
+  #output: OutputState = "open";
   #endsAtDeadline = false;
   /** The length of the finished waits for other clients, and the start of the current one. */
   #waitedMs = 0;
@@ -117,6 +97,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     this.#sender = { credentials, client };
     this.#transport = transport;
     this.#isBidi = target.served.method.methodKind === "bidi_streaming";
+    this.#inbound = new InboundQueue(this, transport, this.#isBidi);
   }
 
   start(): this {
@@ -145,7 +126,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   }
 
   get isOver(): boolean {
-    return this.#hasEnded || this.#scope?.isClosed === true;
+    return this.#output === "ended" || this.#scope?.isClosed === true;
   }
 
   get call(): Call {
@@ -153,7 +134,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     const { client, timeoutMs } = this.#caller;
     const slackMs = this.#endsAtDeadline ? DEADLINE_SLACK_MS : 0;
     const waitMs = access.waitMs(served.method, (timeoutMs ?? PATIENCE_MS) + slackMs);
-    const deadline = (this.#beginWait() + waitMs) as Millis;
+    const deadline = (this.renewDeadline() + waitMs) as Millis;
     const author = access.authorOf(served.method, this.#sender);
     const { scope } = this;
     return {
@@ -195,8 +176,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     scope.timeoutMs = this.#caller.timeoutMs ?? PATIENCE_MS;
     const { token = "", authorization = "" } = this.#caller;
     if (token.length + authorization.length > UNCOUNTED_BYTES) {
-      this.#headerBytes = token.length + 2 * authorization.length;
-      if (!scope.buffer(this.#headerBytes)) throw failure("tooManyRequests");
+      this.#inbound.bufferCredentials(token.length + 2 * authorization.length);
     }
     if (this.#caller.needsLeader) this.#target.access.requireLeader();
     return this.#target.access.admit(this.#target.served.method, this.#sender);
@@ -218,32 +198,16 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   fail(error: unknown): void {
     const known = asRpcError(error);
     if (known === null) this.scope.fail(error);
-    else if (this.#isInMessage) this.abort();
+    else if (this.#output === "midMessage") this.abort();
     else this.end(known);
   }
 
   expect(length: number): void {
-    if (this.isOver) return;
-    const { scope } = this;
-    this.#beginWait();
-    const reserved = scope.reserve(workBytes(length));
-    scope.received(0);
-    this.#isReceiving = true;
-    if (reserved === null) return;
-    this.#isExpecting = true;
-    scope.run(async () => {
-      this.#pace();
-      await reserved;
-      this.#isExpecting = false;
-      this.#pace();
-    });
+    this.#inbound.expect(length);
   }
 
   buffered(bytes: number): void {
-    const before = this.#transportBytes;
-    this.#transportBytes = bytes;
-    this.#count();
-    if (bytes > before) this.scope.received(bytes - before);
+    this.#inbound.setTransportBytes(bytes);
   }
 
   received(bytes: number): void {
@@ -251,27 +215,29 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   }
 
   message(bytes: Uint8Array | CompressedMessage): void {
-    if (this.isOver) return;
-    if (this.#hasRequest && !this.#isBidi) {
-      return this.fail(new RpcError(Code.internal, "grpc: more than one request for this method"));
-    }
-    this.#hasRequest = true;
-    this.#isReceiving = false;
-    this.#inbox.push(bytes);
-    const isCovered = this.#inbox.length === 1 && bytes.length <= this.scope.reservedBytes;
-    if (!isCovered) this.#inboxBytes += bytes.length + MESSAGE_BYTES;
-    if (this.#isBidi) {
-      this.scope.received(null);
-      this.scope.run(() => this.#read());
-    }
-    this.#count();
+    this.#inbound.push(bytes);
   }
 
   endOfRequests(): void {
-    this.#hasAllRequests = true;
-    this.scope.received(null);
-    if (this.#hasRequest || this.#isBidi) this.scope.run(() => this.#read());
-    else this.fail(new RpcError(Code.internal, "grpc: no request"));
+    this.#inbound.end();
+  }
+
+  decode(bytes: Uint8Array): unknown {
+    const { access, served, format, requests } = this.#target;
+    const { method } = served;
+    requests.scheduler.onWork(served.path);
+    const message = format.decode(method.input, bytes);
+    access.take(method, this.#sender, bytes.length);
+    if (!this.#isBidi && access.mayLast(method)) this.#keep(bytes.length);
+    this.isServing = true;
+    return message;
+  }
+
+  /** Returns the current time. */
+  renewDeadline(): number {
+    const now = this.#target.requests.scheduler.clock.now();
+    this.scope.deadline = (now + this.scope.timeoutMs) as Millis;
+    return now;
   }
 
   sent(count: number): void {
@@ -287,9 +253,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   }
 
   receive(onMessage: (message: never) => unknown, onEnd?: () => unknown): void {
-    this.#onMessage = onMessage;
-    this.#onEnd = onEnd ?? null;
-    this.#read();
+    this.#inbound.setHandler(onMessage, onEnd);
   }
 
   send(...parts: readonly Uint8Array[]): boolean {
@@ -316,13 +280,13 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
 
   end(error: RpcError | null): void {
     if (this.isOver) return;
-    this.#hasEnded = true;
+    this.#output = "ended";
     this.#transport.end(error);
   }
 
   abort(): void {
     if (this.scope.isClosed) return;
-    this.#hasEnded = true;
+    this.#output = "ended";
     this.#transport.abort();
   }
 
@@ -336,99 +300,10 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     this.onClose(access.whenCutOff(() => this.scope.fail(failure("noLeader"))));
   }
 
-  /** Gives the call its whole time again. Returns the present time. */
-  #beginWait(): number {
-    const now = this.#target.requests.scheduler.clock.now();
-    this.scope.deadline = (now + this.scope.timeoutMs) as Millis;
-    return now;
-  }
-
-  #count(): void {
-    const bytes = this.#inboxBytes + this.#transportBytes + this.#headerBytes;
-    if (this.isOver || this.scope.buffer(bytes)) return;
-    this.#inbox.length = 0;
-    this.fail(failure("tooManyRequests"));
-  }
-
   /** A call that stays open for long must not hold memory that others wait for. */
   #keep(bytes: number): void {
     if (this.scope.keep(OPEN_CALL_BYTES + 2 * bytes) === null) throw failure("tooManyRequests");
-    if (!this.#isReceiving) this.scope.settle();
-  }
-
-  /** Handles the waiting requests. The only request of a call waits until no other can follow. */
-  #read(): void {
-    if (this.#onMessage !== null && (this.#isBidi || this.#hasAllRequests)) {
-      while (this.#inbox.length > 0 && !this.#isWaiting && !this.isOver) this.#readNext();
-      if (this.#hasAllRequests && this.#inbox.length === 0 && this.#onEnd !== null) {
-        this.scope.run(this.#onEnd);
-        this.#onEnd = null;
-      }
-    }
-    this.#pace();
-  }
-
-  #readNext(): void {
-    const { scope } = this;
-    const next = must(this.#inbox[0], "a request waits");
-    const { length } = next;
-    if (this.#isBidi && this.#pending.length >= PENDING_MAX) {
-      return this.#after(() => Promise.allSettled(this.#pending.splice(0)));
-    }
-    if (this.#isBidi && scope.response.isFull) return this.#after(() => scope.response.drained());
-    const isInline = length <= SMALL_BYTES && (!this.#isBidi || scope.layer.scheduler.hasTime());
-    if (isInline && next instanceof Uint8Array) return this.#deliver(next);
-    this.#after(async () => {
-      this.#beginWait();
-      if (!(next instanceof Uint8Array)) return next.decompress(scope, (all) => this.#deliver(all));
-      await scope.reserve(workBytes(length));
-      await scope.nextSlice("a large request");
-      this.#deliver(next);
-    });
-  }
-
-  #after(wait: () => Promise<unknown>): void {
-    this.#isWaiting = true;
-    this.scope.run(async () => {
-      await wait();
-      this.#isWaiting = false;
-      this.#read();
-    });
-  }
-
-  /** Takes the first waiting request, which has these bytes once it is decompressed. */
-  #deliver(bytes: Uint8Array): void {
-    const queued = this.#inbox.shift();
-    if (queued === undefined || this.isOver) return;
-    const { access, served, format, requests } = this.#target;
-    const { method } = served;
-    requests.scheduler.onWork(served.path);
-    const message = format.decode(method.input, bytes);
-    access.take(method, this.#sender, bytes.length);
-    if (!this.#isBidi && access.mayLast(method)) this.#keep(bytes.length);
-    this.isServing = true;
-    this.scope.run(() => this.#handle(message));
-    if (!this.#isBidi) return;
-    const left = this.#inboxBytes - queued.length - MESSAGE_BYTES;
-    this.#inboxBytes = this.#inbox.length === 0 ? 0 : Math.max(0, left);
-    const hasReserved = bytes.length > SMALL_BYTES || bytes !== queued;
-    if (hasReserved && !this.#isReceiving) this.scope.settle();
-    this.#count();
-  }
-
-  #handle(message: unknown): unknown {
-    const result = this.isOver ? null : this.#onMessage?.(message as never);
-    if (!this.#isBidi || !(result instanceof Promise)) return result;
-    this.#pending.push(result);
-    return result.then(() => this.#pending[0] === result && void this.#pending.shift());
-  }
-
-  #pace(): void {
-    const isPaused = this.#isExpecting || (this.#isBidi && this.#inbox.length > 0);
-    if (isPaused === this.#isPaused || this.isOver) return;
-    this.#isPaused = isPaused;
-    if (isPaused) this.#transport.pause();
-    else this.#transport.resume();
+    this.#inbound.releaseReservation();
   }
 
   #respond(response: object): Promise<void> | undefined {
@@ -447,7 +322,7 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
     if (this.isOver) return undefined;
     if (body instanceof Uint8Array) {
       if (!this.scope.bufferResponse(body.length)) throw failure("timeout");
-      this.#hasEnded = true;
+      this.#output = "ended";
       const small = this.#transport.acceptsGzip === true ? compressed([body]) : null;
       this.#transport.respond(small ?? body, small !== null);
       return undefined;
@@ -472,10 +347,11 @@ export class EtcdCall implements RpcCall, RequestHandler, Exchange<DescMessage> 
   async #sendLarge(body: LargeBody): Promise<void> {
     const { acceptsGzip = false } = this.#transport;
     await this.scope.response.send(acceptsGzip ? compressedBody(body) : body, (length) => {
-      this.#isInMessage = !this.isOver;
-      if (this.#isInMessage) this.#transport.beginMessage(length, acceptsGzip);
-      return this.#isInMessage;
+      if (this.isOver) return false;
+      this.#output = "midMessage";
+      this.#transport.beginMessage(length, acceptsGzip);
+      return true;
     });
-    this.#isInMessage = false;
+    if (this.#output === "midMessage") this.#output = "open";
   }
 }

@@ -193,9 +193,9 @@ export const crowds: readonly Mutation[] = [
     breaks: "A call of gRPC that waits to be let in takes a megabyte that nothing counts.",
     edits: [
       {
-        file: "src/etcd/call.ts",
-        from: "this.#inboxBytes + this.#transportBytes",
-        to: "this.#inboxBytes",
+        file: "src/etcd/inbound-queue.ts",
+        from: "this.#queuedBytes + this.#transportBytes",
+        to: "this.#queuedBytes",
       },
     ],
     tests: ["test/grpc/server.test.ts"],
@@ -205,8 +205,8 @@ export const crowds: readonly Mutation[] = [
     breaks: "A stranger leaves a megabyte of requests in each of thousands of paused calls.",
     edits: [
       {
-        file: "src/etcd/call.ts",
-        from: "this.#inboxBytes + this.#transportBytes",
+        file: "src/etcd/inbound-queue.ts",
+        from: "this.#queuedBytes + this.#transportBytes",
         to: "this.#transportBytes",
       },
     ],

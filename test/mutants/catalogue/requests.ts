@@ -67,9 +67,9 @@ export const requests: readonly Mutation[] = [
     breaks: "A stream releases the memory of a request that is still arriving.",
     edits: [
       {
-        file: "src/etcd/call.ts",
-        from: "hasReserved && !this.#isReceiving",
-        to: "hasReserved",
+        file: "src/etcd/inbound-queue.ts",
+        from: "bytes !== queued) this.releaseReservation();",
+        to: "bytes !== queued) this.#owner.scope.settle();",
       },
     ],
     tests: ["test/request/reservations.test.ts"],
