@@ -3,9 +3,9 @@ import type { IncomingMessage } from "node:http";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../grpc/call.ts";
 import { Code, RpcError } from "../grpc/status.ts";
-import { ByteWriter } from "../lib/bytes.ts";
+import { InputBuffer } from "../lib/input-buffer.ts";
 import { checkJsonLimits, QUOTE } from "../lib/json-limits.ts";
-import { toUtf8 } from "../lib/node-text.ts";
+import { bufferOf, toUtf8 } from "../lib/node-text.ts";
 import type { EtcdCall } from "./call.ts";
 import { failure } from "./errors.ts";
 import { messageFromJson } from "./json-mapping.ts";
@@ -56,8 +56,8 @@ function refusingInvalid<Result>(read: () => Result): Result {
 
 /** Finds where JSON objects end, in a text that may be cut anywhere. It does not validate them. */
 export class ObjectSplitter {
-  /** The beginning of an incomplete object. */
-  #held: ByteWriter | null = null;
+  /** The start of an incomplete object. The caller enforces its limit through `heldBytes`. */
+  #held: InputBuffer | null = null;
   #offset = 0;
   #depth = 0;
   #isInString = false;
@@ -85,7 +85,7 @@ export class ObjectSplitter {
       }
     }
     this.#offset += chunk.length;
-    if (this.#depth > 0) (this.#held ??= new ByteWriter()).bytes(chunk.subarray(start));
+    if (this.#depth > 0) (this.#held ??= new InputBuffer(Infinity)).append(chunk.subarray(start));
   }
 
   /** Throws if the last object is incomplete. */
@@ -108,7 +108,8 @@ export class ObjectSplitter {
   #completed(last: Buffer): Buffer {
     const held = this.#held;
     this.#held = null;
-    return held === null ? last : Buffer.concat([held.finish(), last]);
+    held?.append(last);
+    return held === null ? last : bufferOf(held.bytes);
   }
 }
 

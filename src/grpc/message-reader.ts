@@ -2,6 +2,7 @@
  * Finds the messages in the data of a stream: each is `[uint8 compressed, uint32 length]` and
  * bytes.
  */
+import { InputBuffer } from "../lib/input-buffer.ts";
 import { SMALL_BYTES } from "../request/limits.ts";
 import type { CompressedMessage, RpcCall } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
@@ -19,7 +20,7 @@ type Receiver = Pick<RpcCall, "expect" | "buffered" | "received" | "message">;
 
 /** A message may stay a view of the connection's input if that is at most so much larger. */
 const SHARED_BYTES_MAX = 8 * 1024;
-const EMPTY = new Uint8Array(0);
+const allocate = (length: number): Uint8Array => Buffer.allocUnsafeSlow(length);
 
 export class MessageReader {
   /** While the call is paused, it may not have the memory for a message that is announced. */
@@ -28,9 +29,8 @@ export class MessageReader {
   #prefixBytes = 0;
   #isCompressed = false;
   #length = 0;
-  /** Has the first `#filled` bytes of a message that arrives in parts. */
-  #buffer: Uint8Array = EMPTY;
-  #filled = 0;
+  /** A message that arrives in parts. */
+  #partial: InputBuffer | null = null;
   #bufferedBytes = 0;
 
   constructor(options: ReaderOptions) {
@@ -48,7 +48,7 @@ export class MessageReader {
 
   /** The bytes that the current message still lacks. */
   get missingBytes(): number {
-    return this.#prefixBytes === PREFIX_BYTES ? this.#length - this.#filled : 0;
+    return this.#prefixBytes === PREFIX_BYTES ? (this.#partial?.room ?? this.#length) : 0;
   }
 
   /** Throws RpcError. */
@@ -82,19 +82,14 @@ export class MessageReader {
   }
 
   #append(part: Uint8Array, call: Receiver): void {
-    const filled = this.#filled + part.length;
+    const partial = (this.#partial ??= new InputBuffer(this.#length, allocate));
     const isLarge = this.#length > SMALL_BYTES;
-    if (filled > this.#buffer.length) {
-      const isReserved = isLarge && !this.isPaused;
-      const size = isLarge && !isReserved ? Math.min(this.#length, 2 * filled) : this.#length;
-      const larger = Buffer.allocUnsafeSlow(size);
-      if (this.#filled > 0) larger.set(this.#buffer.subarray(0, this.#filled));
-      this.#buffer = larger;
-      this.#setBuffered(isReserved ? 0 : size, call);
-    }
-    this.#buffer.set(part, this.#filled);
-    this.#filled = filled;
-    if (filled === this.#length) this.#deliver(this.#buffer, call);
+    const isReserved = isLarge && !this.isPaused;
+    const mustGrow = partial.length + part.length > partial.capacity;
+    if (mustGrow && (isReserved || !isLarge)) partial.preallocate();
+    partial.append(part);
+    if (mustGrow) this.#setBuffered(isReserved ? 0 : partial.capacity, call);
+    if (partial.room === 0) this.#deliver(partial.bytes, call);
     else call.received(part.length);
   }
 
@@ -102,8 +97,7 @@ export class MessageReader {
     const { decompress } = this.#options;
     this.#prefixBytes = 0;
     this.#length = 0;
-    this.#filled = 0;
-    this.#buffer = EMPTY;
+    this.#partial = null;
     this.#setBuffered(0, call);
     if (!this.#isCompressed) return call.message(message);
     if (decompress !== null) return call.message(decompress(message));

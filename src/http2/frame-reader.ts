@@ -1,4 +1,5 @@
 /** Finds the frames in the bytes of a connection, however they are split. */
+import { InputBuffer } from "../lib/input-buffer.ts";
 import {
   ConnectionError,
   demand,
@@ -31,7 +32,7 @@ export class FrameReader {
   /** The bytes that the current frame still lacks. Null: its header is not complete. */
   private missing: number | null = null;
   /** A payload that has arrived in part. */
-  private partial: Uint8Array | null = null;
+  private partial: InputBuffer | null = null;
 
   /**
    * Calls `onFrame` for each frame. DATA without padding is never copied: if it is split, each part
@@ -88,10 +89,10 @@ export class FrameReader {
     if (type === FrameType.data && (flags & Flag.padded) === 0) {
       return { type, flags: 0, streamId, payload: part };
     }
-    const payload = this.partial ?? new Uint8Array(missing);
-    payload.set(part, payload.length - missing);
-    this.partial = isLast ? null : payload;
-    return isLast ? { type, flags, streamId, payload } : null;
+    const partial = this.partial ?? new InputBuffer(missing).preallocate();
+    partial.append(part);
+    this.partial = isLast ? null : partial;
+    return isLast ? { type, flags, streamId, payload: partial.bytes } : null;
   }
 }
 

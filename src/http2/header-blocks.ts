@@ -1,4 +1,5 @@
 /** Joins HEADERS and CONTINUATION frames, and decodes them. */
+import { InputBuffer } from "../lib/input-buffer.ts";
 import type { Field } from "./fields.ts";
 import { type Frame, unpadded } from "./frame-reader.ts";
 import { HpackDecoder } from "./hpack.ts";
@@ -17,7 +18,7 @@ export class HeaderBlocks {
   private readonly decoder: HpackDecoder;
   /** Somewhat larger lists than allowed are still decoded, so that only their stream fails. */
   private readonly blockBytesMax: number;
-  private open: { readonly first: Frame; readonly bytes: Uint8Array; length: number } | null = null;
+  private open: { readonly first: Frame; readonly block: InputBuffer } | null = null;
 
   constructor(listBytesMax: number) {
     this.decoder = new HpackDecoder(listBytesMax);
@@ -35,21 +36,20 @@ export class HeaderBlocks {
     if (this.open === null) {
       demand(frame.type === FrameType.headers, "CONTINUATION without HEADERS");
       if (isLast) return this.decode(frame, fragmentOf(frame));
-      this.open = { first: frame, bytes: new Uint8Array(this.blockBytesMax), length: 0 };
+      this.open = { first: frame, block: new InputBuffer(this.blockBytesMax).preallocate() };
     } else {
       const isSameStream = frame.streamId === this.open.first.streamId;
       demand(frame.type === FrameType.continuation && isSameStream, "expected CONTINUATION");
     }
-    const { first, bytes, length } = this.open;
+    const { first, block } = this.open;
     const fragment = frame === first ? fragmentOf(frame) : frame.payload;
-    if (length + fragment.length > bytes.length) {
+    if (fragment.length > block.room) {
       throw new ConnectionError(ErrorCode.enhanceYourCalm, "header block too large");
     }
-    bytes.set(fragment, length);
-    this.open.length += fragment.length;
+    block.append(fragment);
     if (!isLast) return null;
     this.open = null;
-    return this.decode(first, bytes.subarray(0, length + fragment.length));
+    return this.decode(first, block.bytes);
   }
 
   private decode({ streamId, flags }: Frame, block: Uint8Array): HeaderBlock {
