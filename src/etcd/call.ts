@@ -211,7 +211,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   }
 
   received(bytes: number): void {
-    this.scope.received(bytes);
+    this.scope.onInput(bytes);
   }
 
   message(bytes: Uint8Array | CompressedMessage): void {
@@ -321,7 +321,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   #respondWith(body: Uint8Array | LargeBody): Promise<void> | undefined {
     if (this.isOver) return undefined;
     if (body instanceof Uint8Array) {
-      if (!this.scope.bufferResponse(body.length)) throw failure("timeout");
+      if (!this.scope.buffer(body.length, "response")) throw failure("timeout");
       this.#output = "ended";
       const small = this.#transport.acceptsGzip === true ? compressed([body]) : null;
       this.#transport.respond(small ?? body, small !== null);

@@ -96,7 +96,7 @@ async function observe(
       sentRevision = leader.modRevision;
       // A slow client gets the latest value afterwards, as all of them would fill the memory.
       await exchange.sendInSlices(listResponse(backend.header(), [leader], entryElement));
-      exchange.scope.settle();
+      exchange.scope.release();
     }
     await changed.promise;
   }

@@ -82,7 +82,7 @@ export class InboundQueue {
     const { scope } = this.#owner;
     this.#owner.renewDeadline();
     const reserved = scope.reserve(workBytes(length));
-    scope.received(0);
+    scope.onInput(0);
     this.#largeRequest = reserved === null && !this.#awaitsMemory ? "receiving" : "reserving";
     if (reserved === null) return;
     scope.run(async () => {
@@ -97,7 +97,7 @@ export class InboundQueue {
     const before = this.#transportBytes;
     this.#transportBytes = bytes;
     this.#updateBuffered();
-    if (bytes > before) this.#owner.scope.received(bytes - before);
+    if (bytes > before) this.#owner.scope.onInput(bytes - before);
   }
 
   push(bytes: Uint8Array | CompressedMessage): void {
@@ -113,7 +113,7 @@ export class InboundQueue {
     const isCovered = this.#queue.length === 1 && bytes.length <= scope.reservedBytes;
     if (!isCovered) this.#queuedBytes += bytes.length + MESSAGE_BYTES;
     if (this.#isStream) {
-      scope.received(null);
+      scope.onInput(null);
       scope.run(() => this.#drain());
     }
     this.#updateBuffered();
@@ -123,7 +123,7 @@ export class InboundQueue {
     const { scope } = this.#owner;
     const isValid = this.#input !== "empty" || this.#isStream;
     this.#input = "ended";
-    scope.received(null);
+    scope.onInput(null);
     if (isValid) scope.run(() => this.#drain());
     else this.#owner.fail(new RpcError(Code.internal, "grpc: no request"));
   }
@@ -138,7 +138,7 @@ export class InboundQueue {
 
   /** Releases the call's reservation, unless the next request already depends on it. */
   releaseReservation(): void {
-    if (!this.#isIncomplete) this.#owner.scope.settle();
+    if (!this.#isIncomplete) this.#owner.scope.release();
   }
 
   get #awaitsMemory(): boolean {

@@ -39,7 +39,7 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
       const finish = (error: Failure | null) => {
         if (isFinished) return;
         isFinished = true;
-        scope.received(null);
+        scope.onInput(null);
         // After an error, the rest is dropped, so that the client can read the response.
         if (error !== null) request.resume();
         if (error !== null || length <= SMALL_BYTES) return resolve(error ?? joined(chunks));
@@ -66,7 +66,7 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
           request.pause();
         } else if (workBytes(length) > wanted) reserve();
         else if (wanted === 0 && !scope.buffer(length)) finish(tooMuch());
-        if (!isFinished) scope.received(chunk.length);
+        if (!isFinished) scope.onInput(chunk.length);
       };
       const onCut = () => isFinished || finish(cutOff());
       // A response before the end of the body closes the scope, but not the request.

@@ -69,7 +69,7 @@ export class Responder {
     if (body instanceof LargeJson || (body instanceof Uint8Array && body.length > SMALL_BYTES)) {
       return this.#sendLarge(handled, answer, largeBodyOf(request, body));
     }
-    if (!scope.bufferResponse(body?.length ?? 0)) throw noRoomFor(request);
+    if (!scope.buffer(body?.length ?? 0, "response")) throw noRoomFor(request);
     this.write(request, reply, answer as Made);
   }
 

@@ -176,7 +176,7 @@ export class MemoryBudget {
   }
 
   /** Releases all that the reservation has in the work pool. */
-  settle(reservation: Reservation): void {
+  release(reservation: Reservation): void {
     reservation.reserved = 0;
     this.add(reservation, "work", -reservation.held.work);
     this.#working.delete(reservation);

@@ -2,6 +2,10 @@
  * The boundary around every request, whatever its protocol. `runRequest` admits the request, and
  * its scope then carries its deadline and its memory. An unexpected exception fails that request
  * alone: only the replicated core and the disk may stop the process.
+ *
+ * A scope has five verbs for memory: `reserve` before an allocation, `retain` for old data of the
+ * store, `release` to undo both, `buffer` for data that exists already, and `keep` for long-lived
+ * state.
  */
 import type { Millis } from "../lib/clock.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
@@ -170,7 +174,7 @@ export class RequestScope {
     try {
       this.#response?.close();
       if (this.#reservation !== null) this.layer.memory.cancel(this.#reservation);
-      if (this.#running === 0) this.#release();
+      if (this.#running === 0) this.#dispose();
     } catch (error) {
       this.fail(error);
     }
@@ -208,29 +212,24 @@ export class RequestScope {
   }
 
   /** Releases what was reserved and retained. A stream calls it after each large message. */
-  settle(): void {
+  release(): void {
     this.#stopRetaining?.();
     const held = this.#reservation;
-    if (held !== null && held.held.work > 0) this.layer.memory.settle(held);
+    if (held !== null && held.held.work > 0) this.layer.memory.release(held);
   }
 
   /**
    * Sets how much data the request holds that could not be reserved first. Returns false if there
-   * is no room for an increase: then the data must be dropped.
+   * is no room for an increase: then the data must be dropped. A `response` stays in memory until
+   * the scope closes, so the request can be evicted if its client does not read.
    */
-  buffer(bytes: number): boolean {
+  buffer(bytes: number, kind: "data" | "response" = "data"): boolean {
     const counted = bytes <= UNCOUNTED_BYTES || this.#isReleased ? 0 : bytes;
     const more = counted - (this.#reservation?.held.buffers ?? 0);
     const { memory } = this.layer;
     if (more > 0 && !memory.hasRoom("buffers", this.#handler.client)) return false;
     if (more !== 0) memory.add(this.#held, "buffers", more);
-    return true;
-  }
-
-  /** As `buffer`, for a whole response, which stays in memory until the scope closes. */
-  bufferResponse(bytes: number): boolean {
-    if (!this.buffer(bytes)) return false;
-    this.#reservation?.sending.advance(this.layer.memory.clock.now(), 0);
+    if (kind === "response") this.#reservation?.sending.advance(memory.clock.now(), 0);
     return true;
   }
 
@@ -270,7 +269,7 @@ export class RequestScope {
   }
 
   /** Notes progress of the client's input. Null: no more is awaited. */
-  received(bytes: number | null): void {
+  onInput(bytes: number | null): void {
     if (bytes === null) this.#reservation?.receiving.end();
     else this.#reservation?.receiving.advance(this.layer.memory.clock.now(), bytes);
   }
@@ -285,7 +284,7 @@ export class RequestScope {
     if (Number.isFinite(this.#held.sending.progressAt)) return this.#evict();
     this.fail(noMemory());
     this.close();
-    this.#release();
+    this.#dispose();
   }
 
   #evict(): void {
@@ -295,12 +294,12 @@ export class RequestScope {
       this.layer.report(error, this.#handler.name);
     }
     this.close();
-    this.#release();
+    this.#dispose();
   }
 
   #onDone(): void {
     this.#running -= 1;
-    if (this.#isClosed && this.#running === 0) this.#release();
+    if (this.#isClosed && this.#running === 0) this.#dispose();
   }
 
   #runClosers(): void {
@@ -312,12 +311,12 @@ export class RequestScope {
     }
   }
 
-  #release(): void {
+  #dispose(): void {
     if (this.#isReleased) return;
     this.#isReleased = true;
     const { open, memory } = this.layer;
     open.release(this.#handler.client);
-    this.settle();
+    this.release();
     this.#onRelease?.();
     const held = this.#reservation;
     if (held === null) return;

@@ -49,7 +49,7 @@ export class SseSink implements WatchSink {
       if (this.isEnded) return;
       response.write(encodeKeys(items));
       while (!this.isEnded && response.isFull) await response.drained();
-      this.#scope.settle();
+      this.#scope.release();
     }
     if (this.isEnded) return;
     response.write(encodeBookmark("synced", revision));

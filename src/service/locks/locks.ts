@@ -205,7 +205,7 @@ function keepWaiter({ scope }: Call): void {
   if (scope?.keep(WAITER_BYTES + scope.reservedBytes) === null) {
     throw new ServiceError("OVERLOADED", "this node has too many waiting requests");
   }
-  scope?.settle();
+  scope?.release();
 }
 
 function stateOf(holder: KeyValue | null, count: number): LockState {

@@ -69,7 +69,7 @@ export const requests: readonly Mutation[] = [
       {
         file: "src/etcd/inbound-queue.ts",
         from: "bytes !== queued) this.releaseReservation();",
-        to: "bytes !== queued) this.#owner.scope.settle();",
+        to: "bytes !== queued) this.#owner.scope.release();",
       },
     ],
     tests: ["test/request/reservations.test.ts"],
