@@ -3,8 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../grpc/call.ts";
 import { Code, RpcError } from "../grpc/status.ts";
-import { InputBuffer } from "../lib/input-buffer.ts";
-import { checkJsonLimits, QUOTE } from "../lib/json-limits.ts";
+import { checkJsonLimits, ObjectSplitter } from "../lib/json-scanner.ts";
 import { bufferOf, toUtf8 } from "../lib/node-text.ts";
 import type { EtcdCall } from "./call.ts";
 import { failure } from "./errors.ts";
@@ -13,11 +12,6 @@ import { messageFromJson } from "./json-mapping.ts";
 /** Enough for the largest transaction that gRPC takes, and for the deepest. */
 const PARTS_PER_FIELD = 2;
 const OUTLINE_MAX = { depth: 160, outside: 1024 * 1024 };
-const BACKSLASH = 0x5c;
-const OPEN = 0x7b;
-const CLOSE = 0x7d;
-const SPACE = 0x20;
-const BOM = [0xef, 0xbb, 0xbf];
 
 /** The limits of gRPC, which counts the bytes and fields of protobuf. */
 interface RequestLimits {
@@ -38,7 +32,7 @@ export function requestIn(
     const splitter = new ObjectSplitter();
     const [first] = splitter.push(bytes);
     if (first === undefined) splitter.end();
-    return messageFromJson(schema, first?.toString() ?? "{}");
+    return messageFromJson(schema, first === undefined ? "{}" : bufferOf(first).toString());
   });
   const length = body.length > messageBytesMax ? toBinary(schema, message).length : 0;
   if (length <= messageBytesMax) return message;
@@ -52,69 +46,6 @@ function refusingInvalid<Result>(read: () => Result): Result {
   } catch (error) {
     throw new RpcError(Code.invalidArgument, error instanceof Error ? error.message : "no JSON");
   }
-}
-
-/** Finds where JSON objects end, in a text that may be cut anywhere. It does not validate them. */
-export class ObjectSplitter {
-  /** The start of an incomplete object. The caller enforces its limit through `heldBytes`. */
-  #held: InputBuffer | null = null;
-  #offset = 0;
-  #depth = 0;
-  #isInString = false;
-  #isEscaped = false;
-
-  get heldBytes(): number {
-    return this.#held?.length ?? 0;
-  }
-
-  /** Yields the objects that end in this chunk. Throws when it reaches other text. */
-  *push(chunk: Buffer): Generator<Buffer, void> {
-    let start = 0;
-    for (let at = 0; at < chunk.length; at++) {
-      if (this.#isInString) {
-        at = this.#skipString(chunk, at);
-        continue;
-      }
-      const byte = chunk[at] ?? 0;
-      if (this.#depth === 0 && byte !== OPEN) {
-        if (byte > SPACE && byte !== BOM[this.#offset + at]) throw notJson();
-      } else if (byte === QUOTE) this.#isInString = true;
-      else if (byte === OPEN && this.#depth++ === 0) start = at;
-      else if (byte === CLOSE && --this.#depth === 0) {
-        yield this.#completed(chunk.subarray(start, at + 1));
-      }
-    }
-    this.#offset += chunk.length;
-    if (this.#depth > 0) (this.#held ??= new InputBuffer(Infinity)).append(chunk.subarray(start));
-  }
-
-  /** Throws if the last object is incomplete. */
-  end(): void {
-    if (this.#depth > 0) throw notJson();
-  }
-
-  /** Returns the offset of the closing quote, or the end of the chunk. */
-  #skipString(chunk: Buffer, from: number): number {
-    const quote = chunk.indexOf(QUOTE, from);
-    const isPlain = quote !== -1 && !this.#isEscaped && chunk[quote - 1] !== BACKSLASH;
-    for (let at = isPlain ? quote : from; at < chunk.length; at++) {
-      this.#isInString = this.#isEscaped || chunk[at] !== QUOTE;
-      if (!this.#isInString) return at;
-      this.#isEscaped = !this.#isEscaped && chunk[at] === BACKSLASH;
-    }
-    return chunk.length;
-  }
-
-  #completed(last: Buffer): Buffer {
-    const held = this.#held;
-    this.#held = null;
-    held?.append(last);
-    return held === null ? last : bufferOf(held.bytes);
-  }
-}
-
-function notJson(): Error {
-  return new Error("the body is not a JSON object");
 }
 
 /** Gives a call the requests of a stream as they arrive, so that they can depend on responses. */

@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import type { FastifyRequest } from "fastify";
 import type { z } from "zod";
 import { type Key, KEY_BYTES_MAX, keyOf } from "../kv/mvcc/key.ts";
-import { checkJsonLimits } from "../lib/json-limits.ts";
+import { checkJsonLimits } from "../lib/json-scanner.ts";
 import { InputError, toUtf8 } from "../lib/node-text.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";
 import { HttpError, isFailure } from "./errors.ts";

@@ -4,7 +4,7 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
-import { ObjectSplitter } from "../../src/etcd/json-requests.ts";
+import { ObjectSplitter } from "../../src/lib/json-scanner.ts";
 import { eventually } from "../support/eventually.ts";
 import { keyFor, putOf, within } from "../service/lab.ts";
 import { type EtcdSite, startEtcdSite } from "./etcd-site.ts";
@@ -37,12 +37,12 @@ test("objects are found wherever the text is cut", () => {
     const texts = all.map((each) => JSON.stringify(each));
     const bytes = Buffer.from(`\ufeff${texts.join("\r\n")}`);
     const splitter = new ObjectSplitter();
-    const found: Buffer[] = [];
+    const found: Uint8Array[] = [];
     for (let at = 0; at < bytes.length; at += size) {
       found.push(...splitter.push(bytes.subarray(at, at + size)));
     }
     splitter.end();
-    expect(found.map(String)).toEqual(texts);
+    expect(found.map((each) => Buffer.from(each).toString())).toEqual(texts);
   });
   fc.assert(property, { seed: 1, numRuns: 25 });
 });

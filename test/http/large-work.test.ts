@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { LargeJson, LazyArray } from "../../src/http/json-pieces.ts";
-import { JSON_NON_STRING_BYTES_MAX } from "../../src/lib/json-limits.ts";
+import { JSON_NON_STRING_BYTES_MAX } from "../../src/lib/json-scanner.ts";
 import type { Lab } from "../service/lab.ts";
 import { sampled, sized } from "../support/sized.ts";
 import { failureIn, Site } from "./site.ts";

@@ -15,7 +15,7 @@ export const turns: readonly Mutation[] = [
     breaks: "A body of 8 MiB of spaces holds the event loop while it is looked through.",
     edits: [
       {
-        file: "src/lib/json-limits.ts",
+        file: "src/lib/json-scanner.ts",
         from: "measureShape(text, limits.outside)",
         to: "{ ...measureShape(text, Infinity), outside: 0 }",
       },

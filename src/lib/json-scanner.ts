@@ -1,0 +1,148 @@
+/**
+ * Scans the bytes of JSON requests without parsing or validating them: to refuse a text that would
+ * take too long to parse, and to split a stream into objects.
+ */
+import { InputBuffer } from "./input-buffer.ts";
+
+/** The limit on properties and array items: several times what the largest transaction needs. */
+const JSON_PARTS_MAX = 10_000;
+/** The limit on bytes outside strings and whitespace, which are the slowest to parse. */
+export const JSON_NON_STRING_BYTES_MAX = 256 * 1024;
+/** The nesting limit: several times what any request needs. */
+const JSON_DEPTH_MAX = 16;
+const DEFAULT_LIMITS = {
+  parts: JSON_PARTS_MAX,
+  depth: JSON_DEPTH_MAX,
+  outside: JSON_NON_STRING_BYTES_MAX,
+};
+
+/** Returns the limit that `text` exceeds, or null. Parsing a huge structure blocks for seconds. */
+export function checkJsonLimits(
+  text: Uint8Array,
+  limits: JsonShape = DEFAULT_LIMITS,
+): string | null {
+  const { parts, depth, outside } = measureShape(text, limits.outside);
+  if (outside > limits.outside) return `more than ${limits.outside} bytes are outside of strings`;
+  if (depth > limits.depth) return `it is nested more than ${limits.depth} deep`;
+  return parts > limits.parts ? `it has more than ${limits.parts} parts` : null;
+}
+
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const SPACE = 0x20;
+const OPEN_BRACE = 0x7b;
+const CLOSE_BRACE = 0x7d;
+const BOM = [0xef, 0xbb, 0xbf];
+
+/** The structure of a JSON text, without its strings. */
+export interface JsonShape {
+  /** The number of colons and commas, which approximates the number of properties and items. */
+  readonly parts: number;
+  /** The greatest depth of nested arrays and objects. */
+  readonly depth: number;
+  /** The number of bytes outside of strings, without whitespace, and one for each string. */
+  readonly outside: number;
+}
+
+/**
+ * Measures any UTF-8 text, valid JSON or not. It scans bytes, which is several times faster than
+ * scanning characters, and stops after `outsideMax` bytes outside strings.
+ */
+function measureShape(text: Uint8Array, outsideMax: number): JsonShape {
+  let parts = 0;
+  let depth = 0;
+  let deepest = 0;
+  let outside = 0;
+  for (let at = 0; at < text.length && outside <= outsideMax; at++) {
+    const byte = text[at] ?? 0;
+    if (byte <= SPACE) continue;
+    outside += 1;
+    switch (byte) {
+      case QUOTE:
+        at = endOfString(text, at + 1);
+        break;
+      case 0x3a: // :
+      case 0x2c: // ,
+        parts += 1;
+        break;
+      case OPEN_BRACE:
+      case 0x5b: // [
+        depth += 1;
+        deepest = Math.max(deepest, depth);
+        break;
+      case CLOSE_BRACE:
+      case 0x5d: // ]
+        depth -= 1;
+        break;
+      default:
+    }
+  }
+  return { parts, depth: deepest, outside };
+}
+
+/** Finds where JSON objects end, in a text that may be cut anywhere. */
+export class ObjectSplitter {
+  /** The start of an incomplete object. The caller enforces its limit through `heldBytes`. */
+  #held: InputBuffer | null = null;
+  #offset = 0;
+  #depth = 0;
+  /** Where an open string continues in the next chunk: 1 after a backslash. Null: none is open. */
+  #stringOffset: number | null = null;
+
+  get heldBytes(): number {
+    return this.#held?.length ?? 0;
+  }
+
+  /** Yields the objects that end in this chunk. Throws when it reaches other text. */
+  *push(chunk: Uint8Array): Generator<Uint8Array, void> {
+    let start = 0;
+    let at = this.#stringOffset === null ? 0 : this.#skipString(chunk, this.#stringOffset) + 1;
+    for (; at < chunk.length; at++) {
+      const byte = chunk[at] ?? 0;
+      if (this.#depth === 0 && byte !== OPEN_BRACE) {
+        if (byte > SPACE && byte !== BOM[this.#offset + at]) throw notAnObject();
+      } else if (byte === QUOTE) at = this.#skipString(chunk, at + 1);
+      else if (byte === OPEN_BRACE && this.#depth++ === 0) start = at;
+      else if (byte === CLOSE_BRACE && --this.#depth === 0) {
+        yield this.#complete(chunk.subarray(start, at + 1));
+      }
+    }
+    this.#offset += chunk.length;
+    if (this.#depth > 0) (this.#held ??= new InputBuffer(Infinity)).append(chunk.subarray(start));
+  }
+
+  /** Throws if the last object is incomplete. */
+  end(): void {
+    if (this.#depth > 0) throw notAnObject();
+  }
+
+  #skipString(chunk: Uint8Array, from: number): number {
+    const end = endOfString(chunk, from);
+    this.#stringOffset = end < chunk.length ? null : end - chunk.length;
+    return end;
+  }
+
+  #complete(lastPart: Uint8Array): Uint8Array {
+    const held = this.#held;
+    this.#held = null;
+    held?.append(lastPart);
+    return held?.bytes ?? lastPart;
+  }
+}
+
+function notAnObject(): Error {
+  return new Error("the body is not a JSON object");
+}
+
+/**
+ * Returns the offset of the quote that closes a string. Without one, returns the length of the
+ * text, plus one if the text ends within an escape sequence.
+ */
+function endOfString(text: Uint8Array, from: number): number {
+  const quote = text.indexOf(QUOTE, from);
+  if (quote !== -1 && text[quote - 1] !== BACKSLASH) return quote;
+  // If many quotes are escaped, this loop is much faster than one search for each.
+  let at = from;
+  while (at < text.length && text[at] !== QUOTE) at += text[at] === BACKSLASH ? 2 : 1;
+  return at;
+}
