@@ -1,4 +1,4 @@
-/** Who makes a call, and whether it may begin. Each operation is judged again by its keys. */
+/** Authenticates and admits calls. Each operation is later authorized against its keys. */
 import type { DescMethod } from "@bufbuild/protobuf";
 import type { Author } from "../kv/auth/users.ts";
 import type { AuthRequest } from "../service/auth/credentials.ts";
@@ -11,15 +11,20 @@ import { Auth, KV, Watch } from "./proto/etcd_pb.ts";
 import { Health } from "./proto/health_pb.ts";
 import { Lock } from "./proto/lock_pb.ts";
 
-/** These ignore credentials: clients of etcd ask for a new token with one that has ended. */
+/**
+ * These methods ignore credentials, because etcd clients send an expired token when they request a
+ * new one.
+ */
 const OPEN: ReadonlySet<DescMethod> = new Set([
   Health.method.check,
   Health.method.watch,
   Auth.method.authenticate,
 ]);
-/** Anybody may begin these. A watch is judged when it is created: others of its stream go on. */
+/**
+ * These methods need no user. Each watch is authorized on creation, without affecting its stream.
+ */
 const ANONYMOUS: ReadonlySet<DescMethod> = new Set([Auth.method.authStatus, Watch.method.watch]);
-/** These wait for as long as the client likes. */
+/** These methods can block indefinitely. */
 const WAITING: ReadonlySet<DescMethod> = new Set([Lock.method.lock, Election.method.campaign]);
 
 export class CallAccess {
@@ -29,22 +34,24 @@ export class CallAccess {
     this.#gate = gate;
   }
 
-  /** Health checks are answered even while this node starts, or has too many requests. */
+  /** Health checks are served even while this node is starting or overloaded. */
   isProbe(method: DescMethod): boolean {
     return method === Health.method.check;
   }
 
-  /** Whether the call keeps its only request in memory for long. */
+  /** Whether the call can stay open indefinitely, holding its request in memory. */
   mayLast(method: DescMethod): boolean {
     return method.methodKind !== "unary" || WAITING.has(method);
   }
 
-  /** Throws if this node runs and knows no leader. */
+  /** Throws if this node has started and has no known leader. */
   requireLeader(): void {
     if (this.#gate.service?.leadership.leader === null) throw failure("noLeader");
   }
 
-  /** Calls `run` when this node has had no leader for long. Returns how to cancel that. */
+  /**
+   * Calls `run` when this node has been without a leader for too long. Returns a cancel function.
+   */
   whenCutOff(run: () => void): () => void {
     return this.#gate.service?.leaderLoss.whenCutOff(run) ?? (() => {});
   }
@@ -56,13 +63,13 @@ export class CallAccess {
   waitMs(method: DescMethod, timeoutMs: number): number {
     const { service } = this.#gate;
     if (service === null) return Math.min(timeoutMs, TIMEOUT_DEFAULT_MS);
-    // Clients repeat a read at another node, if they have time left.
+    // Leave the client time to retry the read on another node.
     const isInDanger = service.leadership.leader === null && method === KV.method.range;
     const ownMs = TIMEOUT_DEFAULT_MS + 2 * service.electionMs;
     return Math.min(isInDanger ? timeoutMs / 2 : timeoutMs, ownMs);
   }
 
-  /** Null: the call may begin at once. Rejects with a ServiceError if it may not begin. */
+  /** Returns null if the call can start at once. Rejects with a ServiceError if it is refused. */
   admit(method: DescMethod, request: AuthRequest): Promise<void> | null {
     const { catchingUp } = this.#gate;
     if (catchingUp !== null && method.parent !== Health) {
@@ -83,22 +90,26 @@ export class CallAccess {
     permissions.authorize({ author, client: request.client }, "user");
   }
 
-  /** Counts a request. Throws if the client asks too often. */
+  /** Charges a request to the client's rate limit. Throws if the limit is exceeded. */
   take(method: DescMethod, request: AuthRequest, bytes: number): void {
     const { client } = request;
     const limit = this.#gate.service?.requestLimit ?? null;
-    // If the credentials have ended, the handler refuses the request: of watches, only that one.
+    // The handler rejects expired credentials itself, so that only one watch of a stream fails.
     limit?.take({ author: this.#known(method, request) ?? null, client }, bytes);
   }
 
-  /** The author of the next request of a call, whose credentials may have ended since it began. */
+  /**
+   * The author of a call's next request. Throws if the credentials expired after the call began.
+   */
   authorOf(method: DescMethod, request: AuthRequest): Author | null {
     const author = this.#known(method, request);
     if (author !== undefined) return author;
     throw new ServiceError("INVALID_TOKEN", "this token has expired or was revoked");
   }
 
-  /** Null: the caller is anonymous, or may be. Undefined: the credentials have ended. */
+  /**
+   * Null: the caller is anonymous, or the method needs no user. Undefined: the credentials expired.
+   */
   #known(method: DescMethod, request: AuthRequest): Author | null | undefined {
     return this.#needsUser(method) ? this.#gate.open().authenticator.known(request) : null;
   }

@@ -1,4 +1,4 @@
-/** The alarms of the cluster, as etcd's API has them. */
+/** Maps the cluster's alarms to etcd's Alarm API. */
 import type { Alarm } from "../kv/alarms.ts";
 import type { NodeId } from "../raft/types.ts";
 import type { Call } from "../request/call.ts";
@@ -12,7 +12,7 @@ import {
 
 type EtcdAlarm = Pick<AlarmMember, "memberID" | "alarm">;
 
-/** Carries out the request. Resolves to the alarms that it has found, raised or disarmed. */
+/** Resolves to the alarms that the request listed, raised or disarmed. */
 export async function serveAlarm(
   backend: Backend,
   { action, memberID, alarm: type }: AlarmRequest,
@@ -48,7 +48,7 @@ export function alarmTexts(backend: Backend): string[] {
   });
 }
 
-/** A member has each type only once, although an operator and a node may both have raised it. */
+/** Removes duplicates, because an operator and a node may both have raised the same alarm. */
 function etcdAlarms(backend: Backend, alarms: readonly Alarm[]): EtcdAlarm[] {
   const all = alarms.map((each) => etcdAlarm(backend, each));
   return [...new Map(all.map((each) => [`${each.memberID} ${each.alarm}`, each])).values()];

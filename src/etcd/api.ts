@@ -16,13 +16,13 @@ import { Lock } from "./proto/lock_pb.ts";
 import { watchHandlers } from "./watch.ts";
 
 export interface ApiOptions {
-  /** After so long without an event, a watch that wants it is told how far it is. */
+  /** The interval of progress notifications for idle watches that request them. */
   readonly progressMs: number;
-  /** Voters are added and removed only after so long with one leader. */
+  /** How long the leader must have been stable before a voter is added or removed. */
   readonly healthyMs: number;
 }
 
-/** The methods by their gRPC paths. */
+/** Returns the methods, keyed by gRPC path. */
 export function etcdApi(backend: Backend, options: ApiOptions): ReadonlyMap<string, Served> {
   const { progressMs, healthyMs } = options;
   return new Map([

@@ -1,4 +1,4 @@
-/** The service Auth: users, roles and tokens. Quorate's own API has the same ones. */
+/** etcd's Auth service. Users, roles and tokens are shared with the HTTP API. */
 import type { AuthChange } from "../kv/auth/change.ts";
 import { BCRYPT_COST_MAX, bcryptCostOf } from "../kv/auth/password-hash.ts";
 import { type Permission, RIGHTS, ROOT } from "../kv/auth/users.ts";
@@ -18,9 +18,9 @@ import { failure } from "./errors.ts";
 import { type FieldWriter, listResponse } from "./encoding.ts";
 import { FIRST_KEY } from "../kv/mvcc/key.ts";
 
-/** Stands for all keys that follow. */
+/** The range end that means "all following keys". */
 const OPEN_END = Uint8Array.of(0);
-/** More than a bcrypt hash has in base64. */
+/** Longer than any base64-encoded bcrypt hash. */
 const HASHED_CHARS_MAX = 128;
 const TYPES = { read: Type.READ, write: Type.WRITE, readwrite: Type.READWRITE } as const;
 const EVERYTHING: readonly Permission[] = [{ right: "readwrite", key: FIRST_KEY, end: null }];
@@ -81,7 +81,7 @@ function userHandlers(backend: Backend, change: Change) {
 
     userDelete: ({ name }, { call }) => change({ type: "deleteUser", user: byteName(name) }, call),
 
-    /** As in etcd, nobody can log in after a change to an empty password. */
+    /** As in etcd, setting an empty password locks the user out. */
     async userChangePassword({ name: user, password, hashedPassword }, { call }) {
       if (password === "" && hashedPassword !== "") {
         const passwordHash = bcryptOf(hashedPassword);
@@ -142,7 +142,7 @@ function bcryptOf(hashedPassword: string): string {
   throw new RpcError(Code.invalidArgument, text);
 }
 
-/** As etcd says it, without its usual prefix. */
+/** etcd sends this error without the usual `etcdserver:` prefix. */
 function noPassword(): RpcError {
   const text = "auth: authentication failed, password was given for no password user";
   return new RpcError(Code.unknown, text);
@@ -153,7 +153,7 @@ export function permissionOf({ permType, key, rangeEnd }: PermissionMessage): Pe
   const range = keyRangeOf(key, rangeEnd);
   const isEmpty = typeof range.end === "string" && range.end <= range.key;
   const right = RIGHTS[permType];
-  // Protobuf has other numbers than those of the enum, too.
+  // A protobuf enum field can hold undefined numbers.
   if (key.length === 0 || isEmpty || right === undefined) throw failure("invalidAuthManagement");
   return { right, ...range };
 }

@@ -1,4 +1,4 @@
-/** What all handlers share: the service, and who this node is in the words of etcd. */
+/** The state that all handlers share: the service, and this node's identity in etcd's terms. */
 import { etcdClusterId, memberIdOf } from "../cluster/node-member-ids.ts";
 import { isAnnounced, peerUrlsOf } from "../raft/change.ts";
 import type { Configuration, Member, NodeId, Profile } from "../raft/types.ts";
@@ -7,28 +7,28 @@ import type { KvService } from "../service/kv-service.ts";
 import { encodeIds, type Header } from "./encoding.ts";
 
 export interface BackendOptions {
-  /** Gets lines for the operator. */
+  /** Logs a warning for the operator. */
   readonly warn?: (line: string) => void;
   readonly gate: Gate;
-  /** The id of the cluster; null: not known yet. */
+  /** Returns the cluster id, or null if it is not known yet. */
   readonly cluster: () => string | null;
-  /** Left out: the defaults of `quorate serve`. */
+  /** Defaults to the settings of `quorate serve`. */
   readonly settings?: MemberSettings;
 }
 
 export interface MemberSettings {
-  /** Whether the health service reports SERVING without a leader too. */
+  /** Whether the health service reports SERVING even without a leader. */
   readonly hasEtcdProbes: boolean;
   /** Whether adding a member requires a running quorum of the enlarged cluster. */
   readonly checksQuorumOnAdd: boolean;
   readonly maxLearners: number;
-  /** The length of each list of a transaction. Left out: 128. */
+  /** The maximum length of each list in a transaction. Default: 128. */
   readonly maxTxnOps?: number;
-  /** Of this node, which may not have published it yet. */
+  /** This node's profile, which may not be published yet. */
   readonly profile?: Profile;
 }
 
-/** The ids that follow from one configuration. */
+/** The ids derived from one configuration. */
 interface Ids {
   readonly configuration: Configuration;
   readonly cluster: string;
@@ -46,12 +46,12 @@ export interface EtcdMember {
   readonly isLearner: boolean;
 }
 
-/** A member that becomes a voter by itself is one already, for clients of etcd. */
+/** etcd clients see a learner that will be promoted automatically as a voter. */
 export function isLearnerIn({ learners }: Configuration, { id, isJoining }: Member): boolean {
   return learners.includes(id) && !isJoining;
 }
 
-/** The version of etcd whose API this is. Clients look at it to know what they may use. */
+/** The etcd version that this API reports. Clients use it to detect features. */
 export const ETCD_VERSION = "3.7.4";
 
 export class Backend {
@@ -73,14 +73,14 @@ export class Backend {
     return this.gate.open();
   }
 
-  /** Also while this node stops, as requests that it has carried out still get their answers. */
+  /** Works during shutdown too, so that applied requests still get their responses. */
   get #answering(): KvService {
     const { service } = this.gate;
     if (service === null) throw this.gate.notStarted();
     return service;
   }
 
-  /** False: the cluster id, from which member ids are derived, is not known yet. */
+  /** False until the cluster id is known. Member ids are derived from it. */
   get hasIds(): boolean {
     return this.#cluster() !== null;
   }
@@ -90,7 +90,7 @@ export class Backend {
     return this.#answering.members.self;
   }
 
-  /** `revision`: that of the store, unless the answer is about another one. */
+  /** `revision` defaults to the store's current revision. */
   header(revision = this.#answering.revision): Header {
     const { clusterId, own: memberId, encodedIds } = this.#currentIds();
     const raftTerm = BigInt(this.#answering.leadership.term);
@@ -121,7 +121,7 @@ export class Backend {
     return configuration.members.find((member) => memberIdOf(cluster, member) === id);
   }
 
-  /** The id of the member that is this node. Null, which stands for no leader, is 0. */
+  /** Returns a node's etcd member id. Null (no leader) maps to 0. */
   idOf(node: NodeId | null): bigint {
     if (node === null) return 0n;
     const { configuration, cluster, own } = this.#currentIds();
@@ -129,7 +129,7 @@ export class Backend {
     return memberIdOf(cluster, configuration.members.find(({ id }) => id === node) ?? { id: node });
   }
 
-  /** Whether this node is a learner for clients of etcd. */
+  /** Whether etcd clients see this node as a learner. */
   get isLearner(): boolean {
     const { configuration } = this.#answering.members.current();
     return configuration.members.some((member) => {
@@ -137,7 +137,9 @@ export class Backend {
     });
   }
 
-  /** `heardUrl`: the client URL that the member has sent, as older versions publish none. */
+  /**
+   * `heardUrl` is the client URL from the member's own messages. Older versions publish no profile.
+   */
   #attributesOf({ id, profile }: Member, heardUrl: string | null) {
     const known = (id === this.name && this.settings.profile) || profile;
     if (known?.clientUrls.length) return { name: known.name, clientURLs: [...known.clientUrls] };

@@ -44,15 +44,18 @@ export interface CallTarget extends CallDeps {
   readonly format: MessageFormat;
 }
 
-/** How long a call without a timeout may wait for memory, and read. */
+/** How long a call without a deadline may wait for memory or spend on a read. */
 const PATIENCE_MS = 60_000;
-/** A call that ends at its deadline gives its handler this much longer to fail first. */
+/**
+ * Extra time after the client's deadline, so that the call fails with DEADLINE_EXCEEDED before its
+ * handler times out.
+ */
 const DEADLINE_SLACK_MS = 5;
 const DEADLINE_EXCEEDED = "context deadline exceeded";
-/** The memory of a call that stays open for long, besides its request. */
+/** The memory overhead of a long-lived call, excluding its request. */
 const OPEN_CALL_BYTES = 2 * 1024;
 
-/** The methods for a transport of protobuf messages, by their gRPC paths. */
+/** Adapts the methods to a protobuf transport, keyed by gRPC path. */
 export function rpcMethodsOf(
   methods: ReadonlyMap<string, Served>,
   { requests, access, maxTxnOps }: CallDeps,
@@ -85,7 +88,7 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
   #scope: RequestScope | null = null;
   #output: OutputState = "open";
   #endsAtDeadline = false;
-  /** The length of the finished waits for other clients, and the start of the current one. */
+  /** The total time spent waiting for other clients, and the start of the current wait. */
   #waitedMs = 0;
   #waitingSince: number | null = null;
 
@@ -290,7 +293,9 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     this.#transport.abort();
   }
 
-  /** Ends a long call at its deadline, or when it needs a leader and this node has lost it. */
+  /**
+   * Ends a long-lived call at its deadline, or when it requires a leader and this node has lost it.
+   */
   #supervise(): void {
     const { access } = this.#target;
     this.endAtDeadline();
@@ -300,7 +305,10 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     this.onClose(access.whenCutOff(() => this.scope.fail(failure("noLeader"))));
   }
 
-  /** A call that stays open for long must not hold memory that others wait for. */
+  /**
+   * Moves a long-lived call's memory to the `kept` pool, so that it does not block waiting
+   * requests.
+   */
   #keep(bytes: number): void {
     if (this.scope.keep(OPEN_CALL_BYTES + 2 * bytes) === null) throw failure("tooManyRequests");
     this.#inbound.releaseReservation();
@@ -317,7 +325,10 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
     return this.#finish(encoding).then((body) => this.#respondWith(body));
   }
 
-  /** A write is applied by now, so without memory the error must not say that it was refused. */
+  /**
+   * A write is already applied here, so a lack of memory must be reported as a timeout, not a
+   * rejection.
+   */
   #respondWith(body: Uint8Array | LargeBody): Promise<void> | undefined {
     if (this.isOver) return undefined;
     if (body instanceof Uint8Array) {

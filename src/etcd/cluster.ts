@@ -1,4 +1,4 @@
-/** The service Cluster. A member that is added here gets its name when it starts. */
+/** etcd's Cluster service. An added member has no name until it starts. */
 import { addChange, moveChange, namedChange } from "../cluster/member-changes.ts";
 import { distinctNodeId, nodeIdAt } from "../cluster/member-names.ts";
 import { newMemberId } from "../cluster/node-member-ids.ts";
@@ -17,10 +17,10 @@ import { type Backend, isLearnerIn } from "./backend.ts";
 import { readCallOf } from "./kv.ts";
 import type { Cluster } from "./proto/etcd_pb.ts";
 
-/** `healthyMs`: voters change only after a leader was known for so long. 0: there is no check. */
+/** `healthyMs`: how long the leader must be stable before voters change. 0 disables the check. */
 export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<typeof Cluster> {
   const list = () => ({ header: backend.headerWithoutRevision(), members: backend.members() });
-  /** `ifUnsafe` is etcd's error for a change after which there might be no quorum. */
+  /** `ifUnsafe` is the etcd error for a change that could lose the quorum. */
   const change = async (wanted: MemberChange, call: Call, ifUnsafe: RpcError) => {
     try {
       await backend.service.members.change([wanted], call);
@@ -31,7 +31,7 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
   };
   return {
     async memberList({ linearizable }, { call }) {
-      // This throws at a node that was removed.
+      // The getter throws if this node was removed.
       const { reads } = backend.service;
       if (linearizable) await reads.reached(readCallOf(call, false));
       return list();
@@ -59,7 +59,7 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
       const { members } = backend.service;
       const isEarly =
         voters.length > 1 && voters.includes(member.id) && !isStable(backend, healthyMs);
-      // The removal of a member that is down takes nothing away from the quorum.
+      // Removing a member that is down cannot weaken the quorum.
       if (isEarly && (await members.isReachable(member.id))) throw failure("unhealthy");
       const ifUnsafe = failure(voters.length === 1 ? "notEnoughStarted" : "unhealthy");
       return change(of(member, namedChange("remove", member.id)), call, ifUnsafe);
@@ -86,7 +86,7 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
   };
 }
 
-/** The configuration with all changes that were acknowledged before. Only for operators. */
+/** Requires operator rights. Returns a configuration that includes all acknowledged changes. */
 async function configurationFor({ service }: Backend, call: Call): Promise<Configuration> {
   service.permissions.mustBeOperator(call);
   await service.members.catchUp(call);
@@ -99,12 +99,17 @@ function memberWith(backend: Backend, id: bigint): Member {
   return member;
 }
 
-/** The change for this very member, and not for a later one with the same name. */
+/**
+ * Binds the change to this member's id, so that it cannot affect a later member with the same name.
+ */
 function of({ profile }: Member, change: MemberChange, peerUrls: readonly string[] = []) {
   return { ...change, profile: truncatedProfile({ memberId: profile?.memberId ?? "", peerUrls }) };
 }
 
-/** Adds a member without a name. Until it starts, its node id follows from its peer URL. */
+/**
+ * The change that adds an unnamed member. Until it starts, its node id is derived from its peer
+ * URL.
+ */
 function announcement(
   configuration: Configuration,
   peerUrls: readonly [string, ...string[]],
@@ -126,7 +131,7 @@ async function checkAdd(
   const { members } = backend.service;
   const { voters, members: all } = members.current().configuration;
   if (voters.length > 1 && !isStable(backend, healthyMs)) throw failure("unhealthy");
-  // A new voter is a learner until it has caught up, so Quorate itself needs no more than that.
+  // A new voter is a learner until it catches up, so the checks below only mirror etcd.
   if (!backend.settings.checksQuorumOnAdd) return;
   const joining = all.filter(({ isJoining }) => isJoining);
   const started = voters.length + joining.filter(({ incarnation }) => incarnation !== "").length;
@@ -137,7 +142,7 @@ async function checkAdd(
   if (reached.filter(Boolean).length < majority(voters.length + 1)) throw failure("unhealthy");
 }
 
-/** A member that starts again and again may be here just now, and gone after the change. */
+/** A member in a restart loop may be reachable now and down after the change. */
 function isStable({ service }: Backend, healthyMs: number): boolean {
   return service.members.leaderMs >= healthyMs;
 }
@@ -147,7 +152,7 @@ function mustBeFree(members: readonly Member[], peerUrls: readonly string[]): vo
   if (isTaken) throw failure("memberExists");
 }
 
-/** The URLs in their normal form, and sorted as in etcd. Nodes connect to the first one. */
+/** Normalizes the URLs, and sorts them as etcd does. Peers connect to the first one. */
 function peerUrlsIn(given: readonly string[]): readonly [string, ...string[]] {
   const urls = given.map(
     (url) => (url.length <= PEER_URL_CHARS_MAX && normalizeOrigin(url.trim())) || "",

@@ -1,4 +1,4 @@
-/** The service Election of etcd. */
+/** etcd's Election service. */
 import { keyOf } from "../kv/mvcc/key.ts";
 import type { Operation } from "../kv/commands/operation.ts";
 import { prefixRange } from "../kv/mvcc/query.ts";
@@ -19,7 +19,7 @@ const noLeaderKey = () => new RpcError(Code.unknown, '"leader" field must be pro
 const notLeader = () => new RpcError(Code.unknown, "election: not leader");
 
 export function electionHandlers(backend: Backend): Handlers<typeof Election> {
-  /** Returns false if the key is gone, or was created anew, as that is another campaign. */
+  /** Runs the operation only if the leader key exists with its original create revision. */
   const whileLeading = async ({ key, rev }: Leader, operation: Operation, call: Call) => {
     const created = { key: keyOf(key), target: "createRevision" } as const;
     const compares = [
@@ -60,7 +60,7 @@ export function electionHandlers(backend: Backend): Handlers<typeof Election> {
       exchange.receive(({ name }) => observe(backend, exchange, name));
     },
 
-    /** Succeeds also if the client leads no more, as in etcd. */
+    /** As in etcd, succeeds even if the client is no longer the leader. */
     async resign({ leader }, { call }) {
       if (leader === undefined) throw noLeaderKey();
       await whileLeading(leader, removalOf(keyOf(leader.key)), call);
@@ -76,7 +76,7 @@ function putOf({ key }: Leader, value: Uint8Array): Operation {
   return { type: "put", key: keyOf(key), value, lease, returnPrevious: false };
 }
 
-/** Sends the leader, and again each time that the leader or its value changes. */
+/** Sends the current leader, and then each change of the leader or its value. */
 async function observe(
   backend: Backend,
   exchange: Exchange<typeof LeaderRequestSchema>,
@@ -94,7 +94,7 @@ async function observe(
     const leader = await oldestIn(backend, name, exchange.call);
     if (leader !== null && leader.modRevision !== sentRevision) {
       sentRevision = leader.modRevision;
-      // A slow client gets the latest value afterwards, as all of them would fill the memory.
+      // A slow client skips to the latest value, because queuing every value could exhaust memory.
       await exchange.sendInSlices(listResponse(backend.header(), [leader], entryElement));
       exchange.scope.release();
     }

@@ -1,19 +1,19 @@
 /**
- * Encodes the responses that can be large. Their lists are written straight from the stored items
- * while the response is sent, so a list costs no memory besides its references.
+ * Encodes responses that can be large. Lists are encoded directly from the stored items while the
+ * response is sent, so they need memory only for references.
  */
 import { ByteWriter, type Uint64 } from "../lib/bytes.ts";
 import { bytesOfStored, type KeyValue, type LiveVersion, type Stored } from "../kv/mvcc/version.ts";
 import { PIECE_BYTES, SMALL_BYTES, WINDOW_BYTES } from "../request/limits.ts";
 import type { LargeBody } from "../request/response-stream.ts";
 
-/** A response whose lists are measured in slices. The result is the encoded message. */
+/** A generator that measures a response's lists in slices, and returns the encoded message. */
 export type Encoding = Generator<undefined, Uint8Array | LargeBody, undefined>;
 
-/** Writes fields with numbers below 16. As in proto3, zero and empty values are left out. */
+/** Writes fields with numbers below 16. As in proto3, zero and empty values are omitted. */
 export interface FieldWriter {
   number(field: number, value: Uint64): void;
-  /** A string is a byte string. */
+  /** A string value has one character per byte. */
   bytes(field: number, value: Stored): void;
   message<Item>(field: number, fields: Fields<Item>, item: Item): void;
 }
@@ -23,7 +23,7 @@ export type Fields<Item> = (out: FieldWriter, item: Item) => void;
 
 const VARINT = 0;
 const SIZED = 2;
-/** To measure so many items takes less than a millisecond. */
+/** Measuring this many items takes less than a millisecond. */
 const SLICE_ITEMS = 8_192;
 /** Enough for the fields of a response besides its lists. */
 const FIELDS_BYTES = 64;
@@ -69,10 +69,12 @@ type Part = () => Iterable<Uint8Array>;
 export class MessageWriter implements FieldWriter {
   #out: ByteWriter;
   readonly #sizer = new Sizer();
-  /** What comes before `#out`. Only a message with a long list has parts. */
+  /** The output that precedes `#out`. Only a message with a long list has parts. */
   readonly #parts: Part[] = [];
   #partsLength = 0;
-  /** What the parts hold besides a piece: bytes that are encoded, and the largest item. */
+  /**
+   * The memory that the parts need beyond one piece: already encoded bytes, and the largest item.
+   */
   #heldBytes = 0;
 
   constructor(capacity = FIELDS_BYTES) {
@@ -136,7 +138,7 @@ export class MessageWriter implements FieldWriter {
     this.#out.bytes(inner.#out.finish());
   }
 
-  /** The bytes of a message for which `list` was not used. */
+  /** Returns the encoded message. Valid only if `list` was not used. */
   whole(): Uint8Array {
     return this.#out.finish();
   }
@@ -193,7 +195,10 @@ export interface Header {
   readonly memberId: bigint;
   readonly revision: bigint;
   readonly raftTerm: bigint;
-  /** The first two fields, from `encodeIds`: they take longer to encode than a small response. */
+  /**
+   * The first two fields, cached from `encodeIds`, because they cost more to encode than a small
+   * response.
+   */
   readonly encodedIds: Uint8Array;
 }
 
@@ -204,14 +209,14 @@ export function encodeIds(clusterId: bigint, memberId: bigint): Uint8Array {
   return new Uint8Array(out.whole());
 }
 
-/** Begins a response. All have the header as their first field. */
+/** Starts a response with its header, which is always field 1. */
 export function withHeader(header: Header): MessageWriter {
   const out = new MessageWriter();
   out.header(header.encodedIds, Number(header.revision), Number(header.raftTerm));
   return out;
 }
 
-/** Begins a response within that of a transaction, whose header has only the revision. */
+/** Starts a response nested in a transaction. Its header has only the revision. */
 export function withRevision(revision: number): MessageWriter {
   const out = new MessageWriter();
   out.header(NO_BYTES, revision, 0);
@@ -232,7 +237,7 @@ export function* listResponse<Item>(
 /** A key with its value, as a copy or as the stored version. */
 export type Entry = KeyValue | LiveVersion;
 
-/** The fields of the message KeyValue. */
+/** Writes the fields of a KeyValue message. */
 export function entryFields(out: FieldWriter, entry: Entry): void {
   metadataFields(out, entry);
   out.bytes(5, "stored" in entry ? entry.stored : entry.value);
@@ -251,7 +256,7 @@ function metadataFields(out: FieldWriter, entry: Entry): void {
   out.number(4, entry.version);
 }
 
-/** Writes an entry as the second field, where most responses have it. */
+/** Writes an entry as field 2, which most responses use for it. */
 export function entryElement(out: FieldWriter, entry: Entry): void {
   out.message(2, entryFields, entry);
 }

@@ -1,6 +1,6 @@
 /**
- * The errors of the etcd API. Its clients tell errors apart by their texts, so these are etcd's
- * own, with its codes (`api/v3rpc/rpctypes/error.go` of etcd 3.7).
+ * The errors of the etcd API. Clients match errors by message, so the messages and codes are
+ * exactly etcd's (`api/v3rpc/rpctypes/error.go` in etcd 3.7).
  */
 import { Code, RpcError } from "../grpc/status.ts";
 import { type ErrorCode, ServiceError } from "../request/errors.ts";
@@ -67,7 +67,7 @@ const texts = {
   badDowngradeVersion: [Code.invalidArgument, "invalid downgrade target version"],
 } as const satisfies Record<string, readonly [Code, string]>;
 
-/** Makes the error that etcd has for this. */
+/** Creates the etcd error with this name. */
 export function failure(what: keyof typeof texts): RpcError {
   const [code, text] = texts[what];
   return new RpcError(code, `etcdserver: ${text}`);
@@ -111,24 +111,24 @@ const OF_SERVICE: Partial<Readonly<Record<ErrorCode, keyof typeof texts>>> = {
   ROOT_WITHOUT_ROLE: "rootRoleNotFound",
   ROOT_PROTECTED: "invalidAuthManagement",
   READ_TIMEOUT: "timeout",
-  // The write may have been applied: clients do not repeat it after these.
+  // The write may have been applied, and clients do not retry after these errors.
   COMMIT_TIMEOUT: "timeout",
   FORWARD_FAILED: "timeoutLostLeader",
   CORRUPT: "corrupt",
 };
 
-/** As gRPC's own libraries spell it: `invalidArgument` is `InvalidArgument`, and `ok` is `OK`. */
+/** Returns gRPC's spelling of a code, such as `InvalidArgument` or `OK`. */
 export function nameOfCode(code: Code): string {
   const [name = ""] = Object.entries(Code).find(([, each]) => each === code) ?? [];
   return name === "ok" ? "OK" : `${name.charAt(0).toUpperCase()}${name.slice(1)}`;
 }
 
-/** The error as one text, as programs in Go print it. */
+/** Formats the error as grpc-go does. */
 export function textOf({ code, message }: RpcError): string {
   return `rpc error: code = ${nameOfCode(code)} desc = ${message}`;
 }
 
-/** The error that the client receives. Null: it is a bug. */
+/** Converts an error for the client. Returns null for an unexpected error, which is a bug. */
 export function asRpcError(error: unknown): RpcError | null {
   if (error instanceof RpcError) return error;
   if (!(error instanceof ServiceError)) return null;

@@ -1,4 +1,4 @@
-/** One call: what its handler gets, whether it came by gRPC or as JSON. */
+/** The interface between a call and its handler, for both gRPC and the JSON gateway. */
 import type {
   DescMessage,
   DescMethod,
@@ -12,20 +12,20 @@ import type { RpcError } from "../grpc/status.ts";
 import type { RequestScope } from "../request/scope.ts";
 import type { Encoding } from "./encoding.ts";
 
-/** What every handler gets. */
+/** The context that every handler receives. */
 export interface CallContext {
-  /** With a deadline that begins when this is read, as a call may wait or go on for long. */
+  /** Each access restarts the deadline, because a call can be long-lived. */
   readonly call: Call;
-  /** The client wants to be told when this node knows no leader. */
+  /** Whether the client requested an error when this node has no leader. */
   readonly needsLeader: boolean;
   readonly scope: RequestScope;
-  /** Calls `run` once when the call is over, however that came. */
+  /** Calls `run` once when the call ends for any reason. */
   onClose(run: () => void): void;
   /** Waits for another client. The metrics do not count that as handling time. */
   untimed(wait: Promise<void>): Promise<void>;
 }
 
-/** The messages of a stream. */
+/** The context of a streaming handler. */
 export interface Exchange<In extends DescMessage> extends CallContext {
   /**
    * Calls `onMessage` for each request, in order, and `onEnd` after the last one. Call it once. If
@@ -33,18 +33,17 @@ export interface Exchange<In extends DescMessage> extends CallContext {
    */
   receive(onMessage: (message: MessageShape<In>) => unknown, onEnd?: () => unknown): void;
   /**
-   * Sends an encoded response, which can come in parts. Large ones are not copied, so that several
-   * calls can share them. Returns whether the client takes more now: if not, wait for
-   * `scope.response.drained()`.
+   * Sends an encoded response, which may be in parts. Large parts are not copied, so calls can
+   * share them. If this returns false, wait for `scope.response.drained()`.
    */
   send(...parts: readonly Uint8Array[]): boolean;
-  /** Sends a response of any size. Resolves when the client takes more. */
+  /** Sends a response of any size. Resolves when more can be sent. */
   sendInSlices(encoding: Encoding): Promise<void>;
-  /** The client has its answer, or wants none any more. */
+  /** Whether the call has ended or the client has cancelled it. */
   readonly isOver: boolean;
-  /** Ends the call; null: without an error. */
+  /** Ends the call. Null means the status OK. */
   end(error: RpcError | null): void;
-  /** Ends the call at once, as its client reads nothing. */
+  /** Aborts the call because its client has stopped reading. */
   abort(): void;
 }
 
@@ -60,7 +59,7 @@ export type Handlers<Service extends DescService> = {
   readonly [Name in keyof Service["method"]]: Handler<Service["method"][Name]>;
 };
 
-/** A method with its handler, for the front ends, which do not know its types. */
+/** A method and its handler, with the message types erased for the transports. */
 export interface Served {
   readonly path: string;
   readonly method: DescMethod;
@@ -69,7 +68,7 @@ export interface Served {
   readonly stream: ((exchange: Exchange<DescMessage>) => void) | null;
 }
 
-/** The methods of a service, by their gRPC paths. */
+/** Binds a service's methods to their handlers, keyed by gRPC path. */
 export function served<Service extends DescService>(
   service: Service,
   handlers: Handlers<Service>,

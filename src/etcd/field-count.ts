@@ -1,20 +1,20 @@
-/** Counts the fields of a request before it is decoded: a million would hold up the event loop. */
+/** Counts a request's fields before decoding, because a million would block the event loop. */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 
-/** Many times what the largest transaction has by default. */
+/** Far more than the largest transaction needs with the default settings. */
 const FIELDS_MAX = 50_000;
 /** Enough for a comparison, and an operation in each branch. */
 const FIELDS_PER_OPERATION = 20;
-/** The limit of the decoder. */
+/** The protobuf decoder's own nesting limit. */
 const DEPTH_MAX = 100;
 
-/** The limit of a request, for a value of `--max-txn-ops`. */
+/** Returns the field limit for a value of `--max-txn-ops`. */
 export function fieldsMaxFor(maxTxnOps = 0): number {
   return Math.max(FIELDS_MAX, FIELDS_PER_OPERATION * maxTxnOps);
 }
 
-/** Throws an Error if the message has too many fields, with those of the messages in it. */
+/** Throws if the message has too many fields, including those of nested messages. */
 export function checkFieldCount(schema: DescMessage, bytes: Uint8Array, fieldsMax: number): void {
   // A field takes at least one byte.
   if (bytes.length <= fieldsMax) return;
@@ -29,7 +29,7 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array, fieldsMa
       const from = reader.pos;
       if (field?.message === undefined) reader.skip(type);
       else countIn(field.message, reader.uint32() + reader.pos, depth + 1);
-      // A packed list can have a number in each byte.
+      // A packed list can hold one number per byte.
       count += field?.fieldKind === "list" && isNumber(field) ? reader.pos - from : 1;
       if (count > fieldsMax) throw new Error(`it has more than ${fieldsMax} fields`);
     }
@@ -37,14 +37,14 @@ export function checkFieldCount(schema: DescMessage, bytes: Uint8Array, fieldsMa
   countIn(schema, bytes.length, 1);
 }
 
-/** The decoder goes by the schema, so a wrong wire type could hide fields from the count. */
+/** The decoder follows the schema, so a wrong wire type could hide fields from the count. */
 function fits(field: DescField | undefined, type: WireType): boolean {
   if (field === undefined) return type !== WireType.StartGroup;
   if (type === WireType.Varint) return isNumber(field);
   return type === WireType.LengthDelimited && (!isNumber(field) || field.fieldKind === "list");
 }
 
-/** All numbers in the API of etcd are varints. */
+/** All numbers in etcd's API are varints. */
 function isNumber({ message, scalar }: DescField): boolean {
   return message === undefined && scalar !== ScalarType.BYTES && scalar !== ScalarType.STRING;
 }

@@ -1,6 +1,6 @@
 /**
- * The JSON gateway of etcd: `POST /v3/…` with the messages as JSON (the rules of protobuf's JSON
- * mapping, and of grpc-gateway). Streams answer a line of JSON for each message.
+ * etcd's JSON gateway: `POST /v3/…`, following protobuf's JSON mapping and grpc-gateway. A stream
+ * responds with one line of JSON per message.
  */
 import type { IncomingMessage } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
@@ -23,11 +23,13 @@ import { addMonitoringRoutes, type MonitoringRoutesOptions } from "./monitoring-
 
 export interface GatewayOptions extends CallDeps, MonitoringRoutesOptions {
   readonly methods: ReadonlyMap<string, Served>;
-  /** The largest request of gRPC. */
+  /** The maximum size of a gRPC request. */
   readonly messageBytesMax: number;
-  /** Whether larger requests are refused, as in etcd, even if their bodies can be received. */
+  /**
+   * Whether to enforce `messageBytesMax`, as etcd does, on bodies that are small enough to receive.
+   */
   readonly limitsRequests: boolean;
-  /** Shared with gRPC, as etcd's gateway is a client of it. */
+  /** Shared with gRPC, because etcd counts gateway traffic as gRPC traffic. */
   readonly traffic: Traffic;
   /** Resolves to the body, or to the reason why it was not received. */
   readonly receiveBody: (
@@ -39,7 +41,7 @@ export interface GatewayOptions extends CallDeps, MonitoringRoutesOptions {
 
 type PathsOfMethods = Readonly<Record<string, readonly string[]>>;
 
-/** The paths of each service, and what follows for its methods. */
+/** The URL paths below `/v3/`, by service and method. */
 export const GATEWAY_PATHS: Readonly<Record<string, PathsOfMethods>> = {
   "etcdserverpb.KV": {
     Range: ["kv/range"],
@@ -103,10 +105,10 @@ export const GATEWAY_PATHS: Readonly<Record<string, PathsOfMethods>> = {
 };
 
 const MIB = 1024 * 1024;
-/** Bodies up to this size are always received. */
+/** The body limit is never lower than this. */
 const BODY_BYTES_MIN = 8 * MIB;
 
-/** Adds the routes to the HTTP server, whose hooks have checked the requests. */
+/** Adds the gateway's routes. The HTTP server's hooks check each request first. */
 export function addGateway(app: FastifyInstance, options: GatewayOptions): void {
   const bytesMax = options.limitsRequests ? options.messageBytesMax : Number.POSITIVE_INFINITY;
   const limits = { messageBytesMax: bytesMax, fieldsMax: fieldsMaxFor(options.maxTxnOps) };
@@ -140,7 +142,7 @@ function handle(
   const { raw: response } = reply.hijack();
   const { call, requests } = new JsonTransport(response, callerOf(request), target);
   const { scope } = call;
-  // Base64 takes four bytes for three.
+  // Base64 encodes three bytes as four.
   const bytesMax = Math.max(BODY_BYTES_MIN, Math.ceil((4 * target.messageBytesMax) / 3) + MIB);
   scope.run(async () => {
     const timeout = headerOf(request, "grpc-timeout");
@@ -159,7 +161,7 @@ function handle(
   return scope;
 }
 
-/** As in grpc-gateway, the metadata of gRPC are the headers with the prefix `Grpc-Metadata-`. */
+/** As in grpc-gateway, headers with the prefix `Grpc-Metadata-` carry gRPC metadata. */
 function callerOf(request: IncomingMessage): RpcCaller {
   const { socket, headers } = request;
   return {

@@ -1,4 +1,4 @@
-/** The standard health service: whether this node can serve clients. */
+/** The standard gRPC health service. */
 import { Code, RpcError } from "../grpc/status.ts";
 import type { Backend } from "./backend.ts";
 import type { Handlers } from "./exchange.ts";
@@ -9,12 +9,12 @@ import {
   HealthCheckResponseSchema,
 } from "./proto/health_pb.ts";
 
-/** How often a watch of the health looks for a change. */
+/** How often a health watch polls for a change. */
 const LOOK_MS = 1_000;
 
-/** As in etcd, only the server as a whole has a status: its name is empty. */
+/** As in etcd, only the empty service name, which means the whole server, has a status. */
 export function healthHandlers({ gate, settings }: Backend): Handlers<typeof Health> {
-  // etcd is SERVING without a leader too, and liveness probes rely on that.
+  // etcd reports SERVING even without a leader, and liveness probes rely on that.
   const isServing = () => (settings.hasEtcdProbes ? gate.isOpen : gate.isReady);
   const now = () => (isServing() ? Status.SERVING : Status.NOT_SERVING);
   return {

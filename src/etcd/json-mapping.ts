@@ -33,7 +33,7 @@ export function messageFromJson(schema: DescMessage, text: string): Message {
   return fromJson(schema, json, { ignoreUnknownFields: true });
 }
 
-/** Ids have 64 bits, and clients may write them without quotes. A reviver slows parsing down. */
+/** Preserves 64-bit ids that clients send unquoted. The slow reviver runs only if needed. */
 function parseExactly(text: string): JsonValue {
   const keepDigits = (_name: string, value: unknown, context?: { readonly source?: string }) => {
     const isRounded = typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER;

@@ -1,4 +1,4 @@
-/** The requests of the JSON gateway: one JSON object, or for a stream, one after the other. */
+/** Reads JSON gateway requests: one object, or a sequence of objects for a stream. */
 import type { IncomingMessage } from "node:http";
 import { type DescMessage, toBinary } from "@bufbuild/protobuf";
 import type { Traffic } from "../grpc/call.ts";
@@ -9,11 +9,11 @@ import type { EtcdCall } from "./call.ts";
 import { failure } from "./errors.ts";
 import { messageFromJson } from "./json-mapping.ts";
 
-/** Enough for the largest transaction that gRPC takes, and for the deepest. */
+/** These limits allow the largest and the deepest transaction that gRPC accepts. */
 const PARTS_PER_FIELD = 2;
 const OUTLINE_MAX = { depth: 160, outside: 1024 * 1024 };
 
-/** The limits of gRPC, which counts the bytes and fields of protobuf. */
+/** gRPC's limits, which apply to the protobuf encoding. */
 interface RequestLimits {
   readonly messageBytesMax: number;
   readonly fieldsMax: number;
@@ -48,7 +48,10 @@ function refusingInvalid<Result>(read: () => Result): Result {
   }
 }
 
-/** Gives a call the requests of a stream as they arrive, so that they can depend on responses. */
+/**
+ * Passes a stream's requests to the call as they arrive, so that they can depend on earlier
+ * responses.
+ */
 export class RequestStream {
   readonly #call: EtcdCall;
   readonly #traffic: Traffic;
@@ -94,7 +97,7 @@ export class RequestStream {
       }
       if (!call.isOver) this.#end();
     } finally {
-      // The rest is dropped, so that the client can read the response.
+      // Discard the rest of the body, so that the client can read the response.
       request.off("readable", wake).resume();
     }
   }
@@ -102,7 +105,7 @@ export class RequestStream {
   #push(chunk: Buffer): void {
     this.#traffic.received += chunk.length;
     const objects = refusingInvalid(() => [...this.#splitter.push(chunk)]);
-    // A waiting request must not keep the whole chunk in memory.
+    // Copy each object, so that a queued request does not retain the whole chunk.
     for (const object of objects) this.#call.message(new Uint8Array(object));
     this.#call.buffered(this.#splitter.heldBytes);
   }

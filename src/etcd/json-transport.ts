@@ -1,4 +1,4 @@
-/** One call of the JSON gateway on an HTTP response. */
+/** The transport of one JSON gateway call over an HTTP response. */
 import type { ServerResponse } from "node:http";
 import type { DescMessage } from "@bufbuild/protobuf";
 import type { Traffic } from "../grpc/call.ts";
@@ -51,7 +51,7 @@ export function errorBody(code: Code, message: string): string {
   return JSON.stringify({ code, message });
 }
 
-/** Sends the responses of a call as JSON. Those of a stream are converted here, in their order. */
+/** Sends a call's responses as JSON. Stream responses are converted here, in order. */
 export class JsonTransport implements RpcTransport {
   readonly call: EtcdCall;
   /** Null: the method takes one request. */
@@ -60,7 +60,7 @@ export class JsonTransport implements RpcTransport {
   readonly #startedAt = performance.now();
   readonly #response: ServerResponse;
   readonly #served: Served;
-  /** What a stream has to do after the large part that is being converted or sent. */
+  /** The steps that are queued behind the large part currently being converted or sent. */
   readonly #steps: (() => void)[] = [];
   #isBusy = false;
   #json: JsonEncoder | null = null;
@@ -126,7 +126,7 @@ export class JsonTransport implements RpcTransport {
 
   end(error: RpcError | null): void {
     this.#code = error?.code ?? Code.ok;
-    // A bug in a step leaves a part of a line, after which the client cannot read an error.
+    // After an internal error in the middle of a line, the client could not parse an error line.
     if (error?.code === Code.internal && this.#json?.isComplete === false) return this.abort();
     this.#inOrder(() => {
       if (error === null) return void this.#response.end();
@@ -169,7 +169,7 @@ export class JsonTransport implements RpcTransport {
     while (!this.#isBusy && this.#steps.length > 0) this.#steps.shift()?.();
   }
 
-  /** Some clients take each chunk for a line. */
+  /** Buffers whole lines, because some clients treat each HTTP chunk as one line. */
   #convert(bytes: Uint8Array, onSent: () => void): void {
     this.#line += this.#json?.push(bytes);
     const isComplete = this.#json?.isComplete === true;

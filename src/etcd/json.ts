@@ -7,13 +7,13 @@ import { bufferOf } from "../lib/node-text.ts";
 /** A message whose closing brace is not written yet. */
 interface Open {
   readonly schema: DescMessage;
-  /** The offset at which it ends. */
+  /** The offset at which the message ends. */
   readonly end: number;
   /** The field that was written last. */
   last: DescField | null;
 }
 
-/** The message must have the items of a list next to each other, and no other field twice. */
+/** Requires that list items are adjacent in the input, and that no other field is repeated. */
 export class JsonEncoder {
   readonly #open: Open[];
   #offset = 0;
@@ -28,7 +28,7 @@ export class JsonEncoder {
     return this.#open.length === 0;
   }
 
-  /** Returns the JSON of the next piece, which ends between two fields of any depth. */
+  /** Returns the JSON for the next piece, which must end on a field boundary at any depth. */
   push(piece: Uint8Array): string {
     const reader = new BinaryReader(piece);
     while (reader.pos < piece.length) {

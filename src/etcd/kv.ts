@@ -1,4 +1,4 @@
-/** The service KV: keys, transactions and compaction. */
+/** etcd's KV service: keys, transactions and compaction. */
 import { TXN_LENGTH_MAX } from "../kv/commands/operation.ts";
 import { type Call, type ReadCall, readCallWith } from "../request/call.ts";
 import { PIECE_BYTES } from "../request/limits.ts";
@@ -25,12 +25,12 @@ import { failure } from "./errors.ts";
 import { txnResponse, writeDeleted, writeRange } from "./results.ts";
 import { txnOf } from "./txn.ts";
 
-/** Keys and values of one answer. etcd has no limit of its own: 2 GiB is that of gRPC. */
+/** The limit on the keys and values of one response. etcd has only gRPC's limit of 2 GiB. */
 const RANGE_BYTES_MAX = 256 * 1024 * 1024;
-/** The keys in one message of a stream. */
+/** The maximum number of keys in one RangeStream message. */
 const CHUNK_KEYS = 1_000;
 
-/** etcd reads from the leader's state, or from this node's own. */
+/** etcd's serializable read is a stale read of this node's state. */
 export function readCallOf(call: Call, isSerializable: boolean): ReadCall {
   const consistency = isSerializable ? "stale" : "linearizable";
   return readCallWith(call, { consistency, maxStaleMs: null, minRevision: null });
@@ -127,7 +127,7 @@ async function streamRange(
   exchange.end(null);
 }
 
-/** As in etcd, which sorts by other things than keys only if no order is given. */
+/** Rejects the sort orders and revision filters that etcd's RangeStream does not support. */
 function checkStreamed(request: RangeRequest): void {
   const { sortOrder, sortTarget } = request;
   const isByKey = sortTarget === SortTarget.KEY && sortOrder === SortOrder.ASCEND;

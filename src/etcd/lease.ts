@@ -1,4 +1,4 @@
-/** The service Lease. */
+/** etcd's Lease service. */
 import { randomInt } from "node:crypto";
 import type { Key } from "../kv/mvcc/key.ts";
 import type { LeaseId } from "../kv/mvcc/version.ts";
@@ -16,12 +16,12 @@ import { failure } from "./errors.ts";
 import { listBytes } from "../request/limits.ts";
 import { type Encoding, type FieldWriter, listResponse, withHeader } from "./encoding.ts";
 
-/** etcd has the same bounds, with its default settings. */
+/** The TTL bounds of etcd's default settings, in seconds. */
 export const TTL_MIN = 2;
 export const TTL_MAX = 9_000_000_000;
-/** Those that the server chooses have 48 bits. Quorate's own API counts from 1 on. */
+/** Generated lease ids have 48 bits. The HTTP API numbers its leases from 1. */
 const ID_MIN = 2 ** 47;
-/** The keys of a lease in one slice. The first page is small enough to need no reservation. */
+/** How many keys of a lease are read per slice. The first page needs no reservation. */
 const PAGE_KEYS = { first: 500, later: 10_000 } as const;
 
 export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
@@ -70,7 +70,9 @@ export function leaseHandlers(backend: Backend): Handlers<typeof Lease> {
   };
 }
 
-/** Clients of etcd put ids into the names of keys, so no id is used again, also after a restore. */
+/**
+ * Random, so that ids are not reused after a restore. etcd clients put lease ids into key names.
+ */
 export function freeId(): number {
   return ID_MIN + randomInt(ID_MIN);
 }
@@ -99,8 +101,8 @@ async function keysOf(backend: Backend, id: LeaseId, call: Call): Promise<readon
 /** Renews a lease for each request. The responses come in the order of the requests. */
 function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveRequestSchema>): void {
   let last: Promise<void> = Promise.resolve();
-  // A short lease would expire while its renewal waits here, so the client must try another node.
-  // After "no leader", etcd's Go client would stop renewing some leases.
+  // A short lease would expire while its renewal waits here, so send the client to another node.
+  // The error is not "no leader", after which etcd's Go client stops renewing some leases.
   const giveUp = () => exchange.scope.fail(failure("leaderChanged"));
   const renew = async (ID: bigint) => {
     const header = backend.header();
@@ -116,12 +118,12 @@ function keepAlive(backend: Backend, exchange: Exchange<typeof LeaseKeepAliveReq
       const renewed = renew(ID);
       const send = async () =>
         void exchange.send(encoded(LeaseKeepAliveResponseSchema, await renewed));
-      // Its error is handled when its turn comes.
+      // The rejection is handled later, in request order.
       renewed.catch(() => {});
       last = last.then(send, send);
       return last;
     },
-    // A renewal that has failed ends the call by itself.
+    // A failed renewal has already ended the call.
     () =>
       last.then(
         () => exchange.end(null),

@@ -1,4 +1,4 @@
-/** The service Lock of etcd. Those of Quorate's own API are others. */
+/** etcd's Lock service. The locks of the HTTP API are separate. */
 import { keyOf } from "../kv/mvcc/key.ts";
 import { removalOf } from "../service/locks/layout.ts";
 import type { Backend } from "./backend.ts";

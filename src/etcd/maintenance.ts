@@ -1,4 +1,4 @@
-/** The service Maintenance. */
+/** etcd's Maintenance service. */
 import { etcdSnapshot, passwordWarning } from "../etcd-data/snapshot-writer.ts";
 import { alarmTexts, serveAlarm } from "./alarms.ts";
 import { type Backend, ETCD_VERSION } from "./backend.ts";
@@ -13,9 +13,9 @@ import {
 } from "./proto/etcd_pb.ts";
 import { failure } from "./errors.ts";
 
-/** The compaction revision that etcd names before the first compaction. */
+/** The compaction revision that etcd reports before the first compaction. */
 const NEVER = -1n;
-/** The format of etcd's data that such a version has. */
+/** The storage version that this etcd version reports. */
 const STORAGE_VERSION = ETCD_VERSION.replace(/\d+$/, "0");
 
 export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenance> {
@@ -27,7 +27,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
 
     status: async () => statusOf(backend),
 
-    /** There is nothing to do: memory of old revisions is freed by itself. */
+    /** A no-op, because the memory of compacted revisions is freed automatically. */
     async defragment(_request, { call }) {
       await backend.service.authorizeOperator(call);
       return {};
@@ -43,7 +43,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
       const { reads } = backend.service;
       const { found, revision: hashed } = await reads.hash(at, readCallOf(call, true));
       const { compactRevision, compactedBefore } = backend.service.storeStatus();
-      // etcd answers with the hash that it took before it compacted there.
+      // At the compaction revision, etcd returns the hash that it computed before that compaction.
       const compacted = at === compactRevision ? compactedBefore : compactRevision;
       return {
         header: backend.header(),
@@ -82,9 +82,9 @@ function statusOf(backend: Backend) {
     header: backend.header(),
     version: ETCD_VERSION,
     storageVersion: STORAGE_VERSION,
-    // etcdctl divides by it, also where there is no key yet.
+    // Never 0, because etcdctl divides by this value.
     dbSize: BigInt(Math.max(1, usedBytes)),
-    // Tools defragment when this is much smaller, which would free nothing here.
+    // Equal to dbSize, so that tools see no reason to defragment.
     dbSizeInUse: BigInt(Math.max(1, usedBytes)),
     dbSizeQuota: BigInt(quota.bytes),
     leader: backend.idOf(leader),
@@ -97,12 +97,12 @@ function statusOf(backend: Backend) {
   };
 }
 
-/** A part of the hash of all keys, as etcd's hashes have 32 bits. */
+/** Truncates the hash to 32 bits, the size of etcd's hashes. */
 function hash32(hash: string): number {
   return Number.parseInt(hash.slice(0, 8), 16);
 }
 
-/** Sends a snapshot that etcd can restore, and from which `quorate restore` loses nothing. */
+/** Sends a snapshot that both etcd and `quorate restore` can restore, the latter without loss. */
 async function sendSnapshot(
   backend: Backend,
   exchange: Exchange<typeof SnapshotRequestSchema>,

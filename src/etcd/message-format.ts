@@ -16,7 +16,7 @@ export function protobufFormat(fieldsMax: number): MessageFormat {
     decode(schema, bytes) {
       try {
         checkFieldCount(schema, bytes, fieldsMax);
-        // Unknown fields would take a hundred times their size.
+        // Retained unknown fields would use a hundred times their encoded size.
         return fromBinary(schema, bytes, { readUnknownFields: false });
       } catch (error) {
         const text = error instanceof Error ? error.message : String(error);

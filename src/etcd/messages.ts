@@ -1,4 +1,4 @@
-/** Turns messages of etcd into what the service knows, and back. */
+/** Converts between etcd's messages and the service's types. */
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { type Uint64, uint64Of } from "../lib/bytes.ts";
 import { type Key, keyOf } from "../kv/mvcc/key.ts";
@@ -25,7 +25,9 @@ export function encoded<Of extends DescMessage>(schema: Of, message: MessageInit
   return toBinary(schema, create(schema, message));
 }
 
-/** Numbers of clients are signed, and those of leases can be negative: these are the high ids. */
+/**
+ * etcd's lease ids are signed and the store's are unsigned, so negative ids map to the upper half.
+ */
 export function leaseIdOf(id: bigint): Uint64 {
   return uint64Of(BigInt.asUintN(64, id));
 }
@@ -36,7 +38,10 @@ export function int64Of(id: Uint64): bigint {
 
 const COUNT_MAX = BigInt(Number.MAX_SAFE_INTEGER);
 
-/** A revision or a limit, which is never negative. No revision is as great as the greatest. */
+/**
+ * Clamps a revision or limit to a safe, non-negative integer. Real revisions never reach the
+ * maximum.
+ */
 export function countOf(value: bigint): number {
   return value <= 0n ? 0 : Number(value < COUNT_MAX ? value : COUNT_MAX);
 }
@@ -45,14 +50,14 @@ export function bytesOfKey(key: Key): Uint8Array {
   return Buffer.from(key, "latin1");
 }
 
-/** A `rangeEnd` of one zero byte stands for all keys from `key` on. */
+/** A `rangeEnd` of one zero byte means all keys from `key` onward. */
 export function keyRangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange {
   if (rangeEnd.length === 0) return { key: keyOf(key) };
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
   return { key: keyOf(key), end: isOpen ? null : keyOf(rangeEnd) };
 }
 
-/** Throws RpcError where etcd refuses the request before it reads anything. */
+/** Throws RpcError for requests that etcd rejects during validation. */
 export function queryOf(request: RangeRequest): Query {
   const { key, rangeEnd, sortOrder, sortTarget, revision } = request;
   if (key.length === 0) throw failure("emptyKey");

@@ -1,11 +1,11 @@
-/** The HTTP routes of etcd for monitoring. `/livez` and `/readyz` are routes of the HTTP API. */
+/** etcd's HTTP monitoring routes. The HTTP API itself serves `/livez` and `/readyz`. */
 import type { FastifyInstance } from "fastify";
 import type { Gate } from "../service/gate.ts";
 import { PROBE_CHECKS, probeQueryOf, runHealth, runProbe } from "../service/probes.ts";
 
 export interface MonitoringRoutesOptions {
   readonly gate: Gate;
-  /** The text for Prometheus. */
+  /** Renders the metrics in the Prometheus text format. */
   readonly metrics: () => Promise<Uint8Array>;
 }
 

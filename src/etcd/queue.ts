@@ -1,6 +1,6 @@
 /**
- * The queue of keys behind locks and elections of etcd: each key has the id of a lease in its name,
- * and the oldest one holds. Clients of etcd that make these keys themselves are in the same queue.
+ * The queue of keys behind etcd's locks and elections. Each key contains a lease id, and the oldest
+ * key holds the lock. Keys that etcd clients create directly join the same queue.
  */
 import type { Key } from "../kv/mvcc/key.ts";
 import { keyOf } from "../kv/mvcc/key.ts";
@@ -23,23 +23,23 @@ import { Code, RpcError } from "../grpc/status.ts";
 import { failure } from "./errors.ts";
 import { takeTurn } from "../request/slices.ts";
 
-/** The life of a lease that the server grants, as the client has brought none. As in etcd. */
+/** As in etcd, the TTL of the lease that the server grants if the client supplies none. */
 const TTL_MS = 60_000;
 const ANY_END = new Set(["delete", "expire"] as const);
 
 export interface Place {
-  /** Of the lock or the election. */
+  /** The name of the lock or election. */
   readonly name: Uint8Array;
   readonly key: Key;
   readonly createRevision: number;
   readonly lease: LeaseId;
-  /** Of the key, which may be older than the call. */
+  /** The key's value, which may come from an earlier call. */
   readonly value: Uint8Array;
-  /** Deletes the key, unless it was there before. */
+  /** Deletes the key if this call created it. */
   leave(): Promise<unknown>;
 }
 
-/** Puts a key into the queue, or finds the one that this lease has there. */
+/** Adds a key to the queue, or finds the lease's existing key. */
 export async function enter(
   backend: Backend,
   { name, lease, value }: { name: Uint8Array; lease: bigint; value: Uint8Array },
@@ -65,7 +65,7 @@ export async function enter(
   const place = { name, key, lease: id };
   if (result?.type === "put") {
     const { author, client } = call;
-    // By then the node may be about to stop, and the token of the client may have ended.
+    // The node may be stopping by then, and the client's token may have expired.
     const leave = () =>
       service.write(
         { ...removalOf(key), conditions: [] },
@@ -78,7 +78,7 @@ export async function enter(
   return { ...place, createRevision, value: earlier, leave: async () => {} };
 }
 
-/** Resolves when it is the turn of this key. If the wait fails, the client leaves the queue. */
+/** Resolves when the key is first in the queue. If the wait fails, the key is removed. */
 export async function waitForTurn(
   backend: Backend,
   place: Place,
@@ -87,13 +87,17 @@ export async function waitForTurn(
   try {
     await untilOldest(backend, place, context);
   } catch (error) {
-    // The client tries another node with the same key, and a late delete would take its lock.
+    // The client retries on another node with the same key, and a late delete would release its
+    // lock.
     if (backend.gate.service?.leaderLoss.isCutOff !== true) await place.leave();
     throw error;
   }
 }
 
-/** Resolves when no older key is in the queue. Rejects if the key is gone, or the client. */
+/**
+ * Resolves when the queue has no older key. Rejects if the key is deleted or the client
+ * disconnects.
+ */
 async function untilOldest(
   backend: Backend,
   { name, key, createRevision }: Place,
@@ -117,7 +121,7 @@ async function untilOldest(
       if (problem !== null) throw problem as RpcError;
       if (!service.locks.queues.has(key)) throw failure("leaseNotFound");
       if (oldest === null || oldest.createRevision >= createRevision) return;
-      // The watch ends the wait if the client loses its rights, or this node its leader.
+      // The watch ends the wait if the client loses permission or this node loses its leader.
       const selection = { key, kinds: ANY_END, withPrevious: false };
       watch ??= watchChanges(backend, context, {
         selection,
@@ -136,7 +140,7 @@ async function untilOldest(
   }
 }
 
-/** The key that holds the lock, or leads. Null: the queue is empty. */
+/** Returns the key of the lock holder or election leader, or null if the queue is empty. */
 export async function oldestIn(
   backend: Backend,
   name: Uint8Array,
@@ -165,14 +169,14 @@ async function grant(backend: Backend, call: Call): Promise<LeaseId> {
 
 interface Changes {
   readonly selection: Selection;
-  /** Whether the watch ends when this node has had no leader for long. */
+  /** Whether the watch ends when this node has been without a leader for too long. */
   readonly needsLeader: boolean;
   readonly onChange: () => void;
-  /** This node can tell of no more changes, or the client may not know of them any more. */
+  /** Called when the watch fails, such as on shutdown or when the client loses permission. */
   readonly onEnd: (error: RpcError) => void;
 }
 
-/** Says that something has changed, until the call is over. */
+/** Calls `onChange` for each change in the selection, until the call ends. */
 export function watchChanges(
   backend: Backend,
   context: CallContext,

@@ -38,9 +38,9 @@ export function* writeDeleted(
   yield* out.list(previous, (to, entry) => to.message(3, entryFields, entry));
 }
 
-/** `revision`: that of the store after the transaction. */
+/** `revision` is the store's revision after the transaction. */
 export function* txnResponse(header: Header, revision: number, result: TxnResult): Encoding {
-  // A read before the first write has the revision from before.
+  // A read that precedes the first write reports the previous revision.
   const revisions = { now: hasWritten(result) ? revision - 1 : revision, last: revision };
   const out = withHeader(header);
   yield* writeTxn(out, result, revisions);

@@ -1,4 +1,4 @@
-/** Transactions: etcd's rules for what a client may send. */
+/** Validates transactions by etcd's rules, and converts them to commands. */
 import {
   type Compare,
   type CompareTarget,
@@ -18,7 +18,7 @@ import {
 } from "./proto/etcd_pb.ts";
 import { failure } from "./errors.ts";
 
-/** No key was changed so often. */
+/** A version that no key ever reaches. */
 const NO_VERSION = Number.MAX_SAFE_INTEGER;
 const NO_VALUE = new Uint8Array(0);
 
@@ -37,8 +37,8 @@ const TARGETS: Readonly<Record<number, CompareTarget>> = {
 };
 
 /**
- * Throws RpcError where etcd refuses the transaction. `lengthMax` applies to each list. A nested
- * transaction may have what the longest list around it leaves.
+ * Throws RpcError if etcd would reject the transaction. `lengthMax` applies to each list. A nested
+ * transaction's limit is reduced by the longest list of its parent.
  */
 export function txnOf(request: TxnRequest, lengthMax: number): Txn {
   checkLength(request, lengthMax);
@@ -56,7 +56,7 @@ function checkLength({ compare, success, failure: otherwise }: TxnRequest, max: 
   }
 }
 
-/** Without the checks of size and of keys that are written twice. Throws RpcError. */
+/** Converts without checking the size or duplicate keys. Throws RpcError. */
 export function uncheckedTxnOf({ compare, success, failure: otherwise }: TxnRequest): Txn {
   return {
     compares: compare.map(compareOf),
@@ -74,19 +74,19 @@ function compareOf(message: CompareMessage): Compare {
   if (relation === undefined || target === undefined) {
     return constant(range, relation === undefined || relation === "=");
   }
-  // A value for another target counts as none.
+  // A value that belongs to a different target is treated as unset.
   const value = targetUnion.case === target ? targetUnion.value : undefined;
   if (target === "value") {
     return { ...range, relation, target, value: value instanceof Uint8Array ? value : NO_VALUE };
   }
   const number = typeof value === "bigint" ? value : 0n;
-  // Only ids of leases can be negative, so all else is greater.
+  // Only lease ids can be negative, so every other target is greater than a negative number.
   if (number < 0n && target !== "lease")
     return constant(range, relation !== "=" && relation !== "<");
   return numberCompare(range, { relation, target, number: leaseIdOf(number) });
 }
 
-/** Holds always, or never. It still needs the right to read the keys. */
+/** A comparison with a fixed result that still requires read permission on the keys. */
 function constant(range: KeyRange, holds: boolean): Compare {
   return { ...range, target: "version", relation: holds ? "!=" : "=", number: NO_VERSION };
 }

@@ -1,4 +1,4 @@
-/** The service Watch: many watches on one stream. */
+/** etcd's Watch service, which multiplexes watches on one stream. */
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 import { BOUND_BYTES_MAX } from "../kv/mvcc/key.ts";
@@ -26,7 +26,7 @@ import { entryFields, type FieldWriter, MessageWriter, withHeader } from "./enco
 
 type Response = MessageInitShape<typeof WatchResponseSchema>;
 
-/** The id of answers that are about no watch: refusals, and progress of the whole stream. */
+/** The watch id of stream-level responses: rejections and progress notifications. */
 const NO_WATCH = -1n;
 const FIRST_KEY = Uint8Array.of(0);
 const IS_PART = encoded(WatchResponseSchema, { fragment: true });
@@ -47,16 +47,16 @@ interface Shared {
   readonly backend: Backend;
   readonly progressMs: number;
   /**
-   * The watches that hold parts of a revision that is larger than a message, until their clients
-   * have read it. The first may go on without room, or they could all wait for each other's memory.
+   * The watches that buffer a revision larger than one message, until their clients have read it.
+   * The first may exceed the memory budget, which prevents a deadlock between them.
    */
   readonly assembling: Set<StreamWatch>;
 }
 
 interface Progress {
-  /** The watches that have yet to say how far they are. */
+  /** The watches that have not reported their progress yet. */
   readonly unconfirmed: Set<StreamWatch>;
-  /** The least of those that have said so: each has all its events up to there. */
+  /** The lowest reported revision. Every confirmed watch has sent all its events up to it. */
   revision: number;
 }
 
@@ -66,7 +66,7 @@ class WatchStream {
   readonly #progressMs: number;
   readonly #assembling: Set<StreamWatch>;
   readonly #watches = new Map<bigint, StreamWatch>();
-  /** A progress that was requested. Null: none was. */
+  /** The pending progress request, if any. */
   #progress: Progress | null = null;
   #nextId = 0n;
   #header: { readonly revision: number; readonly bytes: Uint8Array } | null = null;
@@ -86,11 +86,11 @@ class WatchStream {
     this.#exchange.onClose(() => {
       for (const watch of this.#watches.values()) watch.close();
     });
-    // A client that sends no more requests still gets its events.
+    // A client that half-closes the stream still receives its events.
     this.#exchange.receive((request) => this.#onRequest(request));
   }
 
-  /** Returns whether the client takes more. */
+  /** Returns false if the sender must wait for the client to read. */
   send(response: Response): boolean {
     return this.sendEncoded(encoded(WatchResponseSchema, response));
   }
@@ -101,7 +101,7 @@ class WatchStream {
     return takesMore;
   }
 
-  /** A response that has the header only. Most watches of a round get the same. */
+  /** Encodes a header-only response. It is cached, because most watches send the same revision. */
   headerOf(revision: number): Uint8Array {
     if (this.#header?.revision !== revision) {
       const bytes = withHeader(this.backend.header(revision)).whole();
@@ -110,14 +110,14 @@ class WatchStream {
     return this.#header.bytes;
   }
 
-  /** Whether there is memory for events, and the client reads them. */
+  /** Whether there is memory for more events and the client keeps up. */
   hasRoom(watch: StreamWatch): boolean {
     if (watch.isAssembling && this.#assembling.values().next().value === watch) return true;
     if (!this.#isFull && !this.#exchange.scope.response.hasRoom()) this.#pause();
     return !this.#isFull;
   }
 
-  /** Counts a part of a revision until the returned function is called. */
+  /** Counts part of a revision against the budget until the returned function is called. */
   hold(watch: StreamWatch, part: Uint8Array): () => void {
     this.#assembling.add(watch);
     return this.#exchange.scope.response.hold(part);
@@ -129,7 +129,7 @@ class WatchStream {
     this.#assembling.values().next().value?.drained();
   }
 
-  /** All events of this watch up to `revision` were sent. */
+  /** Records that the watch has sent all its events up to `revision`. */
   confirm(watch: StreamWatch, revision: number): boolean {
     if (this.#progress?.unconfirmed.delete(watch) !== true) return false;
     this.#progress.revision = Math.min(this.#progress.revision, revision);
@@ -219,12 +219,12 @@ class WatchStream {
     watch.opened = opened;
     this.#watches.set(watch.id, watch);
     if (this.#progress === null) return;
-    // The client takes progress of the stream for that of this watch, too.
+    // The client applies the stream's progress notification to this new watch too.
     this.#progress.unconfirmed.add(watch);
     watch.requestProgress();
   }
 
-  /** An error is for this watch alone, and the others go on. */
+  /** Returns errors instead of throwing, so that other watches on the stream continue. */
   #open(options: WatchOptions): OpenWatch | WatchRefusal | RpcError {
     try {
       return this.backend.service.openWatch(options, this.#exchange.call);
@@ -277,12 +277,12 @@ class StreamWatch implements WatchSink {
   readonly id: bigint;
   readonly #stream: WatchStream;
   readonly #encodedId: Uint8Array;
-  /** The request itself is not kept, as it may have megabytes. */
+  /** Only this flag is kept, because the request can be megabytes large. */
   readonly #wantsFragments: boolean;
-  /** The events so far of a revision that is larger than a message. */
+  /** The buffered events of a revision that is larger than one message. */
   #parts: Uint8Array[] = [];
   readonly #releases: (() => void)[] = [];
-  /** The first progress only says that the watch has begun. */
+  /** The first progress callback only signals the start of the watch, and is not sent. */
   #hasBegun = false;
   opened: OpenWatch | null = null;
 
@@ -336,15 +336,16 @@ class StreamWatch implements WatchSink {
 
   #send(fragment: Fragment, parts: readonly Uint8Array[]): boolean {
     const header = this.#stream.headerOf(fragment.events.at(-1)?.version.modRevision ?? 0);
-    // Encoded messages, one after the other, are the message with the fields of all.
+    // Concatenated protobuf messages decode as one message with all their fields.
     const only = parts.length === 1 ? parts[0] : undefined;
     if (only !== undefined && only.length <= UNCOUNTED_BYTES) {
-      // A copy of small events costs less than to queue them as a second part.
+      // Copying small events is cheaper than queuing them as a second part.
       return this.#stream.sendEncoded(joined(header, this.#encodedId, only));
     }
     const about = joined(header, this.#encodedId, NO_BYTES);
     if (!this.#wantsFragments) return this.#stream.sendEncoded(about, ...parts);
-    // The client would lose a response that came between two of these, even of another watch.
+    // Fragments must be consecutive: the client drops any response between them, even another
+    // watch's.
     const fragments = parts.flatMap(fragmentsOf);
     let takesMore = true;
     for (const [at, part] of fragments.entries()) {
@@ -362,7 +363,7 @@ class StreamWatch implements WatchSink {
     return this.#stream.send({ header, watchId: this.id });
   }
 
-  /** The connection has its own probes. */
+  /** A no-op, because the connection has its own keepalive. */
   keepAlive(): boolean {
     return true;
   }
@@ -384,7 +385,7 @@ function joined(header: Uint8Array, id: Uint8Array, events: Uint8Array): Uint8Ar
   return bytes;
 }
 
-/** A watch keeps its bounds, which may have megabytes. */
+/** Truncates a range bound, because the watch retains it and it can be megabytes large. */
 function shortened(bound: Uint8Array): Uint8Array {
   return bound.subarray(0, BOUND_BYTES_MAX);
 }
@@ -397,14 +398,14 @@ function kindsOf(filters: readonly Filter[]): ReadonlySet<EventKind> {
   );
 }
 
-/** A response that has the events only. All watches that get the fragment share it. */
+/** Encodes an events-only response, shared by all watches that receive the fragment. */
 function encodeEvents({ events }: Fragment): Uint8Array {
   const out = new MessageWriter(events.reduce((sum, event) => sum + bytesOfEvent(event), 0));
   for (const event of events) out.message(EVENTS_FIELD, eventFields, event);
   return out.whole();
 }
 
-/** Cuts encoded events, without a copy. */
+/** Splits encoded events into fragments without copying. */
 function fragmentsOf(events: Uint8Array): readonly Uint8Array[] {
   if (events.length < FRAGMENT_BYTES) return [events];
   const fragments: Uint8Array[] = [];

@@ -27,11 +27,11 @@ export class GrpcCall implements RpcTransport, StreamHandler {
   readonly #options: CallOptions;
   readonly #reader: MessageReader;
   readonly #startedAt = performance.now();
-  /** Null: the call is refused, or is being opened. */
+  /** Null while the call is opening, or if it was rejected. */
   #call: RpcCall | null = null;
   /**
-   * What a paused stream of requests has sent beyond its window. It stays unparsed, as thousands of
-   * tiny messages take many times their size. `#backlogAt`: how much of it has been read since.
+   * Data that a paused request stream sent beyond its window. It stays unparsed, because thousands
+   * of tiny messages need many times their size. `#backlogAt` is the read offset.
    */
   #backlog: ByteWriter | null = null;
   #backlogAt = 0;
@@ -99,14 +99,14 @@ export class GrpcCall implements RpcTransport, StreamHandler {
     else this.#call?.fail(new RpcError(Code.internal, "grpc: unexpected EOF"));
   }
 
-  /** The method learns of it in a microtask, as it may be the one that is ending the stream. */
+  /** Notifies the method in a microtask, because the method itself may be ending the stream. */
   onClose(): void {
     const startedAt = this.#startedAt + (this.#call?.waitedMs ?? 0);
     this.#method.stats.end(this.#code ?? Code.canceled, startedAt, performance.now());
     void SETTLED.then(() => this.#close());
   }
 
-  /** Thousands of calls are cancelled at once when their connection closes. */
+  /** Defers the work when busy, because a closing connection can cancel thousands of calls. */
   #close(): void {
     const { scheduler } = this.#options;
     if (this.#code !== null || scheduler.hasTime()) this.#call?.close();
@@ -131,7 +131,7 @@ export class GrpcCall implements RpcTransport, StreamHandler {
 
   write(bytes: Uint8Array): void {
     if (this.#stream.isClosed || this.#code !== null || bytes.length === 0) return;
-    // Dropped bytes are not reported, or the method would take them for a client that reads.
+    // Dropped bytes are not reported as sent, because that would look like progress by the client.
     this.#stream.write(bytes, () => this.#stream.isClosed || this.#call?.sent(bytes.length));
   }
 
@@ -141,10 +141,10 @@ export class GrpcCall implements RpcTransport, StreamHandler {
   }
 
   /**
-   * Trailers need no window, so they reach a client that has stopped reading. Clients of etcd
-   * resume after UNAVAILABLE, and after INTERNAL, which grpc-go reports if a message is cut off. A
-   * reset with ENHANCE_YOUR_CALM would end their watches, and REFUSED_STREAM would repeat their
-   * writes.
+   * Ends the call with trailers, which need no window and so reach a client that has stopped
+   * reading. etcd clients resume after UNAVAILABLE, and after INTERNAL, which grpc-go reports for a
+   * truncated message. A reset with ENHANCE_YOUR_CALM would end their watches, and REFUSED_STREAM
+   * would make them repeat writes.
    */
   abort(): void {
     this.#stream.discard();
@@ -163,7 +163,7 @@ export class GrpcCall implements RpcTransport, StreamHandler {
     this.#openWindow();
   }
 
-  /** The method has reserved memory for a large message by now, so all of it may come. */
+  /** Opens the window for the whole message, whose memory is reserved unless the call is paused. */
   #openWindow(): void {
     if (this.#reader.isPaused || this.#backlog !== null || this.#code !== null) return;
     this.#stream.openWindow(this.#reader.missingBytes);

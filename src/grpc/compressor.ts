@@ -7,12 +7,12 @@ import type { LargeBody } from "../request/response-stream.ts";
 const BYTES_MIN = 1024;
 /** Larger messages take too long for one step. */
 const INLINE_BYTES_MAX = 4 * PIECE_BYTES;
-/** So much is compressed in one slice. */
+/** The bytes compressed per slice. */
 const STEP_BYTES = 64 * 1024;
-/** A body is compressed only once if the result is at most about this large. */
+/** Compressed output up to about this size is kept, so that the body is compressed only once. */
 const KEPT_BYTES_MAX = 4 * 1024 * 1024;
 const FASTEST = { level: constants.Z_BEST_SPEED } as const;
-/** Deflate, without a name, a time or a known system (RFC 1952, section 2.3). */
+/** A gzip header for deflate, with no file name, timestamp or OS (RFC 1952, section 2.3). */
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff);
 /** An empty last block (RFC 1951, section 3.2.3). */
 const LAST_BLOCK = Uint8Array.of(3, 0);
@@ -22,7 +22,7 @@ export function compressed(parts: readonly Uint8Array[]): Uint8Array | null {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   if (length < BYTES_MIN || length > INLINE_BYTES_MAX) return null;
   const bytes = gzipSync(Buffer.concat(parts), FASTEST);
-  // A copy, as the result is a view of a larger buffer.
+  // Copy the result, which is a view of a larger buffer.
   return bytes.length < length ? new Uint8Array(bytes) : null;
 }
 

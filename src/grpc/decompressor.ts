@@ -30,7 +30,7 @@ export class Decompressor {
   open(message: Uint8Array, client: string): Uint8Array | CompressedMessage {
     const inlineBytes = Math.min(SMALL_BYTES, FREE_RATIO * message.length, this.#bytesMax);
     const small = gunzip(message, inlineBytes);
-    // A copy, as the result is a view of a larger buffer.
+    // Copy the result, which is a view of a larger buffer.
     if (small !== null) return new Uint8Array(small);
     return {
       length: message.length,

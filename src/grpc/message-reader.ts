@@ -1,6 +1,5 @@
 /**
- * Finds the messages in the data of a stream: each is `[uint8 compressed, uint32 length]` and
- * bytes.
+ * Splits a stream's data into messages. Each has the prefix `[uint8 compressed, uint32 length]`.
  */
 import { InputBuffer } from "../lib/input-buffer.ts";
 import { SMALL_BYTES } from "../request/limits.ts";
@@ -18,12 +17,15 @@ export interface ReaderOptions {
 
 type Receiver = Pick<RpcCall, "expect" | "buffered" | "received" | "message">;
 
-/** A message may stay a view of the connection's input if that is at most so much larger. */
+/**
+ * A message stays a view of the connection's input only if that retains at most this many extra
+ * bytes.
+ */
 const SHARED_BYTES_MAX = 8 * 1024;
 const allocate = (length: number): Uint8Array => Buffer.allocUnsafeSlow(length);
 
 export class MessageReader {
-  /** While the call is paused, it may not have the memory for a message that is announced. */
+  /** While paused, the call may not yet have memory for the announced message. */
   isPaused = false;
   readonly #options: ReaderOptions;
   #prefixBytes = 0;
@@ -110,7 +112,7 @@ export class MessageReader {
     call.buffered(bytes);
   }
 
-  /** A message may wait for long, and a view would keep all that was read together with it. */
+  /** Copies the message if a view would retain much other input while the message is queued. */
   #detached(message: Uint8Array): Uint8Array {
     const isWasteful = message.buffer.byteLength - message.length > SHARED_BYTES_MAX;
     return isWasteful || this.isPaused ? message.slice() : message;

@@ -11,7 +11,7 @@ const RESPONSE = [
 export const HEADERS = encodeFields(RESPONSE);
 export const GZIP_HEADERS = encodeFields([...RESPONSE, ["grpc-encoding", "gzip"]]);
 const OK = encodeFields([["grpc-status", "0"]]);
-/** Clients limit the size of trailers, some to 8 KiB, and a byte can take three characters. */
+/** Some clients limit trailers to 8 KiB, and percent-encoding can triple the size. */
 const MESSAGE_BYTES_MAX = 2_000;
 
 const MS_OF_UNIT: Readonly<Record<string, number>> = {
@@ -23,13 +23,13 @@ const MS_OF_UNIT: Readonly<Record<string, number>> = {
   n: 1e-6,
 };
 const TIMEOUT = /^\d{1,8}[HMSmun]$/;
-/** The longest time that timers support. With more, they would fire at once. */
+/** The longest delay that timers support. A longer one would fire immediately. */
 const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 
 export interface Metadata extends RpcCaller {
   /** The compression of requests. */
   readonly encoding: string;
-  /** As in etcd, gzip is answered with gzip. */
+  /** As in etcd, a gzip request gets a gzip response. */
   readonly acceptsGzip: boolean;
 }
 
@@ -87,7 +87,7 @@ function statusOf({ code, message }: RpcError): [string, string][] {
   ];
 }
 
-/** Milliseconds; null: the text is no timeout. */
+/** Parses a `grpc-timeout` value into milliseconds. Returns null if it is invalid. */
 export function timeoutOf(text: string): number | null {
   if (!TIMEOUT.test(text)) return null;
   const unitMs = MS_OF_UNIT[text.charAt(text.length - 1)] ?? 1;

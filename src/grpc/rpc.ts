@@ -12,7 +12,7 @@ export interface RpcMethod {
   readonly name: string;
   readonly hasRequestStream: boolean;
   readonly hasResponseStream: boolean;
-  /** The transport counts the calls. */
+  /** Updated by the transport. */
   readonly stats: RequestStats;
   /** Begins a call. The transport may be called before this returns. */
   open(caller: RpcCaller, transport: RpcTransport): RpcCall;
@@ -22,55 +22,57 @@ export interface RpcMethod {
 export interface RpcCaller {
   /** The address of the client. */
   readonly client: string;
-  /** The common name of its certificate. */
+  /** The common name of the client's certificate. */
   readonly certificate: string | undefined;
   readonly token: string | undefined;
   readonly authorization: string | undefined;
-  /** Null: the client has set none. */
+  /** Null if the client set no timeout. */
   readonly timeoutMs: number | null;
-  /** The client wants an error when this node knows no leader. */
+  /** Whether the client requested an error when this node has no leader. */
   readonly needsLeader: boolean;
 }
 
 /** Only `abort` is called after `respond` or `end`, and nothing after the call is closed. */
 export interface RpcTransport extends Sink {
-  /** Whether the client takes messages that are compressed with gzip. */
+  /** Whether the client accepts gzip-compressed messages. */
   readonly acceptsGzip?: boolean;
   /** Sends a whole, small response with the status OK. Its bytes are not reported by `sent`. */
   respond(message: Uint8Array, isCompressed?: boolean): void;
-  /** Begins a message. Its bytes follow by `write`. */
+  /** Starts a message. `write` then supplies its bytes. */
   beginMessage(length: number, isCompressed?: boolean): void;
-  /** Ends the call after all that was written; null: with the status OK. */
+  /** Ends the call after the pending output. Null means the status OK. */
   end(error: RpcError | null): void;
-  /** Asks the client to stop sending. Messages that are on their way may still be delivered. */
+  /** Asks the client to stop sending. Messages in flight may still be delivered. */
   pause(): void;
   resume(): void;
 }
 
 /** A request that needs memory and time to be decompressed. */
 export interface CompressedMessage {
-  /** Its compressed size. */
+  /** The compressed size. */
   readonly length: number;
   /** Waits for memory and for a slice, in which it calls `decode`. */
   decompress(scope: RequestScope, decode: (bytes: Uint8Array) => void): Promise<void>;
 }
 
-/** None of these throws. */
+/** The method's side of a call. Its functions never throw. */
 export interface RpcCall {
-  /** How long the call has waited by design, as for a lock. That is no handling time. */
+  /** The time spent blocked by design, such as on a lock. Metrics exclude it from handling time. */
   readonly waitedMs: number;
-  /** A message of more than SMALL_BYTES is announced. May pause until there is memory for it. */
+  /** Announces a message larger than SMALL_BYTES. May pause the transport until there is memory. */
   expect(length: number): void;
-  /** Sets how much incomplete input the transport holds that `expect` has not granted. */
+  /** Reports the size of the transport's incomplete input that `expect` has not reserved. */
   buffered(bytes: number): void;
-  /** So many more bytes of the expected message have arrived. */
+  /** Reports that `bytes` more of the expected message have arrived. */
   received(bytes: number): void;
-  /** A whole message. The call keeps the bytes. */
+  /** Delivers a complete message. The call takes ownership of the bytes. */
   message(bytes: Uint8Array | CompressedMessage): void;
   endOfRequests(): void;
-  /** So many more written bytes have left the process. Must not be called from within `write`. */
+  /**
+   * Reports that `count` more bytes have left the process. Must not be called from within `write`.
+   */
   sent(count: number): void;
   fail(error: unknown): void;
-  /** Must be called when the call is gone: its response was sent, or it was reset. */
+  /** Must be called once the response is sent or the call is reset. */
   close(): void;
 }

@@ -1,4 +1,4 @@
-/** gRPC over HTTP/2 (`PROTOCOL-HTTP2.md` of gRPC): finds the method of a call, and starts it. */
+/** gRPC over HTTP/2 (gRPC's `PROTOCOL-HTTP2.md`): routes each call to its method. */
 import type { Socket } from "node:net";
 import type { Stream } from "../http2/stream.ts";
 import { addressOf, networkOf } from "../lib/node-network.ts";
@@ -11,17 +11,17 @@ import type { RpcMethod } from "./rpc.ts";
 import { Code, RpcError } from "./status.ts";
 
 export interface GrpcOptions extends Pick<CallOptions, "scheduler"> {
-  /** By their paths. */
+  /** Keyed by path. */
   readonly methods: ReadonlyMap<string, RpcMethod>;
-  /** The largest request. */
+  /** The maximum size of a request. */
   readonly messageBytesMax: number;
 }
 
 const MIB = 1024 * 1024;
-/** Of a name that an error repeats. A request of a few bytes can refer to one of 4 KiB. */
+/** The limit for a name that is echoed in an error. With HPACK, a few bytes can refer to 4 KiB. */
 const NAME_CHARS_MAX = 128;
 
-/** As in etcd: the largest request, which is 1.5 MiB by default, and room for what is around it. */
+/** As in etcd: the request limit, 1.5 MiB by default, plus 512 KiB of overhead. */
 export function messageBytesFor(valueBytesMax: number): number {
   return Math.max(valueBytesMax, 1.5 * MIB) + MIB / 2;
 }
@@ -37,7 +37,7 @@ export class GrpcServer {
     this.#decompressor = new Decompressor(options.messageBytesMax);
   }
 
-  /** Returns what serves the calls of a connection. */
+  /** Returns the stream handler for a new connection. */
   accept(socket: Socket): (stream: Stream) => void {
     const { methods, messageBytesMax, scheduler } = this.#options;
     const { traffic } = this;

@@ -1,6 +1,5 @@
-/** How calls of gRPC end. */
+/** gRPC status codes and errors. */
 
-/** The status codes of gRPC. */
 export const Code = {
   ok: 0,
   canceled: 1,
@@ -21,7 +20,7 @@ export const Code = {
 
 export type Code = (typeof Code)[keyof typeof Code];
 
-/** A call has failed, in the words that its client knows. */
+/** An error with the gRPC status code and message that the client receives. */
 export class RpcError extends Error {
   override readonly name = "RpcError";
   readonly code: Code;

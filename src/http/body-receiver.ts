@@ -5,16 +5,16 @@ import { SMALL_BYTES, workBytes } from "../request/limits.ts";
 import type { RequestScope } from "../request/scope.ts";
 import { type Failure, HttpError, withHeaders } from "./errors.ts";
 
-/** The tiny chunks that a body may have. To parse one costs as much as a thousand bytes. */
+/** The limit on tiny chunks per body. Parsing one chunk costs as much as a thousand bytes. */
 const TINY_CHUNKS_MAX = 10_000;
 const TINY_BYTES = 16;
-/** What Node.js reads of a body before a pause takes effect. */
+/** How much of a body Node.js reads before a pause takes effect. */
 const PAUSED_BYTES = 64 * 1024;
 
 /** A body, or the reason why it was not received. */
 export type Received = Buffer | Failure;
 
-/** `limit`: of this body, in place of the usual one. */
+/** `limit` overrides the default size limit for this body. */
 export type ReceiveBody = (
   request: IncomingMessage,
   scope: RequestScope,
@@ -22,8 +22,8 @@ export type ReceiveBody = (
 ) => Promise<Received>;
 
 /**
- * Receives bodies of at most `usualLimit` bytes. A large body is read on when there is memory for
- * it, and handed over in a slice, as parsing it takes long. `onRead` is called for each chunk.
+ * Receives bodies of at most `usualLimit` bytes. A large body is paused until memory is reserved,
+ * and is delivered in its own slice, because parsing it is slow. `onRead` is called for each chunk.
  */
 export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBody {
   return (request, scope, limit = usualLimit) => {
@@ -34,7 +34,7 @@ export function bodyReceiver(usualLimit: number, onRead: () => void): ReceiveBod
       let length = 0;
       let count = 0;
       let wanted = 0;
-      // The listeners stay, as to remove them takes longer than to ignore what they hear.
+      // The listeners stay attached, because ignoring their events is cheaper than removing them.
       let isFinished = false;
       const finish = (error: Failure | null) => {
         if (isFinished) return;
@@ -91,8 +91,8 @@ function joined(chunks: readonly Buffer[]): Buffer {
 }
 
 /**
- * Adds a chunk, and joins it with the small ones before it that are at most twice as long. So there
- * are few chunks even if a client sends single bytes: each takes some hundred bytes of memory.
+ * Appends a chunk, merging it with preceding small chunks of at most twice its length. This keeps
+ * the list short even for one-byte chunks, each of which costs a few hundred bytes of memory.
  */
 function append(chunks: Buffer[], chunk: Buffer): void {
   let joined = chunk;
@@ -101,7 +101,7 @@ function append(chunks: Buffer[], chunk: Buffer): void {
     chunks.pop();
     joined = Buffer.concat([last, joined]);
   }
-  // A result of `concat` would keep the whole pool of Node.js in memory that it is a part of.
+  // Copy the result of `concat`, which would retain a whole slab of the Buffer pool.
   chunks.push(joined === chunk ? chunk : Buffer.alloc(joined.length, joined));
 }
 

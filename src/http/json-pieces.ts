@@ -1,6 +1,6 @@
 /**
- * Makes the JSON of large values in pieces, as 1 MiB can become 6 MiB of JSON, each of which takes
- * some milliseconds. The pieces together equal the result of `JSON.stringify`.
+ * Serializes large values to JSON in pieces, because 1 MiB can expand to 6 MiB, and each MiB takes
+ * a few milliseconds. The concatenated pieces equal the result of `JSON.stringify`.
  */
 import { PIECE_BYTES, SMALL_BYTES } from "../request/limits.ts";
 
@@ -9,7 +9,7 @@ const PART_CHARS = 16 * 1024;
 
 /** JSON that is made piece by piece while the response is sent. */
 export class LargeJson {
-  /** About how many bytes the keys and values have. They stay in memory until the end. */
+  /** The approximate size of the keys and values, which stay in memory until the response ends. */
   readonly bytes: number;
   readonly #make: () => unknown;
   #made: unknown;
@@ -33,7 +33,7 @@ export class LargeJson {
   }
 }
 
-/** An array whose items are described one at a time, while its JSON is made. */
+/** An array whose items are converted one at a time during serialization. */
 export class LazyArray<Item> {
   readonly items: readonly Item[];
   readonly describe: (item: Item) => unknown;
@@ -52,7 +52,7 @@ export class LazyArray<Item> {
   }
 }
 
-/** The JSON of what `make` returns: at once if its keys and values have few `bytes`. */
+/** Serializes the result of `make`: immediately if `bytes` is small, otherwise lazily. */
 export function jsonOf(bytes: number, make: () => unknown): string | LargeJson {
   return bytes <= SMALL_BYTES ? JSON.stringify(make()) : new LargeJson(bytes, make);
 }

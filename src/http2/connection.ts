@@ -28,7 +28,7 @@ export interface Http2Limits {
   readonly streamsMax: number;
   /** The decoded header fields of a request, with 32 bytes for each field. */
   readonly headerBytesMax: number;
-  /** The time for the preface with the first SETTINGS, and for a header block to end. */
+  /** The timeout for the preface and first SETTINGS, and for completing a header block. */
   readonly headersTimeoutMs: number;
   /** How long a response may wait for a window, or a write for the socket, without progress. */
   readonly stallTimeoutMs: number;
@@ -37,19 +37,22 @@ export interface Http2Limits {
 }
 
 export interface ConnectionHost {
-  /** Shared by the connections of a server. Without it, streams keep the default window. */
+  /** Shared by a server's connections. If omitted, streams keep the default window. */
   readonly windowBudget?: WindowBudget;
   /** A request has begun. Set the handler of its stream before returning. */
   onStream(stream: Stream): void;
-  /** Asks for a call of `takeOutput`. `lazily`: a few milliseconds later is soon enough. */
+  /** Requests a call of `takeOutput`. `lazily` allows a delay of a few milliseconds. */
   onOutput(when: "now" | "lazily"): void;
 }
 
-/** Only control frames pile up behind a write. This is enough for a reset of 20,000 streams. */
+/** Only control frames accumulate behind a write. This is enough to reset 20,000 streams. */
 const UNWRITTEN_BYTES_MAX = 2 * WRITE_BYTES_MAX;
-/** A longer time between two ticks is a pause of this process, and not the client's fault. */
+/**
+ * A longer gap between ticks means that this process paused, so it does not count against the
+ * client.
+ */
 const TICK_MS_MAX = 2_000;
-/** After the first GOAWAY, requests that are on their way are accepted for at most this long. */
+/** After the first GOAWAY, in-flight requests are accepted for at most this long. */
 const GRACE_MS = 1_000;
 const SETTING_BYTES = 6;
 const FRAME_SIZE_SETTING_MAX = 2 ** 24 - 1;
@@ -64,10 +67,13 @@ export class Connection {
   private readonly blocks: HeaderBlocks;
   private readonly windows: ReceiveWindows;
   private readonly streams: Streams;
-  /** `announced`: the first GOAWAY is sent. `draining`: the second, with the last stream. */
+  /**
+   * `announced`: the first GOAWAY is sent. `draining`: the final GOAWAY with the last stream id is
+   * sent.
+   */
   private state: "open" | "announced" | "draining" | "closed" = "open";
   private hasSettings = false;
-  /** The bytes of the output that acknowledge a PING. */
+  /** The size of the PING acknowledgements in the output. */
   private lazyBytes = 0;
   private isWriting = false;
   private onWritten: (() => void)[] | null = null;
@@ -125,8 +131,8 @@ export class Connection {
   }
 
   /**
-   * Returns the bytes for one write. Unless there are none, call `written` when the socket has
-   * taken them: until then they must be kept as they are, and this returns nothing more.
+   * Returns the bytes for one write. If there are any, call `written` when the socket has accepted
+   * them. Until then, they must not change, and this method returns nothing.
    */
   takeOutput(): Uint8Array[] {
     if (this.isWriting) return [];
@@ -170,9 +176,8 @@ export class Connection {
   }
 
   /**
-   * Asks the client to start no more streams, and lets the running ones finish. Requests that are
-   * on their way are still served: the response to a PING shows that there are no more (section
-   * 6.8).
+   * Asks the client to start no more streams, and lets running streams finish. In-flight requests
+   * are still served: a PING round trip shows when all have arrived (section 6.8).
    */
   shutDown(): void {
     if (this.state !== "open") return;
@@ -182,7 +187,7 @@ export class Connection {
     this.host.onOutput("now");
   }
 
-  /** The socket is closed. Closes all streams, and calls all callbacks that are left. */
+  /** Call this when the socket has closed. Closes all streams, and runs the pending callbacks. */
   destroy(): void {
     this.state = "closed";
     this.streams.closeAll();

@@ -1,4 +1,4 @@
-/** Header fields, and the rules for those of a request (RFC 9113, sections 8.2 and 8.3). */
+/** Header fields, and the validation of request headers (RFC 9113, sections 8.2 and 8.3). */
 
 const PSEUDO = [":method", ":scheme", ":path", ":authority"] as const;
 
@@ -8,7 +8,7 @@ export interface Field {
   readonly name: string;
   readonly value: string;
   readonly role: (typeof PSEUDO)[number] | "content-length" | "regular" | "malformed";
-  /** As HPACK and SETTINGS_MAX_HEADER_LIST_SIZE count it. */
+  /** The size as defined for HPACK and SETTINGS_MAX_HEADER_LIST_SIZE. */
   readonly bytes: number;
 }
 
@@ -47,7 +47,7 @@ function roleOf(name: string, value: string): Field["role"] {
   return CONNECTION_FIELDS.has(name) ? "malformed" : "regular";
 }
 
-/** Null: the request is malformed. So is CONNECT, which this server does not support. */
+/** Returns null for a malformed request, and for CONNECT, which this server does not support. */
 export function requestHeadOf(fields: readonly Field[]): RequestHead | null {
   let method = "";
   let scheme = "";

@@ -1,17 +1,19 @@
 /**
- * Bounds the frames that cause work and lead to no response: PING, SETTINGS, PRIORITY,
- * CONTINUATION, empty and unknown frames, tiny window updates, and new streams that are reset
- * before their response. They spend one allowance, which time and responses refill. So a busy
- * client never runs out: grpc-go sends a PING for each round trip in which it receives data.
+ * Rate-limits frames that cause work but no response: PING, SETTINGS, PRIORITY, CONTINUATION, empty
+ * and unknown frames, tiny window updates, and new streams that are reset before their response.
+ * They share one token bucket, which time and responses refill. A busy client therefore never runs
+ * out, although grpc-go sends a PING for each round trip with data.
  */
 import { ConnectionError, ErrorCode } from "./protocol.ts";
 
-/** It grows by the most streams that were open at once, as a client may cancel them together. */
+/**
+ * The peak number of open streams is added to this, because a client may cancel them all at once.
+ */
 const ALLOWANCE_MAX = 10_000;
 const REFILL_PER_MS = 1;
 /** A client may react to a frame with a PING and two window updates. */
 const REFILL_PER_PROGRESS = 4;
-/** Smaller window updates make a response leave in tiny frames (CVE-2019-9511). */
+/** Smaller window updates force a response into tiny frames (CVE-2019-9511). */
 const TINY_BYTES = 1_024;
 /** A SETTINGS frame can change the window of every stream. */
 export const SETTINGS_COST = 20;
@@ -27,12 +29,15 @@ export class FloodGuard {
     throw new ConnectionError(ErrorCode.enhanceYourCalm, "too many frames that carry no request");
   }
 
-  /** A window that a response was waiting for has grown. Throws ConnectionError. */
+  /** Called when a window that blocked a response has grown. Throws ConnectionError. */
   onWaitedForWindow(increment: number): void {
     if (increment < TINY_BYTES) this.spend();
   }
 
-  /** A stream has begun. A flood of resets gains nothing here, as it does not raise the peak. */
+  /**
+   * Called for each new stream. A reset flood earns no allowance, because it does not raise the
+   * peak.
+   */
   onOpened(openStreams: number): void {
     if (openStreams <= this.peakStreams) return;
     this.peakStreams += 1;

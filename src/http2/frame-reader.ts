@@ -1,4 +1,4 @@
-/** Finds the frames in the bytes of a connection, however they are split. */
+/** Parses a connection's input into frames, wherever the input is split. */
 import { InputBuffer } from "../lib/input-buffer.ts";
 import {
   ConnectionError,
@@ -79,7 +79,7 @@ export class FrameReader {
     this.streamId = uint31At(bytes, at + 5);
   }
 
-  /** Takes the next part of the payload. Null: the frame is not complete. */
+  /** Consumes the next part of the payload. Returns null if the frame is incomplete. */
   private frameWith(part: Uint8Array): Frame | null {
     const { type, flags, streamId } = this;
     const missing = this.missing ?? 0;

@@ -1,4 +1,4 @@
-/** Collects the outgoing frames of a connection, so that they leave in one write. */
+/** Batches a connection's outgoing frames into one write. */
 import { bytesOf, putU32 } from "../lib/bytes.ts";
 import { EMPTY_TABLE } from "./hpack.ts";
 import {
@@ -9,7 +9,7 @@ import {
   FrameType,
 } from "./protocol.ts";
 
-/** Larger payloads are sent from where they are. Smaller ones cost less to copy than to list. */
+/** Larger payloads are sent without a copy. Smaller ones are cheaper to copy than to queue. */
 const COPY_BYTES_MAX = 8 * 1024;
 const BUFFER_BYTES_MIN = 1024;
 const BUFFER_BYTES_MAX = 64 * 1024;
@@ -20,12 +20,16 @@ export class FrameWriter {
   bytes = 0;
   private pieces: Uint8Array[] = [];
   /**
-   * Holds frame headers and small payloads. From `start` to `end`, they are not in `pieces` yet.
+   * Holds frame headers and small payloads. The bytes from `start` to `end` are not in `pieces`
+   * yet.
    */
   private buffer = EMPTY;
   private start = 0;
   private end = 0;
-  /** The last frame, if it is DATA that can grow: its stream (else 0), and where its header is. */
+  /**
+   * The stream id of the last frame if it is extendable DATA, else 0, and the position of its
+   * header.
+   */
   private dataStreamId = 0;
   private frameBuffer = EMPTY;
   private frameOffset = 0;
@@ -42,7 +46,7 @@ export class FrameWriter {
     return pieces;
   }
 
-  /** Everything that was taken has been written, so its memory can hold new frames. */
+  /** Call this when all taken pieces are written, so that new frames can reuse their memory. */
   reuse(): void {
     if (this.bytes > 0) return;
     this.start = 0;
@@ -102,7 +106,7 @@ export class FrameWriter {
     this.payload(wordsOf(increment));
   }
 
-  /** Without settings, it acknowledges those of the client. */
+  /** An empty list acknowledges the client's settings. */
   settings(settings: readonly (readonly [id: number, value: number])[]): void {
     this.header(FrameType.settings, settings.length === 0 ? Flag.ack : 0, 0);
     for (const [id, value] of settings) this.payload(Uint8Array.of(0, id, ...wordsOf(value)));

@@ -10,13 +10,13 @@ const PRIORITY_BYTES = 5;
 export interface HeaderBlock {
   readonly streamId: number;
   readonly isEndStream: boolean;
-  /** Null: they are too large. */
+  /** Null if the fields exceed the size limit. */
   readonly fields: readonly Field[] | null;
 }
 
 export class HeaderBlocks {
   private readonly decoder: HpackDecoder;
-  /** Somewhat larger lists than allowed are still decoded, so that only their stream fails. */
+  /** A block that moderately exceeds the limit is still decoded, so that only its stream fails. */
   private readonly blockBytesMax: number;
   private open: { readonly first: Frame; readonly block: InputBuffer } | null = null;
 

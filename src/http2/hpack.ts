@@ -22,12 +22,12 @@ const STATIC: readonly Field[] = `
     return fieldOf(name, value.replace("_", " "));
   });
 
-/** The first bits of a representation say which one it is (section 6). */
+/** The leading bits identify the type of a field representation (section 6). */
 const INDEXED = 0x80;
 const WITH_INDEXING = 0x40;
 const SIZE_UPDATE = 0x20;
 const HUFFMAN = 0x80;
-/** Integers of up to 2^28 are more than any table, index or string needs. */
+/** Limits integers to about 2^28, which is more than any table, index or string needs. */
 const INTEGER_SHIFT_MAX = 21;
 
 /** Sets the size of the dynamic table to 0, at the start of a block. */

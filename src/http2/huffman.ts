@@ -2,7 +2,9 @@
 import { byteString } from "../lib/bytes.ts";
 import { ConnectionError, ErrorCode } from "./protocol.ts";
 
-/** The bits of the code of each byte, and of EOS. The code is canonical, so they define it. */
+/**
+ * The code length in bits of each byte and of EOS. The code is canonical, so the lengths define it.
+ */
 const LENGTHS = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28,
   28, 28, 28, 28, 28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5,
@@ -75,7 +77,7 @@ const IS_FINAL = finalStates(TREE);
 const TRANSITIONS = new Int32Array(16 * STATES).map((_, at) =>
   transitionOf(TREE, at >> 4, at & 15),
 );
-/** Holds a string while it is decoded. Longer ones get an array of their own. */
+/** A reusable buffer for decoding. Longer strings allocate their own. */
 const SCRATCH = new Uint8Array(1_024);
 
 /** Returns a byte string. Throws ConnectionError. */

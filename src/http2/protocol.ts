@@ -2,7 +2,7 @@
 
 export const PREFACE = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 export const FRAME_HEADER_BYTES = 9;
-/** The default of SETTINGS_MAX_FRAME_SIZE. Both directions keep it, so that streams take turns. */
+/** The default of SETTINGS_MAX_FRAME_SIZE. Both directions use it, so that streams interleave. */
 export const FRAME_BYTES_MAX = 16_384;
 /** The default size of every flow-control window. */
 export const WINDOW_BYTES = 65_535;
@@ -49,7 +49,7 @@ export const ErrorCode = {
 
 export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode];
 
-/** The client has broken the protocol or a limit, and its connection cannot continue. */
+/** A violation of the protocol or a limit that ends the connection. */
 export class ConnectionError extends Error {
   override readonly name = "ConnectionError";
   readonly code: ErrorCode;

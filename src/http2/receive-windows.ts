@@ -1,11 +1,11 @@
 /**
- * The flow control of requests. A stream has the default window of 64 KiB, and the application
- * opens it further when it has memory. That costs a large request a second round trip.
+ * Flow control for requests. A stream has the default window of 64 KiB, and the application
+ * enlarges it when it has memory. That costs a large request a second round trip.
  *
- * So a connection may get a wide initial window, which lets its streams send ahead of the
- * application. What they have sent ahead is the connection's overdraft. When that grows, the
- * initial window is narrowed again. The client sees this before any later update of the
- * connection's window, which therefore bounds the overdraft.
+ * To avoid this, a connection may get a *wide* initial window, which lets its streams send before
+ * the application has reserved memory. That data is the connection's *overdraft*. When the
+ * overdraft grows, the initial window is narrowed again. The client sees the change before any
+ * later update of the connection window, so the connection window bounds the overdraft.
  */
 import type { FrameWriter } from "./frame-writer.ts";
 import { Setting, WINDOW_BYTES } from "./protocol.ts";
@@ -13,13 +13,15 @@ import type { StreamState } from "./stream.ts";
 
 const MIB = 1024 * 1024;
 export const CONNECTION_WINDOW_BYTES = 4 * MIB;
-/** Enough for the largest request that etcd takes by default. */
+/** Enough for the largest request that etcd accepts by default. */
 export const WIDE_WINDOW_BYTES = 2 * MIB + WINDOW_BYTES;
 /** The initial window is narrowed at this overdraft. */
 const NARROW_AT_BYTES = MIB;
 /** The largest overdraft of a client that follows the protocol. */
 const OVERDRAFT_BYTES = NARROW_AT_BYTES + CONNECTION_WINDOW_BYTES;
-/** Without a large request for so long, a connection gives up its wide window if others need it. */
+/**
+ * After this long without a large request, a connection gives up its wide window if others need it.
+ */
 const IDLE_MS = 5_000;
 
 /** Limits the connections with a wide window, so that all their overdrafts fit into `bytesMax`. */
@@ -36,12 +38,12 @@ export class WindowBudget {
 export class ReceiveWindows {
   private readonly writer: FrameWriter;
   private readonly budget: WindowBudget;
-  /** `narrowing`: until the client has acknowledged it, and the overdraft is repaid. */
+  /** `narrowing` lasts until the client acknowledges the setting and the overdraft is zero. */
   private state: "narrow" | "wide" | "narrowing" = "narrow";
   private overdraft = 0;
   /** The SETTINGS frames that the client has not acknowledged. */
   private pendingSettings = 0;
-  /** Received since the last window update for the connection. */
+  /** The bytes received since the last update of the connection window. */
   private receivedBytes = 0;
   private idleMs = 0;
   /** Whether the narrowing was complete at the last tick. */
@@ -52,7 +54,10 @@ export class ReceiveWindows {
     this.budget = budget;
   }
 
-  /** Sends the first SETTINGS. Half of the budget is left for connections that show their need. */
+  /**
+   * Sends the first SETTINGS. Half of the budget is reserved for connections that send large
+   * requests.
+   */
   start(settings: readonly (readonly [id: number, value: number])[]): void {
     if (this.budget.free > this.budget.max / 2) this.widen(settings);
     else this.send(settings);
@@ -67,7 +72,9 @@ export class ReceiveWindows {
     this.receivedBytes = 0;
   }
 
-  /** Takes received data out of a stream's window. Returns false if the client has exceeded it. */
+  /**
+   * Deducts received data from a stream's window. Returns false if the client exceeded the window.
+   */
   consume(stream: StreamState, bytes: number): boolean {
     this.change(stream, -bytes);
     if (stream.receiveWindow >= 0) return true;
@@ -101,7 +108,8 @@ export class ReceiveWindows {
 
   /** Returns whether there is new output. */
   onTime(elapsedMs: number): boolean {
-    // One tick later, as Go's client can send a frame of the old window after its acknowledgement.
+    // Release one tick late: Go's client can still use the old window just after its
+    // acknowledgement.
     const isRepaid = this.state === "narrowing" && this.pendingSettings + this.overdraft === 0;
     if (isRepaid && this.wasRepaid) this.release();
     this.wasRepaid = isRepaid;

@@ -1,4 +1,6 @@
-/** Sends responses within the client's flow-control windows. Streams take turns, a frame each. */
+/**
+ * Sends responses within the client's flow-control windows, round-robin with one frame per stream.
+ */
 import type { FloodGuard } from "./flood-guard.ts";
 import type { FrameWriter } from "./frame-writer.ts";
 import {
@@ -11,9 +13,9 @@ import {
 } from "./protocol.ts";
 import type { Queued, StreamState } from "./stream.ts";
 
-/** While less output waits and no stream is queued, small parts of responses skip the queue. */
+/** Below this much pending output, small response parts bypass the queue if no stream is queued. */
 const DIRECT_BYTES_MAX = 64 * 1024;
-/** The size of one write. A small response waits behind no more than this. */
+/** The maximum size of one write, and so the most that a small response waits behind. */
 export const WRITE_BYTES_MAX = 256 * 1024;
 
 export interface SenderOptions {
@@ -24,17 +26,17 @@ export interface SenderOptions {
 }
 
 export class Sender {
-  /** All streams with a queue. */
+  /** All streams with queued output. */
   readonly waiting = new Set<StreamState>();
-  /** Those that can send now, in the order of their turns. */
+  /** The streams that can send now, in round-robin order. */
   private readonly ready = new Set<StreamState>();
-  /** Those that wait only for the window of the connection. */
+  /** The streams that are blocked only by the connection window. */
   private readonly starved = new Set<StreamState>();
   private readonly options: SenderOptions;
   private readonly writer: FrameWriter;
   private window = WINDOW_BYTES;
   private initialWindow = WINDOW_BYTES;
-  /** The callbacks of the data in the output. */
+  /** The `onSent` callbacks of the data in the output buffer. */
   private onSent: (() => void)[] = [];
 
   constructor(options: SenderOptions) {
@@ -75,7 +77,7 @@ export class Sender {
     }
   }
 
-  /** Returns the callbacks of the data in the output, to call when that is written. */
+  /** Returns the callbacks to run once the current output is written. */
   takeCallbacks(): (() => void)[] | null {
     const { onSent } = this;
     if (onSent.length === 0) return null;
@@ -83,7 +85,10 @@ export class Sender {
     return onSent;
   }
 
-  /** Empties the queue of a stream. Headers stay unless it is closed, as trailers need them. */
+  /**
+   * Empties a stream's queue. An open stream still sends its headers, because trailers require
+   * them.
+   */
   discard(stream: StreamState): void {
     const { first } = stream;
     if (first === null) return;
@@ -148,7 +153,7 @@ export class Sender {
     this.schedule(stream);
   }
 
-  /** Gives a stream a turn, unless it has nothing to send or must wait for its own window. */
+  /** Schedules a stream, unless it has nothing to send or is blocked by its own window. */
   private schedule(stream: StreamState): void {
     if (stream.first === null) return;
     const isData = stream.first.kind === "data";
@@ -161,7 +166,8 @@ export class Sender {
     for (let part = stream.first; part !== null; part = stream.first) {
       if (part.kind === "data") {
         const length = Math.min(part.bytes.length, this.roomOf(stream, left));
-        // After its turn a stream goes behind all others, even if it has used up the window.
+        // After its turn, a stream moves to the back of the queue, even if it has used up the
+        // window.
         if (length <= 0 && left < FRAME_BYTES_MAX) return void this.ready.add(stream);
         if (length <= 0) return this.schedule(stream);
         const { bytes } = part;

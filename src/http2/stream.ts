@@ -1,10 +1,10 @@
-/** One request and its response: what the application sees of it, and what the transport keeps. */
+/** One HTTP/2 stream: its interface to the application, and its state in the transport. */
 import type { RequestHead } from "./fields.ts";
 import { type ErrorCode, WINDOW_BYTES } from "./protocol.ts";
 
 /** Any method of a stream may call `onClose` before it returns. */
 export interface StreamHandler {
-  /** `bytes` is a view of the connection's input: copy what is kept for long. */
+  /** `bytes` is a view of the connection's input. Copy any data that is retained. */
   onData(bytes: Uint8Array): void;
   /** The request is complete. */
   onEnd(): void;
@@ -14,13 +14,15 @@ export interface StreamHandler {
 
 /** After the response has ended or the stream is closed, the methods do nothing. */
 export interface Stream {
-  /** Valid only while the application gets the stream, as thousands may stay open for long. */
+  /**
+   * Valid only during `onStream`. It is then dropped, because thousands of streams can stay open.
+   */
   readonly head: RequestHead;
-  /** The application sets it when it gets the stream. */
+  /** The application sets this in `onStream`. */
   handler: StreamHandler;
   readonly isRequestComplete: boolean;
   readonly isClosed: boolean;
-  /** The client has sent more than `openWindow` allowed, as its connection has a wide window. */
+  /** Whether the client has used a wide window to send more than `openWindow` allowed. */
   readonly isOverdrawn: boolean;
   /**
    * Lets the client send at least `bytes` more, and tops up the default window of 64 KiB if half of
@@ -29,13 +31,14 @@ export interface Stream {
   openWindow(bytes?: number): void;
   /** `block` is from `encodeFields`. */
   sendHeaders(block: Uint8Array): void;
-  /** `bytes` must not change until `onSent` is called: when they are written, or dropped. */
+  /**
+   * `bytes` must not change until `onSent` is called, which happens when they are written or
+   * dropped.
+   */
   write(bytes: Uint8Array, onSent?: () => void): void;
   /** Ends the response, with a last header block if one is given. */
   end(block?: Uint8Array): void;
-  /**
-   * Drops the data that waits, so that the response can end at once. Undoes an `end` that waits.
-   */
+  /** Drops queued data and a queued `end`, so that the response can end immediately. */
   discard(): void;
   reset(code: ErrorCode): void;
 }
@@ -80,7 +83,7 @@ export class StreamState implements Stream {
   sendCredit = 0;
   first: Queued | null = null;
   last: Queued | null = null;
-  /** How long the queue has not moved. */
+  /** How long the queue has made no progress. */
   stalledMs = 0;
   private hasEnded = false;
   private readonly link: StreamLink;

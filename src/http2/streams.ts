@@ -10,9 +10,9 @@ import type { ReceiveWindows } from "./receive-windows.ts";
 import { Sender } from "./sender.ts";
 import { type Stream, type StreamLink, StreamState } from "./stream.ts";
 
-/** Frames for a stream that this side has reset may be on their way, and are no error. */
+/** Frames for a stream that this side has reset may still be in flight, and are not an error. */
 const RECENT_RESETS_MAX = 1_024;
-/** After an early response, so many requests may go on for so long: see `onEnded`. */
+/** How many requests may continue after an early response, and for how long. See `onEnded`. */
 const LINGERING_MAX = 16;
 const LINGER_MS = 1_000;
 
@@ -34,7 +34,7 @@ export class Streams implements StreamLink {
   /** Streams with a higher id are ignored, as GOAWAY has announced. */
   idMax = Number.POSITIVE_INFINITY;
   private readonly options: StreamsOptions;
-  /** Open streams that the application has closed, with the time since. */
+  /** Open streams that the application has closed, with the milliseconds since then. */
   private readonly lingering = new Map<StreamState, number>();
   private readonly recentResets = new Set<number>();
   /** The values of `lastId` at the last tick, and at the one before. */
@@ -82,7 +82,7 @@ export class Streams implements StreamLink {
     stream.receivedBytes += bytes.length;
     if (!fitsLength(stream, isEnd)) return this.fail(id, ErrorCode.protocol);
     stream.isRequestComplete = isEnd;
-    // The application opens the window for data, and knows nothing of padding.
+    // The application returns window credit only for data, so return the padding's credit here.
     if (payload !== bytes && !isEnd) this.grant(stream, payload.length - bytes.length);
     if (bytes.length > 0 && !stream.isClosed) stream.handler.onData(bytes);
     if (isEnd) this.onRequestEnd(stream);
@@ -95,7 +95,7 @@ export class Streams implements StreamLink {
     checkSize(frame, 4);
     const stream = this.find(frame.streamId);
     if (stream === undefined) return;
-    // A stream that was open for a whole tick is no rapid reset: `streamsMax` bounds their rate.
+    // A stream that was open for a whole tick is not a rapid reset: `streamsMax` bounds their rate.
     if (!stream.hasResponded && stream.id > this.oldId) this.options.guard.spend();
     this.close(stream);
   }
@@ -118,7 +118,7 @@ export class Streams implements StreamLink {
     this.oldId = this.tickedId;
     this.tickedId = this.lastId;
     for (const stream of this.sender.waiting) {
-      // Clients of etcd resume a watch after INTERNAL_ERROR, but not after most other codes.
+      // etcd clients resume a watch after INTERNAL_ERROR, but not after most other codes.
       if ((stream.stalledMs += elapsedMs) > stallTimeoutMs) this.reset(stream, ErrorCode.internal);
     }
     for (const [stream, ms] of this.lingering) {
@@ -210,7 +210,8 @@ export class Streams implements StreamLink {
   }
 
   /**
-   * A stream error. It counts like a reset by the client, which could provoke it (CVE-2025-8671).
+   * Raises a stream error. It counts as a client reset, because clients can provoke it
+   * (CVE-2025-8671).
    */
   private fail(id: number, code: ErrorCode): void {
     this.options.guard.spend();

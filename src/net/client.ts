@@ -25,15 +25,16 @@ export class Client {
     return client;
   }
 
-  /** The IPv4 address or the IPv6 network. Limits for each client count by this. */
+  /** The IPv4 address or IPv6 network. Per-client limits use it as their key. */
   get address(): string {
     this.#address ??= networkOf(addressOf(this.#socket));
     return this.#address;
   }
 
   /**
-   * Calls `gone` once when the connection is closed, or soon if it is closed already. Returns how
-   * to cancel that. All requests of a connection share one listener, as there may be many.
+   * Calls `gone` once when the connection closes, or in a microtask if it is already closed.
+   * Returns a cancel function. A connection's requests share one listener, because there may be
+   * many.
    */
   whenGone(gone: () => void): () => void {
     const waiting = this.#waiting ?? this.#listen();
@@ -60,7 +61,7 @@ export class Client {
 export function onResponseClosed(response: ServerResponse, run: () => void): void {
   response.on("close", run);
   if (response.destroyed) queueMicrotask(run);
-  // In Node.js 22, a response gets no `close` while an earlier one of its connection is open.
+  // In Node.js 22, a pipelined response emits no `close` while an earlier response is open.
   else if (response.socket === null)
     response.on("close", Client.of(response.req.socket).whenGone(run));
 }
@@ -71,7 +72,7 @@ export function abortResponse(response: ServerResponse): void {
   else response.destroy();
 }
 
-/** Runs a listener of a connection outside any request. An exception closes the connection. */
+/** Runs a connection's event listener outside any request. An exception closes the connection. */
 export function guardConnection(
   guard: RequestGuard,
   socket: Duplex,

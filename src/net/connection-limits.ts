@@ -12,14 +12,14 @@ export interface ConnectionLimit {
 /** How long a refused connection stays open, so that the client can read the response. */
 const REFUSED_MS = 1_000;
 
-/** The limit for refused connections. Beyond it, they are closed without a response. */
+/** How many refused connections may be open. Further ones are closed without a response. */
 export function refusedMax(connectionsMax: number): number {
   return 8 + Math.ceil(connectionsMax / 16);
 }
 
 /**
- * Refuses connections beyond `max`, and beyond the share of their address. They get the bytes of
- * `refusal` before any request is read, unless they expect TLS and could not read them.
+ * Refuses connections beyond `max` or beyond their address's share. They receive `refusal` before
+ * any request is read, unless they expect TLS and could not read it.
  */
 export function clientLimit(max: number, refusal: (why: string) => string): ConnectionLimit {
   const shares = new FairShares(max);
@@ -51,8 +51,8 @@ export function clientLimit(max: number, refusal: (why: string) => string): Conn
 }
 
 /**
- * A stranger can open many connections, while members use theirs at once. So a connection beyond
- * `max` closes the oldest that is not trusted, which is itself if all others are.
+ * An unauthenticated peer can open many idle connections, while members authenticate immediately.
+ * So a connection beyond `max` closes the oldest untrusted connection, which may be the new one.
  */
 export function peerLimit(max: number): ConnectionLimit & { trust: (socket: Socket) => void } {
   const untrusted = new Set<Socket>();

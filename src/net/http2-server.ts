@@ -12,46 +12,49 @@ import { Sessions, type SessionsOptions } from "./http2-sessions.ts";
 import { socketOf } from "./stream-socket.ts";
 
 export interface Http2Options extends Pick<SessionsOptions, "report" | "overdraftBytes"> {
-  /** Returns what serves the gRPC calls of a connection. */
+  /** Returns the handler for a connection's gRPC streams. */
   readonly grpcOf: (socket: Socket) => (stream: Stream) => void;
   /** Calls `run` when gRPC can be served, which may be at once. */
   readonly whenStarted: (run: () => void) => void;
-  /** Called when a gRPC client is disconnected, as it lacks TLS or a valid certificate. */
+  /** Called when a gRPC client is disconnected because it lacks TLS or a valid certificate. */
   readonly onRefused: (address: string, why: string) => void;
 }
 
 export interface Http2ServerOptions extends Http2Options {
   readonly scheduler: Scheduler;
-  /** Serves an HTTP/1 connection that stands for one stream. */
+  /** Serves a virtual HTTP/1 connection that wraps one stream. */
   readonly serveHttp1: (socket: Socket) => void;
 }
 
 const LIMITS: Http2Limits = {
-  // An API server of Kubernetes has all its watches on a few connections.
+  // A Kubernetes API server multiplexes all its watches on a few connections.
   streamsMax: 20_000,
   // As for HTTP/1.
   headerBytesMax: 16 * 1024,
   headersTimeoutMs: 75_000,
-  // Longer than a pause of a virtual machine. When memory is short, the budget acts much sooner.
+  // Longer than a virtual machine's pause. Under memory pressure, the budget evicts much sooner.
   stallTimeoutMs: 120_000,
-  // As for HTTP/1: longer than balancers keep an idle connection.
+  // As for HTTP/1: longer than load balancers keep an idle connection.
   idleTimeoutMs: 3_660_000,
 };
 
-/** Each counts as a connection, and one real connection must not take all of its address. */
+/**
+ * Each non-gRPC stream counts as a connection, so one socket must not use its address's whole
+ * share.
+ */
 const PLAIN_STREAMS_MAX = 4_096;
-/** How long a connection without valid TLS may take to show that it is not for gRPC. */
+/** How long a connection without valid TLS has to send a non-gRPC request before it is closed. */
 const REFUSED_MS = 500;
-/** A held connection is read this far. The first request of a client comes much earlier. */
+/** How much is read from a held connection. A client's first request is much smaller. */
 const HELD_BYTES_MAX = 16 * 1024;
-/** What a chunk of input takes beside its bytes. */
+/** The memory overhead of one input chunk. */
 const CHUNK_BYTES = 200;
 
 export class Http2Server {
   readonly #options: Http2ServerOptions;
   readonly #sessions: Sessions;
   readonly #held = new Set<Socket>();
-  /** Each releases an open connection that waits for the start of the node. */
+  /** The release functions of the connections that wait for the node to start. */
   readonly #waiting = new Set<() => void>();
 
   constructor(options: Http2ServerOptions) {
@@ -60,9 +63,9 @@ export class Http2Server {
   }
 
   /**
-   * gRPC clients use a connection once they have the server's SETTINGS, and give up a write that it
-   * refuses. So while gRPC cannot be served, a connection gets no SETTINGS, and its client tries
-   * other nodes. Other clients send their request first, and are served at once.
+   * gRPC clients use a connection as soon as they receive SETTINGS, and do not retry a rejected
+   * write. So SETTINGS is withheld while gRPC cannot be served, and the client tries other nodes.
+   * Other clients send their request first, and are served immediately.
    */
   accept(socket: Socket): void {
     const held: Buffer[] = [];
@@ -99,7 +102,7 @@ export class Http2Server {
       this.#waiting.add(release);
       return this.#options.whenStarted(this.#releaseNext);
     }
-    // The client may be gone by then, and its address with it.
+    // Read the address now, because a closed socket no longer has one.
     const address = addressOf(socket);
     timer = setTimeout(() => this.#refuse(socket, address), REFUSED_MS).unref();
   }
@@ -110,7 +113,7 @@ export class Http2Server {
     this.#sessions.shutDown();
   }
 
-  /** Refers to no connection: a start can take hours, while clients reconnect again and again. */
+  /** Captures no connection, because startup can take hours while clients keep reconnecting. */
   readonly #releaseNext = (): void => this.#waiting.values().next().value?.();
 
   #serve(socket: Socket): void {
@@ -136,14 +139,14 @@ function refusalOf(socket: Socket): string | null {
   return tlsConnectionOf(socket)?.refusal?.text ?? null;
 }
 
-/** gRPC-Web, whose type begins alike, is another protocol. */
+/** Excludes gRPC-Web, a different protocol whose content type has the same prefix. */
 function isGrpc(head: RequestHead): boolean {
   const type = valueOf(head, "content-type") ?? "";
   if (head.method !== "POST") return false;
   return type === "application/grpc" || /^application\/grpc($|[+;])/i.test(type);
 }
 
-/** Returns a function that takes the input, and says whether it has had a request without gRPC. */
+/** Returns a function that consumes input, and reports whether it has seen a non-gRPC request. */
 function plainRequestDetector(): (chunk: Buffer) => boolean {
   let isFound = false;
   let connection: Connection | undefined;

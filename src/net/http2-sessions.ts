@@ -7,10 +7,10 @@ import type { Scheduler } from "../lib/scheduler.ts";
 
 export interface SessionsOptions {
   readonly limits: Http2Limits;
-  /** How much input all clients together may send before it is asked for. Default: none. */
+  /** How much all clients together may send before memory is reserved for it. Default: 0. */
   readonly overdraftBytes?: number;
   readonly scheduler: Pick<Scheduler, "hasTime" | "defer">;
-  /** Gets an unexpected exception. The connection in which it happened is closed. */
+  /** Reports an unexpected exception. The affected connection is closed. */
   readonly report: (error: unknown, what: string) => void;
 }
 
@@ -70,8 +70,8 @@ export class Sessions {
   }
 
   /**
-   * Writes when the current callback and all its promises are done. So the responses that one turn
-   * of Raft releases share a write, and a lone response does not wait for the event loop.
+   * Flushes after the current callback and its microtasks. The responses from one Raft turn then
+   * share a write, and a single response does not wait for the next event loop iteration.
    */
   #flushNow(session: Session): void {
     if (session.isDue) return;
@@ -137,7 +137,9 @@ class Session {
 
   readonly flush = (): void => this.guarded(this.#write);
 
-  /** When the time of this iteration is used up, the rest waits and the socket is not read. */
+  /**
+   * When the iteration's time budget is spent, defers the remaining input and pauses the socket.
+   */
   #receive(chunk: Buffer, mode: "inline" | "deferred"): void {
     const { scheduler } = this.#options;
     for (let at = 0; at < chunk.length; at += SLICE_BYTES) {
@@ -172,7 +174,10 @@ class Session {
 
   readonly #onWritten = (): void => this.guarded(this.#continue);
 
-  /** Through the scheduler, as a fast client could keep the event loop here for a whole backup. */
+  /**
+   * Continues through the scheduler, or a fast client could block the event loop for a whole
+   * backup.
+   */
   readonly #continue = (): void => {
     this.connection.written();
     if (this.connection.hasOutput && !this.isDue) this.#options.scheduler.defer(WHAT, this.flush);

@@ -1,12 +1,12 @@
 /**
- * A request whose unread body takes about as much memory as it has bytes. Node.js would queue each
- * chunk by itself, at some hundred bytes for each, and a client can send chunks of one byte.
+ * A request that coalesces unread body chunks. Node.js would queue each chunk separately, with an
+ * overhead of a few hundred bytes, and a client can send one-byte chunks.
  */
 import { ByteWriter } from "../lib/bytes.ts";
 import { IncomingMessage } from "../lib/node-http.ts";
 
 export class JoiningRequest extends IncomingMessage {
-  /** What arrived while a chunk was queued. The connection is paused until that is read. */
+  /** The data that arrived while a chunk was queued. The connection is paused until it is read. */
   #waiting: ByteWriter | null = null;
 
   override push(chunk: Uint8Array | null): boolean {
@@ -15,7 +15,7 @@ export class JoiningRequest extends IncomingMessage {
       return false;
     }
     this.#pushWaiting();
-    // Nothing reads trailers, and they can be as large as headers.
+    // Drop trailers: they are unused, and can be as large as headers.
     if (this.rawTrailers.length > 0) Object.assign(this, { rawTrailers: [], trailers: {} });
     return super.push(chunk);
   }

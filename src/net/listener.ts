@@ -16,7 +16,7 @@ import { handshaker, notePlain, type TlsOptions } from "./tls.ts";
 export interface ListenerOptions {
   /** Serves HTTP/1, and must not listen itself. Closing it closes the listener. */
   readonly app: FastifyInstance;
-  /** Without it, every connection is taken for HTTP/1. */
+  /** If omitted, every connection is treated as HTTP/1. */
   readonly http2?: Http2Options | undefined;
   /** Paces handshakes. By default the listener has its own, so peers never wait behind clients. */
   readonly scheduler?: Scheduler;
@@ -32,11 +32,14 @@ export type Binding = { readonly host: string; readonly port: number } | { reado
  * and keep the connection in the tables of NATs, some of which drop it after two minutes.
  */
 const PROBE_MS = 60_000;
-/** Fixed, as it limits unauthenticated connections. A handshake takes two round trips at most. */
+/**
+ * Not configurable, because it limits unauthenticated connections. A handshake needs two round
+ * trips.
+ */
 const HANDSHAKE_MS = 10_000;
-/** The first byte of a handshake. No request in plain text begins with it. */
+/** The first byte of a TLS handshake. No plaintext request starts with it. */
 const HANDSHAKE_BYTE = 0x16;
-/** How HTTP/2 begins (RFC 9113, section 3.4). */
+/** The start of the HTTP/2 connection preface (RFC 9113, section 3.4). */
 const PREFACE = Buffer.from("PRI * HTTP/2.0");
 
 export class Listener {
@@ -45,13 +48,13 @@ export class Listener {
   readonly #http2: Http2Server | null;
   readonly #servers: Server[] = [];
   readonly #open = new Set<Socket>();
-  /** Connections that no protocol has taken yet, with the timers that close them. */
+  /** Connections whose protocol is not yet known, with their timeout timers. */
   readonly #pending = new Map<Socket, NodeJS.Timeout>();
   readonly #handshakes: { readonly tcp: Socket; readonly start: (tcp: Socket) => void }[] = [];
 
   constructor(options: ListenerOptions) {
     const { http2, scheduler = new Scheduler(nodeClock) } = options;
-    // Each stream counts as a connection, so a client has the same limits by both versions.
+    // Each stream counts as a connection, so the same limits apply to HTTP/1 and HTTP/2.
     const serveHttp1 = (socket: Socket) => {
       if (this.#admit(socket, "plain")) this.#pass(socket, socket, null);
     };
@@ -109,7 +112,7 @@ export class Listener {
   /** Returns the TLS step for the connections of an address. */
   #secure(tls: TlsOptions): (tcp: Socket) => void {
     const { silenceMs } = this.#options;
-    // A proxy that offers both may pass gRPC on, which needs HTTP/2.
+    // Prefer h2: a proxy that offers both protocols may forward gRPC, which needs HTTP/2.
     const protocols = this.#http2 === null ? ["http/1.1"] : ["h2", "http/1.1"];
     const start = handshaker(tls, protocols, (socket, tcp) => {
       socket.on("error", () => socket.destroy());
@@ -133,8 +136,8 @@ export class Listener {
   }
 
   /**
-   * Thousands of clients may connect after a restart. The newest come first, as those that have
-   * waited for long may have given up.
+   * Starts the newest handshake first. After a restart, thousands of clients may connect, and the
+   * oldest may already have timed out.
    */
   readonly #shakeHands = (): void => {
     const next = this.#handshakes.pop();
@@ -177,8 +180,8 @@ export class Listener {
 }
 
 /**
- * Shows the first bytes of a connection to `decide` until it returns the next step. That step reads
- * the same bytes again.
+ * Passes a connection's first bytes to `decide` until it returns the next step. The bytes are then
+ * put back for that step to read.
  */
 function peek(socket: Socket, decide: (head: Buffer) => (() => void) | null): void {
   let head: Buffer = Buffer.alloc(0);

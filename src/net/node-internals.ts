@@ -33,15 +33,15 @@ interface Parser {
 const LINES = Symbol("header lines");
 let collectLines: Parser[number] | undefined;
 
-/** It refers to no connection, as parsers are reused. */
+/** Captures no connection, because Node.js reuses parsers. */
 function emitLines(this: Parser, lines: string[], url: string): void {
   collectLines?.call(this, lines, url);
   this.socket?.emit(LINES, this._headers, this._url);
 }
 
 /**
- * Calls `run` with the names and values that the parser of an HTTP/1 connection has collected of
- * incomplete headers or trailers. It collects them in the heap, about 32 lines at a time.
+ * Calls `run` with the names and values of incomplete headers or trailers on an HTTP/1 connection.
+ * The parser moves them to the heap in batches of about 32 lines.
  */
 export function onHeaderLines(
   socket: Socket,
@@ -53,7 +53,9 @@ export function onHeaderLines(
   socket.on(LINES, run);
 }
 
-/** The connection that carries TLS. Addresses cannot identify it: Unix sockets have none. */
+/**
+ * Returns the socket underneath TLS. It cannot be found by address, because Unix sockets have none.
+ */
 export function socketBelow(socket: TLSSocket): Socket {
   return (socket as TLSSocket & { _parent: Socket })._parent;
 }

@@ -1,11 +1,11 @@
 /**
  * Shares the event loop and the memory of a node fairly between clients.
  *
- * - Thousands of connections may send requests at the same moment. To parse all of them takes
- *   seconds without a heartbeat, so one turn of reading ends early.
+ * - Thousands of connections may send requests at the same moment. Parsing them all would delay
+ *   heartbeats for seconds, so reading pauses when the iteration's time budget is spent.
  * - A client may send more requests before the first response (pipelining). Only a few of them run
- *   at once, as some kilobytes could ask for gigabytes. While more wait, the connection is not
- *   read.
+ *   at once, because a few kilobytes can request gigabytes. While more are queued, the connection
+ *   is not read.
  */
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -17,8 +17,8 @@ import { stopParser } from "./node-internals.ts";
 type Budget = Pick<Scheduler, "hasTime" | "defer" | "guard">;
 
 /**
- * Stops reading from the clients of a server when the time of an iteration is used up. It notices
- * requests by itself. Returns a function to call for each part of a request body.
+ * Pauses all client sockets when the iteration's time budget is spent. The budget is checked on
+ * each request. Returns a function that checks it for each chunk of a request body.
  */
 export function limitReading(server: Server, scheduler: Budget): () => void {
   const open = new Set<Socket>();
@@ -42,11 +42,11 @@ export function limitReading(server: Server, scheduler: Budget): () => void {
 }
 
 export interface PipelineLimits {
-  /** Requests of one connection in progress at once. Others wait. */
+  /** How many requests of one connection run concurrently. The others wait. */
   readonly atWorkMax: number;
   /**
-   * Waiting requests of one connection, and of all. Node parses all requests in the 64 KiB that it
-   * reads at once, so a connection that exceeds the limit is closed.
+   * The limits on waiting requests, per connection and in total. Node.js parses all requests in
+   * each 64 KiB read, so a connection that exceeds a limit is closed.
    */
   readonly aheadMax: number;
   readonly waitingMax: number;
@@ -77,13 +77,13 @@ export function limitPipelines(server: Server, limits: PipelineLimits, scheduler
 
 interface Room extends PipelineLimits {
   readonly scheduler: Budget;
-  /** By addresses of clients. */
+  /** The waiting requests, counted by client address. */
   readonly waiting: FairShares;
   /** Handles the request of this response. */
   readonly begin: (response: ServerResponse) => void;
 }
 
-/** The requests of one connection that are not answered yet. */
+/** The pending requests of one connection. */
 class Pipeline {
   readonly #socket: Socket;
   readonly #address: string;
@@ -96,7 +96,7 @@ class Pipeline {
     if (this.#socket.destroyed) this.#forget();
     else this.#queueUp();
   };
-  /** Node resumes a connection after each request. */
+  /** Node.js resumes a connection after each request, so it must be paused again. */
   readonly #stayPaused = () => {
     this.#socket.pause();
   };
@@ -107,7 +107,7 @@ class Pipeline {
     this.#room = room;
   }
 
-  /** Begins when it is the request's turn; never, if the connection is closed before. */
+  /** Starts the request, or queues it. A queued request is dropped if the connection closes. */
   enter(response: ServerResponse): void {
     const { scheduler, atWorkMax, aheadMax, waiting } = this.#room;
     const ahead = this.#waiting.length;
@@ -119,7 +119,7 @@ class Pipeline {
     }
     this.#waiting.push(response);
     if (ahead > 0) waiting.take(this.#address);
-    // With one waiting request, reading goes on, as it shows when the client leaves.
+    // With only one waiting request, keep reading, so that a disconnect is detected.
     if (ahead === 1) this.#socket.on("resume", this.#stayPaused).pause();
     this.#queueUp();
   }
@@ -139,7 +139,7 @@ class Pipeline {
 
   #begin(response: ServerResponse): void {
     this.#atWork += 1;
-    // It comes once, and `once` would take longer.
+    // The event fires only once, and `on` is faster than `once`.
     response.on("close", this.#leave);
     guardConnection(this.#room.scheduler.guard, this.#socket, () => this.#room.begin(response));
     // Node would keep the body of a refused request until the earlier responses are sent.
@@ -154,7 +154,10 @@ class Pipeline {
     scheduler.defer("a request that has waited", () => this.#beginNext());
   }
 
-  /** Only closed connections give their room back, or one could take all of it in a turn. */
+  /**
+   * Releases the queue slots only after the close. Otherwise one connection could use them all in
+   * one turn.
+   */
   #forget(): void {
     const { length } = this.#waiting.splice(0);
     if (length > 1) this.#room.waiting.release(this.#address, length - 1);

@@ -1,7 +1,7 @@
 /**
- * Presents an HTTP/2 stream as an HTTP/1.0 connection with one request. So the one HTTP server,
- * with all its checks, limits and timeouts, serves both versions. HTTP/1.0 responses are never
- * chunked: their body passes through unchanged.
+ * Presents an HTTP/2 stream as an HTTP/1.0 connection with one request, so that one HTTP server
+ * applies its checks, limits and timeouts to both versions. HTTP/1.0 responses are never chunked,
+ * so their body passes through unchanged.
  */
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
@@ -18,13 +18,13 @@ const CRLF = "\r\n";
 const CONTINUE = encodeFields([[":status", "100"]]);
 /** `host` and `cookie` are written separately. With `te`, Node.js would chunk the response. */
 const OMITTED: ReadonlySet<string> = new Set(["host", "te", "expect", "cookie"]);
-/** The window of an upload grows with what the server has taken of it, up to this size. */
+/** An upload's window grows with the bytes that the server has consumed, up to this size. */
 const WINDOW_BYTES_MAX = 1024 * 1024;
 
 type Deferrer = Pick<Scheduler, "defer" | "guard">;
 type Done = (error?: Error | null) => void;
 
-/** `carrier` is the connection of the stream. The result has its address and its certificate. */
+/** `carrier` is the stream's real connection. The result inherits its address and certificate. */
 export function socketOf(stream: Stream, carrier: Socket, scheduler: Deferrer): Socket {
   const socket = new StreamSocket(stream, carrier.remoteAddress, scheduler) as Duplex as Socket;
   const tls = tlsConnectionOf(carrier);
@@ -39,18 +39,21 @@ class StreamSocket extends Duplex {
   readonly #isChunked: boolean;
   #receivedBytes = 0;
   #widenAt = 0;
-  /** Data that came while the server did not read, joined: a chunk takes some hundred bytes. */
+  /**
+   * Data that arrived while the server was not reading. It is coalesced to avoid per-chunk
+   * overhead.
+   */
   #waiting: ByteWriter | null = null;
   #isWanted = true;
-  /** The start of the response. Null: its headers are sent. */
+  /** The buffered response headers. Null once they are sent. */
   #head: string | null = "";
-  /** By `content-length`, so that the end of the stream leaves with the last data. */
+  /** Counts down from `content-length`, so that END_STREAM is sent with the last data. */
   #unsentBytes = Number.POSITIVE_INFINITY;
   #hasEnded = false;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(stream: Stream, remoteAddress: string | undefined, scheduler: Deferrer) {
-    // The HTTP server gives its request the same mark, so neither queues more than a chunk or two.
+    // The request inherits this high-water mark, so neither queues more than a chunk or two.
     super({ readableHighWaterMark: 1 });
     this.remoteAddress = remoteAddress;
     this.#stream = stream;
@@ -72,7 +75,7 @@ class StreamSocket extends Duplex {
     this.once("finish", () => this.destroy());
   }
 
-  /** As for a socket: emits `timeout` after so much silence. 0 turns that off. */
+  /** As on a socket, emits `timeout` after `ms` of inactivity. 0 disables the timeout. */
   setTimeout(ms: number): this {
     clearTimeout(this.#timer);
     const isOn = ms > 0 && !this.destroyed;
@@ -120,7 +123,7 @@ class StreamSocket extends Duplex {
     done(error);
   }
 
-  /** The transport has checked that no field has a line break, and that the body has its length. */
+  /** The transport has already rejected line breaks in fields, and it enforces the body length. */
   #requestHead(): string {
     const { head } = this.#stream;
     const lines = [`${head.method} ${head.path} HTTP/1.0`];
@@ -154,7 +157,7 @@ class StreamSocket extends Duplex {
   #pushBody(bytes: Uint8Array): void {
     this.#isWanted = false;
     const size = this.#isChunked ? bytes.length.toString(16) + CRLF : "";
-    // A copy, as a paused request would keep all that was read from the connection with it.
+    // Copy the bytes, or a paused request would retain the connection's whole read buffer.
     this.push(Buffer.concat([Buffer.from(size), bytes, Buffer.from(size.slice(-CRLF.length))]));
   }
 

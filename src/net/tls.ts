@@ -12,17 +12,22 @@ interface Credentials {
   readonly options: SecureContextOptions;
 }
 
-/** How an address speaks TLS. */
+/** The TLS settings of one listen address. */
 export interface TlsOptions {
   readonly credentials: {
     readonly current: Credentials;
     onChange(listener: (current: Credentials) => void): void;
   };
-  /** Why a certificate that OpenSSL has verified is refused, such as "was revoked", or null. */
+  /**
+   * Returns a reason to reject a certificate that OpenSSL verified, such as "was revoked", or null.
+   */
   readonly check: (socket: TLSSocket, certificate: X509Certificate) => string | null;
-  /** False: a valid certificate admits the client, and the server does not see its names. */
+  /**
+   * Whether a certificate's name identifies the user. If false, the certificate only admits the
+   * client.
+   */
   readonly identifies: boolean;
-  /** `ignored`: clients are not asked for one. `optional`: one that is shown must be valid. */
+  /** `ignored`: no certificate is requested. `optional`: a presented certificate must be valid. */
   readonly clientCertificates: "ignored" | "optional" | "required";
   /** Serves connections without TLS, too. */
   readonly allowPlain: boolean;
@@ -31,8 +36,9 @@ export interface TlsOptions {
 }
 
 /**
- * Returns a function that starts a handshake. `protocols` are for ALPN, the preferred one first.
- * `onSecure` also gets refused clients, so that the server can tell them why: `tlsConnectionOf`.
+ * Returns a function that starts a handshake. `protocols` are the ALPN protocols in order of
+ * preference. `onSecure` is also called for rejected clients, so that the server can send them the
+ * reason from `tlsConnectionOf`.
  */
 export function handshaker(
   options: TlsOptions,
@@ -56,7 +62,7 @@ export function handshaker(
       shown === null ? refusalOfNone(options) : refusalOfShown(socket, shown, options);
     const certificate = refusal === null && options.identifies ? shown : null;
     registerTlsConnection(socket, { tcp, refusal, certificate });
-    // Health checks often show no certificate, which is not worth a warning.
+    // Health checks often present no certificate, which is not worth a warning.
     if (refusal !== null && shown !== null) options.onRefused(addressOf(socket), refusal.text);
     onSecure(socket, tcp);
   });
@@ -91,8 +97,8 @@ function verificationProblem(code: string, shown: X509Certificate): string {
 }
 
 /**
- * The groups for key exchange. Those behind the slash take three times the processor time, so only
- * clients that know no other get them.
+ * The key exchange groups. Those after the slash cost three times as much CPU, so they are used
+ * only for clients that support no other.
  */
 const GROUPS = "X25519MLKEM768:X25519:P-256/P-384:P-521";
 const OPENSSL_WITH_SUCH_LISTS = 3.5;
@@ -100,7 +106,7 @@ const OPENSSL_WITH_SUCH_LISTS = 3.5;
 function contextOptions({ options }: Credentials): SecureContextOptions {
   const hasLists = Number.parseFloat(process.versions.openssl) >= OPENSSL_WITH_SUCH_LISTS;
   return {
-    // A session that is resumed would not be verified again, so there are none.
+    // Session resumption is disabled, because it would skip certificate verification.
     secureOptions: constants.SSL_OP_NO_TICKET,
     ...(hasLists && { ecdhCurve: GROUPS }),
     ...options,

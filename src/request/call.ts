@@ -5,9 +5,9 @@ import { nodeClock } from "../lib/node-clock.ts";
 import type { RequestScope } from "./scope.ts";
 
 export interface Call {
-  /** By this time of the service's clock, the request ends in a result or an error. */
+  /** The time on the service's clock by which the request must succeed or fail. */
   readonly deadline: Millis;
-  /** The address of the client; empty: there is none. */
+  /** The client's address, or empty for an internal call. */
   readonly client: string;
   /** Null: the client is anonymous. `node`: this node itself, which may do everything. */
   readonly author: Author | "node" | null;
@@ -15,21 +15,21 @@ export interface Call {
   readonly idempotencyKey: string | null;
   /** Whether this node may forward the request to the leader. If not, it throws NotLeaderError. */
   readonly mayForward: boolean;
-  /** Counts memory, and closes when the client disconnects. Left out: there is no client. */
+  /** Accounts for memory, and closes when the client disconnects. Omitted for an internal call. */
   readonly scope?: RequestScope | undefined;
 }
 
 /**
- * `linearizable`: sees every write that was acknowledged before. `lease`: the same, as long as the
- * clocks drift less than the operator has said. `stale`: reads this node's own state at once.
+ * `linearizable`: sees every acknowledged write. `lease`: the same, provided that clock drift stays
+ * within the configured bound. `stale`: reads this node's local state immediately.
  */
 export type Consistency = "linearizable" | "lease" | "stale";
 
-/** The context of a read, with the oldest state that it accepts. */
+/** The context of a read, with its freshness requirements. */
 export interface ReadCall extends Call {
   /** If the leader has no lease, a `lease` read becomes a `linearizable` one. */
   readonly consistency: Consistency;
-  /** A stale read fails if the last contact with the leader is longer ago. Null: no limit. */
+  /** A stale read fails if the last contact with the leader is older than this. Null: no limit. */
   readonly maxStaleMs: number | null;
   /** The read waits until the store has this revision. Null: it does not wait. */
   readonly minRevision: number | null;
@@ -39,12 +39,12 @@ export interface ReadCall extends Call {
   readonly mayBeAhead?: boolean;
 }
 
-/** The user who asks. Null: the client is anonymous, or this node itself asks. */
+/** Returns the authenticated user, or null for an anonymous or internal call. */
 export function userOf({ author }: Pick<Call, "author">): Author | null {
   return author === "node" ? null : author;
 }
 
-/** The context of a read. It names each field, as a spread with more fields is slow. */
+/** Builds a ReadCall. It lists each field, because an object spread with extra fields is slow. */
 export function readCallWith(
   call: Call,
   {
@@ -67,7 +67,7 @@ export function readCallWith(
   };
 }
 
-/** A call with a timeout, and nothing else. */
+/** An anonymous call with only a timeout. */
 export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeClock): Call {
   const deadline = (clock.now() + timeoutMs) as Millis;
   return {
@@ -79,7 +79,7 @@ export function callWithin(timeoutMs: number, clock: Pick<Clock, "now"> = nodeCl
   };
 }
 
-/** A call of this node itself, not of a client. */
+/** An internal call, which has all permissions. */
 export function ownCall(timeoutMs: number): Call {
   return { ...callWithin(timeoutMs), author: "node" };
 }

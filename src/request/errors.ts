@@ -1,6 +1,6 @@
 /**
- * The codes of the service's errors, and what each of them says about a write. For refused commands
- * and watches, refusals.ts has the texts.
+ * The service's error codes, and the outcome that each implies for a write. The messages for
+ * rejected commands and watches are in src/service.
  */
 
 /**
@@ -10,7 +10,7 @@
 export type FailureOutcome = "not_applied" | "unknown";
 
 interface Meaning {
-  /** In the HTTP API. */
+  /** The HTTP status. */
   readonly status: number;
   readonly outcome: FailureOutcome;
   /** Whether the same request may succeed a little later. */
@@ -44,13 +44,13 @@ export const MEANINGS = {
   MEMBER_REMOVED: later(410),
   LEASE_EXISTS: refused(409),
   NOT_A_NUMBER: refused(409),
-  // Who the client is, or what it may do, does not allow the request.
+  // Authentication or authorization failed.
   AUTH_REQUIRED: refused(401),
   AUTH_OUTDATED: refused(401),
   INVALID_TOKEN: refused(401),
   WRONG_PASSWORD: refused(401),
   PERMISSION_DENIED: refused(403),
-  // The change of users is not possible.
+  // A change to users or roles is not possible.
   AUTH_NOT_ENABLED: refused(409),
   USER_EXISTS: refused(409),
   USER_NOT_FOUND: refused(404),
@@ -91,7 +91,7 @@ export function isErrorCode(text: string): text is ErrorCode {
   return Object.hasOwn(MEANINGS, text);
 }
 
-/** More fields for the response. */
+/** Additional fields of the error response. */
 export type ErrorDetails = Readonly<Record<string, string | number | boolean | null>>;
 
 interface About {
@@ -124,7 +124,7 @@ export class ServiceError extends Error {
   }
 }
 
-/** For `catch`, where a request may fail. Any other error is a bug, and is thrown again. */
+/** For `catch` blocks. Rethrows any other error, because it indicates a bug. */
 export function asServiceError(error: unknown): ServiceError {
   if (error instanceof ServiceError) return error;
   throw error;

@@ -12,7 +12,7 @@ export const PIECE_BYTES = 256 * 1024;
 /** The memory for sending a large response: one piece is sent while the next is encoded. */
 export const WINDOW_BYTES = 2 * PIECE_BYTES;
 
-/** The memory for handling so much data, which exists as input, as objects and as output. */
+/** The memory needed to process `dataBytes`, which exist as input, as objects and as output. */
 export function workBytes(dataBytes: number): number {
   return dataBytes <= SMALL_BYTES ? 0 : 3 * dataBytes;
 }

@@ -1,9 +1,9 @@
 /**
- * The memory that clients can make a node hold. The budget has a pool for each purpose, so that
- * large lists cannot hold up watches, and neither can hold up small requests.
+ * The budget for memory that clients can make a node hold. It has one pool per purpose, so that
+ * large lists cannot block watches, and neither can block small requests.
  *
- * An amount of any size fits while its pool has room, so a pool can be overdrawn by one amount. No
- * address can take a whole pool. If a pool has no room for a request, requests whose clients have
+ * An allocation of any size succeeds while its pool has room, so a pool can be exceeded by one
+ * allocation. No address can use a whole pool. When a pool is full, requests whose clients have
  * stopped sending or reading are evicted.
  */
 import { must } from "../lib/assert.ts";
@@ -20,21 +20,21 @@ export interface MemoryLimits {
 
 /** The share of each pool in the budget. */
 const POOLS = {
-  /** Large requests, results and responses. Requests wait their turn for it. */
+  /** Large requests, results and responses. Requests queue for this pool. */
   work: 0.3,
-  /** Data that exists already: small requests and responses, and input that waits. */
+  /** Data that is already allocated: small requests and responses, and queued input. */
   buffers: 0.3,
   /** Stream messages that clients have not read. Streams pause while it is full. */
   unread: 0.2,
-  /** Watches, waiters and large headers, which last as long as their clients like. */
+  /** Watches, lock waiters and large headers, which clients can hold indefinitely. */
   kept: 0.2,
 } as const;
 
 export type Pool = keyof typeof POOLS;
 
-/** Paused streams continue when this share of their pool is free, not a single byte. */
+/** Paused streams resume only when this fraction of their pool is free, to avoid flapping. */
 const RESUME_SHARE = 1 / 8;
-/** How often stalled requests are looked for while a pool is full. */
+/** The interval of the check for stalled requests while a pool is full. */
 const EVICT_MS = 100;
 /** A client makes progress by sending or reading this much. */
 const PROGRESS_BYTES = 64 * 1024;
@@ -57,9 +57,9 @@ export class MemoryBudget {
   readonly #limits: MemoryLimits;
   readonly #pools: Readonly<Record<Pool, FairShares>>;
   readonly #holders = new TransientSet<Reservation>();
-  /** The requests that were granted memory, and do not wait for more. They end by themselves. */
+  /** The requests that hold memory and wait for no more, so they can finish unaided. */
   readonly #working = new TransientSet<Reservation>();
-  /** By address, the oldest ticket first. No queue is empty. */
+  /** The waiters of each address, oldest ticket first. Empty queues are removed. */
   readonly #queues = new Map<string, Waiter[]>();
   /** The streams that wait for room, with their addresses. */
   readonly #paused = new Map<() => void, string>();
@@ -94,7 +94,7 @@ export class MemoryBudget {
     const shares = this.#pools[pool];
     if (shares.hasRoom(client, bytes)) return true;
     if (pool === "kept") return false;
-    // One large amount of another client must not shut out a client that holds nothing.
+    // One client's large allocation must not lock out a client that holds nothing.
     if (shares.heldBy(client) === 0 && shares.taken < 2 * this.sizeOf(pool)) return true;
     if (pool === "buffers") this.#refused.add(client);
     this.#evictLater();
@@ -169,7 +169,7 @@ export class MemoryBudget {
     });
   }
 
-  /** Rejects what the reservation waits for. */
+  /** Rejects the reservation's pending waits. */
   cancel(reservation: Reservation): void {
     for (const waiter of reservation.waiters) this.#dequeue(waiter, noMemory());
     this.#grant();
@@ -248,7 +248,10 @@ export class MemoryBudget {
     });
   }
 
-  /** Evicts stalled requests, but never one of an address that holds less than the one in need. */
+  /**
+   * Evicts stalled requests, but never from an address that holds less than the one that needs
+   * memory.
+   */
   #evict(pool: Pool, clients: readonly string[]): void {
     if (clients.length === 0) return;
     const shares = this.#pools[pool];
@@ -265,15 +268,15 @@ export class MemoryBudget {
   }
 }
 
-/** What one request holds. Only the budget changes the amounts. */
+/** The memory that one request holds. Only the budget changes the amounts. */
 export class Reservation {
   readonly client: string;
   /** Aborts the request, and releases its memory at once. */
   readonly evict: () => void;
   readonly held: Record<Pool, number> = { work: 0, buffers: 0, unread: 0, kept: 0 };
-  /** The part of `held.work` that was granted in turn. */
+  /** The part of `held.work` that was granted through the queue. */
   reserved = 0;
-  /** The place in the order of turns. */
+  /** The position in the queue. Lower tickets are served first. */
   ticket = 0;
   readonly waiters = new Set<Waiter>();
   readonly receiving = new Transfer();
@@ -284,9 +287,9 @@ export class Reservation {
     this.evict = evict;
   }
 
-  /** Since when the request has waited for its client; Infinity: it does not. */
+  /** When the client last made progress. Infinity: the request is not waiting for its client. */
   get stalledAt(): number {
-    // A request that waits for memory is not read, which is not its client's fault.
+    // Input is paused while a request waits for memory, so that is not a stall by the client.
     return Math.min(
       this.sending.progressAt,
       this.waiters.size > 0 ? NEVER : this.receiving.progressAt,

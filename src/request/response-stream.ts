@@ -1,8 +1,8 @@
-/** A response that is sent in parts. It counts what is unread, and paces the sender. */
+/** A streamed response. It accounts for unread bytes, and applies back pressure to the sender. */
 import { UNCOUNTED_BYTES } from "./limits.ts";
 import type { MemoryBudget, Reservation, SharedBytes } from "./memory.ts";
 
-/** The connection to the client. It reports the bytes that have left by `ResponseStream.sent`. */
+/** The connection to the client. It reports sent bytes through `ResponseStream.sent`. */
 export interface Sink {
   /** Queues the bytes, which it must not change. */
   write(bytes: Uint8Array): void;
@@ -34,7 +34,7 @@ interface StreamDeps {
 }
 
 interface Unsent extends SharedBytes {
-  /** What it counts for this stream alone. */
+  /** The bytes charged to this stream alone. */
   readonly ownBytes: number;
   readonly isShared: boolean;
 }
@@ -51,7 +51,7 @@ export class ResponseStream {
   readonly #unsent: Unsent[] = [];
   readonly #held = new Set<SharedBytes>();
   #unsentBytes = 0;
-  /** How much of the first unsent part has left. */
+  /** How many bytes of the first unsent part are already sent. */
   #offset = 0;
   #drained: PromiseWithResolvers<void> | null = null;
   #isClosed = false;
@@ -65,12 +65,15 @@ export class ResponseStream {
     return this.#unsentBytes >= UNSENT_BYTES_MAX || (this.#unsentBytes > 0 && !this.#hasMemory());
   }
 
-  /** Whether a large message may be encoded now. If not, wait for `drained`, and ask again. */
+  /** Whether a large message may be encoded now. If not, wait for `drained`, and check again. */
   hasRoom(): boolean {
     return this.#unsentBytes < UNSENT_BYTES_MAX && this.#hasMemory();
   }
 
-  /** Returns whether the client takes more now. Bytes that several streams write count once. */
+  /**
+   * Returns false if the sender must wait for `drained`. Bytes shared by several streams count
+   * once.
+   */
   write(bytes: Uint8Array): boolean {
     const isShared = bytes.length > UNCOUNTED_BYTES;
     const ownBytes = PART_BYTES + (isShared ? 0 : bytes.length);
@@ -88,7 +91,7 @@ export class ResponseStream {
     return () => this.#held.delete(held) && memory.unshare(held);
   }
 
-  /** Resolves when the client takes more, there is memory again, or the request closes. */
+  /** Resolves when more can be sent, or when the request closes. */
   drained(): Promise<void> {
     if (this.#isClosed || this.hasRoom()) return Promise.resolve();
     const { memory, reservation } = this.#deps;
@@ -114,7 +117,7 @@ export class ResponseStream {
     }
   }
 
-  /** So many more bytes have left the process. */
+  /** Reports that `count` more bytes have left the process. */
   sent(count: number): void {
     const { memory, reservation } = this.#deps;
     this.#offset += count;

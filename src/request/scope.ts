@@ -22,9 +22,11 @@ export interface RequestLayerOptions {
   readonly onError: (error: unknown, what: string) => void;
 }
 
-/** A node takes one request for each so many bytes of its budget: about what an idle one needs. */
+/** A node admits one request per this many bytes of budget, about the cost of an idle request. */
 const REQUEST_BYTES = 8 * 1024;
-/** Watches leave this share of the open requests, and of their pool, for short requests. */
+/**
+ * The fraction of request slots and of the `kept` pool that watches must leave for short requests.
+ */
 const SHORT_SHARE = 1 / 16;
 /** How often the memory that a request retains is measured. */
 const RETAINED_MS = 1_000;
@@ -52,7 +54,7 @@ export class RequestLayer {
     this.#onError(error, what);
   }
 
-  /** As `RequestScope.keep`, for what a connection holds even without a scope. */
+  /** Like `RequestScope.keep`, for memory that a connection holds outside any request. */
   keep(client: string, bytes: number): (() => void) | null {
     if (!this.memory.hasRoom("kept", client)) return null;
     const reservation = new Reservation(client, () => {});
@@ -67,7 +69,7 @@ export interface RequestHandler extends Partial<Pick<Sink, "write">>, Pick<Sink,
   readonly name: string;
   /** The address of the client. */
   readonly client: string;
-  /** The request is never refused because there are too many: it is a peer's, or a probe. */
+  /** Exempts the request from the limit on open requests. Set for peers and probes. */
   readonly isExempt?: boolean;
   /** Waits until the node serves, and identifies the client. Null: there is nothing to wait for. */
   admit?(scope: RequestScope): Promise<unknown> | null;
@@ -100,7 +102,7 @@ export class RequestScope {
   /** How long each wait for memory may take while there is no deadline. */
   timeoutMs = TIMEOUT_DEFAULT_MS;
   readonly #handler: RequestHandler;
-  // Small requests need none of the next five.
+  // The next five fields are created lazily, because small requests do not need them.
   #reservation: Reservation | null = null;
   #response: ResponseStream | null = null;
   #closers: Set<() => void> | null = null;
@@ -153,7 +155,10 @@ export class RequestScope {
     }
   }
 
-  /** Calls `run` when the scope closes, or soon if it is closed. Returns how to cancel that. */
+  /**
+   * Calls `run` when the scope closes, or in a microtask if already closed. Returns a cancel
+   * function.
+   */
   onClose(run: () => void): () => void {
     this.#closers ??= new Set();
     const closers = this.#closers.add(run);
@@ -233,7 +238,10 @@ export class RequestScope {
     return true;
   }
 
-  /** Counts state that lasts for long. Returns how to release it early; null: there is no room. */
+  /**
+   * Accounts for long-lived state. Returns a function that releases it early, or null if there is
+   * no room.
+   */
   keep(bytes: number): (() => void) | null {
     const { memory, open } = this.layer;
     const { client } = this.#handler;
@@ -249,8 +257,8 @@ export class RequestScope {
   }
 
   /**
-   * Counts old data of the store that only this request keeps alive, as it grows. The request is
-   * aborted if that alone exceeds the pool.
+   * Periodically accounts for old store data that only this request keeps alive. The request is
+   * aborted if that data alone exceeds the pool.
    */
   retain(bytesNow: () => number): void {
     const { memory } = this.layer;
@@ -268,7 +276,7 @@ export class RequestScope {
     if (!this.#isClosed) later();
   }
 
-  /** Notes progress of the client's input. Null: no more is awaited. */
+  /** Records input progress, for stall detection. Null: no more input is expected. */
   onInput(bytes: number | null): void {
     if (bytes === null) this.#reservation?.receiving.end();
     else this.#reservation?.receiving.advance(this.layer.memory.clock.now(), bytes);
@@ -279,7 +287,7 @@ export class RequestScope {
     return this.#reservation;
   }
 
-  /** A client that has stopped sending can still get an error, unlike one that does not read. */
+  /** A client that stopped sending gets an error. One that stopped reading can only be aborted. */
   #onStalled(): void {
     if (Number.isFinite(this.#held.sending.progressAt)) return this.#evict();
     this.fail(noMemory());
@@ -332,7 +340,7 @@ export function internalError(): ServiceError {
   );
 }
 
-/** The error of work whose client is gone. No client receives it. */
+/** The error that stops work after its client has disconnected. No client receives it. */
 export function cancelled(): ServiceError {
   return new ServiceError("READ_TIMEOUT", "the request was cancelled");
 }

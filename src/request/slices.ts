@@ -21,7 +21,10 @@ export async function takeTurn(scheduler: Scheduler, call: Call, bytes = 0): Pro
   if (error !== null) throw error;
 }
 
-/** Runs one slice at once, and the others in turns. Call it after `takeTurn`. */
+/**
+ * Runs the first slice immediately, and schedules the others. Call it after the read's turn has
+ * begun.
+ */
 export async function inSlices<Result>(
   scheduler: Scheduler,
   call: Call,
@@ -36,18 +39,20 @@ export async function inSlices<Result>(
   return next.value;
 }
 
-/** The largest result that may be built as a whole: the node's memory for large requests. */
+/** The largest result that may be built in one piece: the size of the `work` pool. */
 export function resultBytesMax({ scope }: Call): number {
   return scope?.layer.memory.sizeOf("work") ?? 0;
 }
 
-/** Counts a result that is larger than its estimate. Throws the error if there is no room. */
+/** Accounts for a result that exceeds its reservation. Throws `errorOf()` if there is no room. */
 export function checkEstimate({ scope }: Call, bytes: number, errorOf = noMemory): void {
   if (scope === undefined || bytes <= Math.max(SMALL_BYTES, scope.reservedBytes)) return;
   if (!scope.buffer(bytes)) throw errorOf();
 }
 
-/** A client that has set no timeout waits longer for its turn than for the cluster. */
+/**
+ * Without a client timeout, the scope's deadline is later than the call's, and applies to queuing.
+ */
 function deadlineOf({ deadline, scope }: Call): Call["deadline"] {
   const later = scope?.deadline ?? deadline;
   return later > deadline ? later : deadline;

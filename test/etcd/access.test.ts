@@ -5,7 +5,7 @@ import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { Gate } from "../../src/service/gate.ts";
 
-test("a node that starts tells its health at once, and other calls wait", async () => {
+test("during startup, health checks are admitted immediately and other calls wait", async () => {
   const gate = new Gate();
   gate.catchingUp = () => new Promise(() => {});
   const access = new CallAccess(gate);

@@ -1,4 +1,4 @@
-/** The encoders of large responses, against the protobuf library. */
+/** Compares the encoders of large responses with the protobuf library. */
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -53,7 +53,7 @@ function jsonOf(schema, pieces: readonly Uint8Array[]): unknown {
   return JSON.parse(pieces.map((piece) => encoder.push(piece)).join(""));
 }
 
-test("a transaction's response has the bytes and the JSON that the library makes", () => {
+test("a transaction response matches the library's protobuf and JSON encodings", () => {
   const header = { clusterId: 2n ** 64n - 1n, memberId: 1n, revision: 9n, raftTerm: 300n };
   const encodedIds = encodeIds(header.clusterId, header.memberId);
   const property = fc.property(txn, (result) => {
@@ -75,7 +75,7 @@ test("a transaction's response has the bytes and the JSON that the library makes
   fc.assert(property, { numRuns: 25 });
 });
 
-test("every field of every response has the JSON that the library makes", () => {
+test("every response field matches the library's JSON encoding", () => {
   const values = {
     bytes: () => Buffer.of(0, 255),
     text: () => 'é"',

@@ -1,4 +1,4 @@
-/** All front ends of a node in this process. */
+/** An in-process node that serves gRPC, the JSON gateway and the HTTP API. */
 import { request } from "node:http";
 import { type ClientHttp2Session, connect } from "node:http2";
 import { CallAccess } from "../../src/etcd/access.ts";
@@ -14,7 +14,7 @@ const HOST = "127.0.0.1";
 
 export type EtcdSite = Awaited<ReturnType<typeof startEtcdSite>>;
 
-/** Close it in the end, which fails if `fatal` was called. */
+/** The caller must close the site. Closing fails if `fatal` was called. */
 export async function startEtcdSite(
   options: LabOptions = {},
   { isEtcd = false, limits = {}, maxTxnOps = 128 } = {},
@@ -26,7 +26,7 @@ export async function startEtcdSite(
   );
 }
 
-/** The front ends of a follower in a cluster of three. */
+/** Serves the APIs on a follower of a three-node cluster. */
 export async function startEtcdFollower(options: LabOptions = {}) {
   const lab = await Lab.start(["n1", "n2", "n3"], options);
   const node = await lab.follower();
@@ -74,11 +74,11 @@ async function serveEtcd(
     url: `http://${HOST}:${port}`,
     methods,
     fatal,
-    /** A connection for gRPC. */
+    /** Opens an HTTP/2 session for gRPC. */
     session(): ClientHttp2Session {
       return connect(`http://${HOST}:${port}`).on("error", () => {});
     },
-    /** Begins a request of HTTP on a connection of its own. */
+    /** Starts an HTTP request on a new connection. */
     request(method: string, path: string, headers: Record<string, string> = {}) {
       const options = { host: HOST, port, method, path, headers, agent: false };
       return request(options).on("error", () => {});

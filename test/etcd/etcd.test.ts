@@ -1,4 +1,4 @@
-/** The etcd v3 API of a real node: by gRPC, as JSON, and by a client of etcd. */
+/** The etcd v3 API of a real node, through gRPC, the JSON gateway and an etcd client library. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
@@ -19,7 +19,7 @@ let client: RpcClient;
 beforeAll(async () => {
   cluster = await Cluster.start({ size: 1 });
   url = cluster.members[0]?.url ?? "";
-  // A new cluster takes about a second to find out that all members know these requests.
+  // A new cluster needs about a second to confirm that all members support these commands.
   const body = JSON.stringify({ key: "eA==", ignore_lease: true });
   const isKnown = async () => (await fetch(`${url}/v3/kv/put`, { method: "POST", body })).status;
   await until(
@@ -34,19 +34,19 @@ beforeEach(() => {
 afterEach(() => client.close());
 
 const bytes = (text: string) => Buffer.from(text);
-/** Such as those of Node.js about listeners that add up. */
+/** The node's stderr, where Node.js would warn about leaked listeners. */
 const warnings = () => cluster.members[0]?.process.stderr;
 const ALL = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
-test("without any key, the database has a size, as etcdctl divides by it", async () => {
+test("an empty database reports a nonzero size, because etcdctl divides by it", async () => {
   const status = await client.call(Maintenance.method.status, {});
   expect(status).toMatchObject({ header: { revision: 1n }, dbSize: 1n, dbSizeInUse: 1n });
   const hash = await client.call(Maintenance.method.hashKV, {});
   expect(hash).toMatchObject({ compactRevision: -1n, hashRevision: 1n });
 });
 
-// It counts revisions from the first one on, so it comes before all that write.
-test("answers as etcd does, with the same revisions", async () => {
+// This test depends on absolute revisions, so it must run before any other write.
+test("responses match those recorded from etcd, including revisions", async () => {
   const recorded: unknown = JSON.parse(
     readFileSync(join(import.meta.dirname, "recorded.json"), "utf8"),
   );
@@ -54,7 +54,7 @@ test("answers as etcd does, with the same revisions", async () => {
 });
 
 describe("one store for both APIs", () => {
-  test("a key that was put by one is seen by the other, with the same revision", async () => {
+  test("a key written through HTTP is visible through gRPC with the same revision", async () => {
     await call(`${url}/keys/color/`, { method: "POST", body: { value: "blue" } });
     const found = await client.call(KV.method.range, { key: bytes("color") });
     const { headers } = await call(`${url}/keys/color/`);
@@ -73,7 +73,7 @@ describe("one store for both APIs", () => {
 });
 
 describe("a watch", () => {
-  test("begins, has each change with what was before, and ends when it is told to", async () => {
+  test("reports each change with its previous value, and can be cancelled", async () => {
     const watch = client.open(Watch.method.watch);
     const createRequest = { key: bytes("w/"), rangeEnd: bytes("w0"), prevKv: true };
     watch.send({ requestUnion: { case: "createRequest", value: createRequest } });
@@ -92,7 +92,7 @@ describe("a watch", () => {
     await until("it is canceled", () => watch.received.at(-1)?.canceled === true);
   });
 
-  test("tells how far all watches of its stream are, behind all their events", async () => {
+  test("reports stream progress after all earlier events", async () => {
     const watch = client.open(Watch.method.watch);
     for (const key of ["p", "q"]) {
       watch.send({ requestUnion: { case: "createRequest", value: { key: bytes(key) } } });
@@ -106,7 +106,7 @@ describe("a watch", () => {
     expect(watch.received.flatMap(({ events }) => events)).toHaveLength(1);
   });
 
-  test("tells no progress that is ahead of the slowest watch of its stream", async () => {
+  test("never reports progress beyond the slowest watch on its stream", async () => {
     const value = Buffer.alloc(100_000);
     const put = () => client.call(KV.method.put, { key: bytes("r"), value });
     const { revision: startRevision } = headerOf(await put());
@@ -122,7 +122,7 @@ describe("a watch", () => {
     expect(before.flatMap(({ events }) => events)).toHaveLength(101);
   });
 
-  test("without events tells every few seconds how far it is, if that was asked for", async () => {
+  test("sends periodic progress notifications while idle, if requested", async () => {
     const watch = client.open(Watch.method.watch);
     const createRequest = { key: bytes("idle"), progressNotify: true };
     watch.send({ requestUnion: { case: "createRequest", value: createRequest } });
@@ -132,14 +132,14 @@ describe("a watch", () => {
     expect(told).toMatchObject({ watchId: 0n, events: [], header: { revision } });
   });
 
-  test("that begins while progress is under way has its events before that", async () => {
+  test("created during a progress request gets its events before the progress", async () => {
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("early") }));
     const watch = client.open(Watch.method.watch);
     const createRequest = (key: string, startRevision: bigint) =>
       ({
         requestUnion: { case: "createRequest", value: { key: bytes(key), startRevision } },
       }) as const;
-    // All at once: the second watch is created before the first one can say how far it is.
+    // One write, so that the second watch is created before the first can report its progress.
     watch.stream.cork();
     watch.send(createRequest("nothing", 0n));
     watch.send({ requestUnion: { case: "progressRequest", value: {} } });
@@ -155,7 +155,7 @@ describe("a watch", () => {
     ]);
   });
 
-  test("from a compacted revision begins, and ends with the oldest one that there is", async () => {
+  test("from a compacted revision is cancelled with the compaction revision", async () => {
     const { revision } = headerOf(await client.call(KV.method.put, { key: bytes("old") }));
     await client.call(KV.method.put, { key: bytes("old") });
     await client.call(KV.method.compact, { revision: revision + 1n });
@@ -169,7 +169,7 @@ describe("a watch", () => {
   });
 });
 
-test("only the campaign that has won an election leads, and may change its value", async () => {
+test("only the current election leader can proclaim or resign", async () => {
   const { campaign, leader, proclaim, resign } = Election.method;
   const name = bytes("election");
   await client.call(Lease.method.leaseGrant, { ID: 78n, TTL: 60n });
@@ -186,7 +186,7 @@ test("only the campaign that has won an election leads, and may change its value
   expect(await client.call(leader, { name })).toMatchObject({ message: "election: no leader" });
 });
 
-describe("a watch of the past", () => {
+describe("a watch from a past revision", () => {
   const past = { key: bytes("past/"), rangeEnd: bytes("past0") };
   let first: bigint;
   let removed: bigint;
@@ -201,7 +201,7 @@ describe("a watch of the past", () => {
     setup.close();
   });
 
-  test("gets many large revisions at once", async () => {
+  test("receives several large revisions in one response", async () => {
     const watch = client.open(Watch.method.watch);
     const createRequest = { ...past, startRevision: first };
     watch.send({ requestUnion: { case: "createRequest", value: createRequest } });
@@ -210,7 +210,7 @@ describe("a watch of the past", () => {
     expect(fragment).toBe(false);
   });
 
-  test("gets them in fragments if it asks for that", async () => {
+  test("receives large responses in fragments if requested", async () => {
     const watch = client.open(Watch.method.watch);
     const createRequest = { ...past, startRevision: first, fragment: true };
     watch.send({ requestUnion: { case: "createRequest", value: createRequest } });
@@ -219,7 +219,7 @@ describe("a watch of the past", () => {
     expect(responses.map(({ fragment }) => fragment)).toEqual([true, false]);
   });
 
-  test("has nothing of another watch between the fragments, as clientv3 drops that", async () => {
+  test("gets consecutive fragments, because clientv3 drops responses between them", async () => {
     const watch = client.open(Watch.method.watch);
     const about = { ...past, fragment: true };
     watch.stream.cork();
@@ -238,7 +238,7 @@ describe("a watch of the past", () => {
   });
 });
 
-test("a hash at the compaction revision names the compaction before, as in etcd", async () => {
+test("a hash at the compaction revision reports the previous compaction, as in etcd", async () => {
   const put = async () => headerOf(await client.call(KV.method.put, { key: bytes("h") })).revision;
   const [before, revision] = [await put(), await put()];
   for (const each of [before, revision]) await client.call(KV.method.compact, { revision: each });
@@ -261,7 +261,7 @@ describe("a call is refused", () => {
     expect(status).toEqual({ code: UNIMPLEMENTED, message });
   });
 
-  test("with a message that is too large, or is none", async () => {
+  test("with an oversized, malformed or unsupported compressed message", async () => {
     const RESOURCE_EXHAUSTED = 8;
     const large = client.open(KV.method.put);
     large.stream.write(Uint8Array.of(0, 0x7f, 0, 0, 0));
@@ -293,7 +293,7 @@ test("a lock that was taken before the last compaction can be waited for", async
   expect(await next.ended()).toMatchObject({ code: 0 });
 });
 
-test("a large range comes in parts, also to a client that reads slowly", async () => {
+test("RangeStream splits a large range into several messages", async () => {
   const value = new Uint8Array(1024 * 1024);
   for (let i = 0; i < 16; i++) {
     await client.call(KV.method.put, { key: bytes(`large/${i}`), value });
@@ -317,13 +317,13 @@ test("a snapshot ends with its checksum, as clients expect", async () => {
   expect(warnings()).toBe("");
 });
 
-test("old clients find the gateway by its old name", async () => {
+test("the gateway also serves the legacy /v3beta prefix", async () => {
   const body = JSON.stringify({ key: "eA==" });
   const reply = await fetch(`${url}/v3beta/kv/range`, { method: "POST", body });
   expect(await reply.json()).toHaveProperty("header");
 });
 
-test("the client etcd3 of npm reads, writes, watches and locks", async () => {
+test("the npm package etcd3 can read, write, watch and lock", async () => {
   const etcd = new Etcd3({ hosts: url });
   await etcd.put("npm/a").value("1");
   expect(await etcd.get("npm/a").string()).toBe("1");

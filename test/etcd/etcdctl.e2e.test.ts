@@ -1,4 +1,4 @@
-/** etcd's own command line, as Debian has it (3.4) or newer: `apt-get install etcd-client`. */
+/** Runs etcdctl 3.4 or later against a cluster. On Debian: `apt-get install etcd-client`. */
 import { execFile, spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,12 +14,12 @@ describe.skipIf(isMissing)(`etcdctl${isMissing ? ": it is missing" : ""}`, () =>
   let cluster: Cluster;
   beforeAll(async () => {
     cluster = await Cluster.start({ stopped: true });
-    // etcdctl does not repeat a write that fails in an election.
+    // etcdctl does not retry a write that fails during an election.
     await startSteady(cluster);
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
-  /** Without `http://`, which version 3.4 would also send as the name of the host. */
+  /** Omits `http://`, which etcdctl 3.4 would send as part of the host name. */
   const hosts = () => cluster.members.map(({ url }) => new URL(url).host);
   const run = async (endpoints: readonly string[], ...args: readonly string[]) => {
     const env = { ...process.env, ETCDCTL_API: "3" };
@@ -37,7 +37,7 @@ describe.skipIf(isMissing)(`etcdctl${isMissing ? ": it is missing" : ""}`, () =>
     expect(await etcdctl("del", "--prefix", "color/")).toBe("2\n");
   });
 
-  test("grants leases, and lists and ends them", async () => {
+  test("grants, inspects, renews and revokes a lease", async () => {
     const [, id = ""] = (await etcdctl("lease", "grant", "60")).split(" ");
     await etcdctl("put", "--lease", id, "with/lease", "x");
     expect(await etcdctl("lease", "timetolive", "--keys", id)).toContain("with/lease");
@@ -55,7 +55,7 @@ describe.skipIf(isMissing)(`etcdctl${isMissing ? ": it is missing" : ""}`, () =>
     const { revision } = (JSON.parse(json) as { header: { revision: number } }).header;
     const echo = ["--", "sh", "-c", 'echo "$ETCD_WATCH_VALUE"; kill $PPID'];
     const ended = etcdctl("watch", "w", "--rev", String(revision), ...echo);
-    // It watches until it is ended.
+    // The watch runs until its command kills etcdctl.
     const { stdout } = await ended.then(
       () => ({ stdout: "" }),
       (error: { stdout: string }) => error,

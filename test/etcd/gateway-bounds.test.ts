@@ -1,4 +1,4 @@
-/** What one request can make the JSON gateway do is bounded (B8). */
+/** One request can cause only bounded work in the JSON gateway (hazard B8). */
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { createInterface } from "node:readline";
@@ -31,7 +31,7 @@ async function linesOf(response: IncomingMessage, count: number): Promise<string
   return lines;
 }
 
-test("a large response has its length, and a large revision is one line", async () => {
+test("a large response has a content length, and a large revision is one line", async () => {
   const site = await started();
   const value = new Uint8Array(MIB);
   for (let at = 0; at < 20; at++) {
@@ -58,14 +58,14 @@ test("a body may have a BOM, and invalid UTF-8 is refused", async () => {
   expect(await statusOf(Buffer.from('{"name":"grüße"}', "latin1"))).toBe(400);
 });
 
-test("each message of a stream counts as a request", async () => {
+test("each stream message counts toward the rate limit", async () => {
   const site = await started({ limits: { requestsPerSecond: 10 } });
   const renewals = (length: number) => Array.from({ length }, () => ({ ID: 1 }));
   expect((await post(site, "lease/keepalive", renewals(5))).statusCode).toBe(200);
   expect((await post(site, "lease/keepalive", renewals(100))).statusCode).toBe(429);
 });
 
-test("a method that takes one request begins only the first of a body", async () => {
+test("a single-request method handles only the first object in the body", async () => {
   const site = await started();
   await site.service.write(putOf("e/1", "leader"), within(60_000));
   const watch = vi.spyOn(site.service, "watch");

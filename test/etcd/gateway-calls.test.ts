@@ -30,7 +30,7 @@ async function linesOf(request) {
   return async () => JSON.parse((await iterator.next()).value ?? "null");
 }
 
-test("objects are found wherever the text is cut", () => {
+test("JSON objects are split correctly at any chunk boundary", () => {
   const text = fc.string({ unit: fc.constantFrom('"', "\\", "{", "}", "ä", " ") });
   const object = fc.dictionary(text, fc.oneof(text, fc.array(fc.dictionary(text, text))));
   const property = fc.property(fc.array(object), fc.integer({ min: 1, max: 9 }), (all, size) => {
@@ -47,7 +47,7 @@ test("objects are found wherever the text is cut", () => {
   fc.assert(property, { seed: 1, numRuns: 25 });
 });
 
-test("a stream takes requests after its first response, and ends at invalid input", async () => {
+test("a stream accepts requests after its first response, and fails on invalid input", async () => {
   const site = await started();
   const request = site.request("POST", "/v3/watch");
   request.write(`{"create_request":{"key":"${key}","watch_id":7}}{"cancel_req`);
@@ -71,7 +71,7 @@ test("a body may have any number of requests", async () => {
   expect(lines.map((line) => JSON.parse(line).result.ID)).toEqual(ids);
 });
 
-test("locks and watches outlast the socket's timeout, and a wait is no handling time", async () => {
+test("locks and watches outlive the socket timeout, and metrics exclude lock waits", async () => {
   const site = await started({ limits: { socketTimeoutMs: 500 } });
   const held = await post(site, "lock/lock", { name: key });
   const watch = site.request("POST", "/v3/watch").end(`{"create_request":{"key":"${key}"}}`);
@@ -83,7 +83,7 @@ test("locks and watches outlast the socket's timeout, and a wait is no handling 
   const stats = site.methods.get("/v3lockpb.Lock/Lock")?.stats;
   const firstMs = stats?.durations?.sumMs ?? 0;
   await sleep(600);
-  // Not through the gateway, where a slow fsync would run into the socket's timeout.
+  // Bypass the gateway, where a slow fsync could exceed the socket timeout.
   const unlock = { key: keyFor(atob(held.key)), conditions: [], returnPrevious: false };
   await site.service.write({ type: "delete", ...unlock }, within());
   expect(await waiting).toMatchObject({ status: 200 });
@@ -93,7 +93,7 @@ test("locks and watches outlast the socket's timeout, and a wait is no handling 
   expect((stats?.durations?.sumMs ?? 0) - firstMs).toBeLessThan(performance.now() - begunAt - 590);
 });
 
-test("a lock that is not free by the deadline is given up", async () => {
+test("a lock request times out at its deadline and leaves the queue", async () => {
   const site = await started();
   await post(site, "lock/lock", { name: key });
   const late = await post(site, "lock/lock", { name: key }, { "grpc-timeout": "100m" });
@@ -103,7 +103,7 @@ test("a lock that is not free by the deadline is given up", async () => {
   expect(invalid).toEqual({ status: 400, code: 3, message: "invalid grpc-timeout: soon" });
 });
 
-test("an id without quotes keeps all its digits", async () => {
+test("an unquoted 64-bit id keeps its precision", async () => {
   const site = await started();
   for (const id of ["4238595856613020502", "-9007199254740993"]) {
     const init = { method: "POST", body: `{"ID":${id}}` };
@@ -113,7 +113,7 @@ test("an id without quotes keeps all its digits", async () => {
   }
 });
 
-test("a token may come as metadata", async () => {
+test("a token can be sent as gRPC metadata", async () => {
   const site = await started();
   await site.service.users.enable("secret", within(60_000));
   const { token } = await post(site, "auth/authenticate", { name: "root", password: "secret" });
@@ -123,7 +123,7 @@ test("a token may come as metadata", async () => {
   }
 });
 
-test("requests have the limits of gRPC", async () => {
+test("requests have the same depth and size limits as gRPC", async () => {
   const site = await started({ isEtcd: true });
   let deep: object = { success: [{ request_put: { key } }] };
   for (let level = 1; level < 8; level++) deep = { success: [{ request_txn: deep }] };

@@ -1,9 +1,9 @@
-/** Asks a node for its health by gRPC over TLS. */
+/** Runs a gRPC health check over TLS. */
 import { once } from "node:events";
 import { connect } from "node:http2";
 import type { Identity } from "../support/certificates.ts";
 
-/** Resolves to the gRPC status. Rejects where the node ends the connection instead. */
+/** Resolves to the gRPC status. Rejects if the node closes the connection instead. */
 export async function healthBy(identity: Identity, port: number | undefined): Promise<unknown> {
   const ended = new AbortController();
   const session = connect(`https://localhost:${port}`, identity);

@@ -1,4 +1,4 @@
-/** Members as clients of etcd see and change them, with nodes in one process. */
+/** etcd's membership API, on in-process nodes. */
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
 import { Joins } from "../../src/cluster/joins.ts";
@@ -44,7 +44,7 @@ async function start(names: readonly string[], options: LabOptions = {}, healthy
   return { leader, backend, ask, add, join };
 }
 
-test("founders keep their ids, and a member that is added again gets a new one", async () => {
+test("initial members keep their ids, and a re-added member gets a new id", async () => {
   const { leader, backend, ask, add } = await start(["n1"]);
   const released = createHash("sha256").update("c1 n1").digest().readBigUInt64BE();
   const first = await add([urlB, urlA]);
@@ -57,7 +57,7 @@ test("founders keep their ids, and a member that is added again gets a new one",
   expect(backend.header().memberId).toBe(released);
 });
 
-test("while an older version is a member, configurations keep their format", async () => {
+test("configurations keep the old format while a member runs an older version", async () => {
   const { leader, add, join } = await start(["n1"], { format: 2 });
   await add();
   expect(await join("a", "first")).toEqual({ type: "later", why: expect.stringMatching(/upgr/) });
@@ -79,7 +79,8 @@ test("a node joins under its own name only if it listens at an added URL", async
     clientURLs: ["http://x", "http://y"],
     isLearner: true,
   });
-  // A retry gets the same reply. So does a new data directory, which sees that it must recover.
+  // A retry gets the same response. So does a new data directory, which then detects that it must
+  // recover.
   expect([await join("mine", "first"), await join("other", "second")]).toEqual([joined, joined]);
   expect(await join("mine", "forged", "first")).toMatchObject({ type: "later" });
 });
@@ -91,7 +92,7 @@ test("two members can have the same name", async () => {
   expect(backend.members().map(({ name }) => name)).toEqual(["n1", "n1"]);
 });
 
-test("invalid changes get the errors of etcd", async () => {
+test("invalid changes fail with etcd's errors", async () => {
   const { backend, ask, add } = await start(["n1"], {}, 1);
   const { ID } = await add([urlA, urlB]);
   const voter = await add(["http://c.test:2380"], false);

@@ -1,4 +1,4 @@
-/** Nested transactions follow etcd's limit: the longest lists of all levels have 128 together. */
+/** Nested transactions follow etcd's limit: the longest lists of all levels total at most 128. */
 import { expect, onTestFinished, test } from "vitest";
 import { KV } from "../../src/etcd/proto/etcd_pb.ts";
 import { startEtcdSite } from "./etcd-site.ts";
@@ -13,7 +13,7 @@ function nested(length: number) {
   });
 }
 
-test("64 transactions of 64 puts are applied, and those of 65 are refused", async () => {
+test("64 nested transactions are applied with 64 puts each, and refused with 65", async () => {
   const site = await startEtcdSite();
   onTestFinished(() => site.close());
   const session = site.session();

@@ -1,4 +1,4 @@
-/** A node that is cut off from its peers sends clients of etcd to another node. */
+/** A partitioned node fails etcd calls, so that clients move to another node. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
 import { Election } from "../../src/etcd/proto/election_pb.ts";
@@ -37,7 +37,7 @@ function begin(method, request, headers = {}) {
   return call;
 }
 
-test("a follower that can call the leader but does not hear it is not ready", async () => {
+test("a follower that can reach the leader but receives nothing from it is not ready", async () => {
   const ask = async () => (await site.site.ask("/readyz/linearizable_read")).text;
   expect(await ask()).toBe("ok\n");
   site.lab.isLost = ({ to }) => to === site.node.id;
@@ -47,7 +47,7 @@ test("a follower that can call the leader but does not hear it is not ready", as
   await site.lab.leader();
 });
 
-test("open calls that require a leader end, a waiting renewal first, and others stay", async () => {
+test("a partition ends only the calls that require a leader, pending renewals first", async () => {
   const name = Buffer.from("lock");
   await client.call(Lock.method.lock, { name });
   const lock = begin(Lock.method.lock, { name }, REQUIRED);
@@ -64,7 +64,7 @@ test("open calls that require a leader end, a waiting renewal first, and others 
     },
   );
   await Promise.all([observe, watch, patient, idle, busy].map((call) => call.response(0)));
-  // The second client of the lock waits when it has a watch.
+  // The second lock request is waiting once its watch exists.
   await eventually(() => expect(site.service.watches.count).toBe(5));
   const write = vi.spyOn(site.service, "write");
 
@@ -76,11 +76,11 @@ test("open calls that require a leader end, a waiting renewal first, and others 
   expect(JSON.parse(lines.at(-1) ?? "")).toEqual({ error: NO_LEADER });
   await eventually(() => expect(site.service.watches.count).toBe(1));
   expect(patient.status).toBeNull();
-  // A delete that waits here could remove the key after its client got the lock at another node.
+  // A pending delete here could remove the key after its client got the lock on another node.
   expect(write).not.toHaveBeenCalled();
 });
 
-test("every method refuses a call that requires a leader, before it has a request", async () => {
+test("every method rejects a require-leader call before its first request", async () => {
   for (const { method } of site.methods.values()) {
     expect(await client.open(method, REQUIRED).ended(), method.name).toEqual(NO_LEADER);
   }
@@ -88,14 +88,14 @@ test("every method refuses a call that requires a leader, before it has a reques
   expect([response.status, await response.json()]).toEqual([503, NO_LEADER]);
 });
 
-test("serializable reads and the status work, and the status has the error", async () => {
+test("serializable reads and Status work, and Status reports the missing leader", async () => {
   const range = await client.call(KV.method.range, { key, serializable: true });
   expect(range).toMatchObject({ count: 0n });
   const status = await client.call(Maintenance.method.status, {});
   expect(status).toMatchObject({ leader: 0n, errors: [NO_LEADER.message] });
 });
 
-test("a call gives up before a late deadline, and a read leaves time for a retry", async () => {
+test("the server caps long timeouts, and a read leaves time for a retry", async () => {
   const access = new CallAccess(site.site.gate);
   expect(access.waitMs(KV.method.put, 60_000)).toBe(5_000 + 2 * site.service.electionMs);
   expect(access.waitMs(KV.method.put, 4_000)).toBe(4_000);

@@ -1,4 +1,4 @@
-/** What operators ask by etcd's API, of nodes in one process. */
+/** Operator requests through etcd's API, on in-process nodes. */
 import { create } from "@bufbuild/protobuf";
 import { afterEach, expect, test } from "vitest";
 import { Backend } from "../../src/etcd/backend.ts";
@@ -32,7 +32,7 @@ function backendOf({ service }: LabNode): Backend {
   return new Backend({ gate, cluster: () => "c1" });
 }
 
-test("voters change only after some time with one leader, but learners may go", async () => {
+test("voter changes require a stable leader, but removing a learner does not", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const backend = backendOf(leader);
@@ -50,7 +50,7 @@ test("voters change only after some time with one leader, but learners may go", 
   expect((await late.memberRemove(remove(other), context())).members).toHaveLength(2);
 });
 
-test("a node alone gets others at once", async () => {
+test("a single-node cluster can add a member immediately", async () => {
   lab = await Lab.start(["n1"]);
   const handlers = clusterHandlers(backendOf(await lab.leader()), LONG_MS);
   expect((await handlers.memberAdd(added, context())).members).toHaveLength(2);
@@ -63,7 +63,7 @@ function askAlarm(node: LabNode, request: object) {
     .then(({ alarms }) => alarms);
 }
 
-test("NOSPACE comes with a refused write, and every node lists and disarms it", async () => {
+test("a refused write raises NOSPACE, and any node can list and disarm alarms", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const [leader, follower] = [await lab.leader(), await lab.follower()];
   const raised = { memberID: backendOf(leader).idOf(leader.id), alarm: AlarmType.NOSPACE };

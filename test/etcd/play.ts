@@ -1,4 +1,4 @@
-/** Sends the steps to a server, and notes what it answers. */
+/** Sends the steps to a server, and records its responses. */
 import { steps } from "./steps.ts";
 
 export interface Answer {
@@ -7,10 +7,10 @@ export interface Answer {
   readonly body: unknown;
 }
 
-/** These differ from cluster to cluster. */
+/** These fields differ between clusters. */
 const OWN = new Set(["cluster_id", "member_id", "raft_term"]);
 
-/** `url`: of the JSON gateway of a cluster that is new. */
+/** `url` is the JSON gateway of an empty cluster. */
 export async function play(url: string): Promise<readonly Answer[]> {
   const answers: Answer[] = [];
   for (const { path, body } of steps) {

@@ -40,7 +40,7 @@ test.each([
     "[+]data_corruption ok\n[+]linearizable_read ok\nok\n",
   ],
   ["/version", '{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}'],
-])("%s", async (path, body) => {
+])("GET %s succeeds with etcd's response body", async (path, body) => {
   expect(await get(path)).toEqual([200, body]);
 });
 
@@ -56,7 +56,7 @@ test.each([
   await site.service.alarms.change({ ...alarm, isOn: false }, within());
 });
 
-test("a leader that confirms no read fails /health, which is counted", async () => {
+test("/health fails and counts the failure if the read barrier times out", async () => {
   const failures = () =>
     site.site.gate.probeCounts.all.find(({ type }) => type === "health")?.failures ?? 0;
   const before = failures();
@@ -65,14 +65,14 @@ test("a leader that confirms no read fails /health, which is counted", async () 
   expect(failures()).toBe(before + 1);
 });
 
-test("a single founder has the ids that etcd has with its default settings", () => {
+test("a single-member cluster gets the same ids as etcd with default settings", () => {
   expect(idsOfLoneFounder(["http://localhost:2380"], "etcd-cluster")).toEqual({
     memberId: 0x8e9e05c52164694dn,
     clusterId: 0xcdf818194e3a8c32n,
   });
 });
 
-test("the health service knows only the server as a whole", async () => {
+test("the health service rejects named services", async () => {
   const service = "etcdserverpb.KV";
   const unknown = { code: 5, message: "unknown service" };
   expect(await client.call(Health.method.check, { service })).toEqual(unknown);
@@ -81,7 +81,7 @@ test("the health service knows only the server as a whole", async () => {
   expect(await watch.response(0)).toMatchObject({ status: 3 });
 });
 
-test("a password can be set by its bcrypt hash, and by nothing else", async () => {
+test("hashedPassword accepts only a bcrypt hash", async () => {
   const name = "root";
   await client.call(Auth.method.userAdd, { name, password: "old" });
   const change = (hash: string) =>

@@ -1,4 +1,4 @@
-/** `node test/etcd/record.ts URL`: writes what a new etcd answers to the steps. */
+/** `node test/etcd/record.ts URL` records an empty etcd cluster's responses to the steps. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { play } from "./play.ts";

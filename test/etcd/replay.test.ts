@@ -10,7 +10,7 @@ import { ByteWriter } from "../../src/lib/bytes.ts";
 import { finish, fixtureOf, sourceOf, storeOf } from "../etcd-data/fixtures.ts";
 import { bytes, LEASE } from "../etcd-data/members.ts";
 
-/** Authentication is enabled there, and the user `app` may write below `app/`. */
+/** In this fixture, authentication is enabled, and the user `app` may write under `app/`. */
 const database = finish(readSnapshot(sourceOf(fixtureOf("3.7").snapshot)));
 const { revision: before } = database.keys;
 
@@ -49,7 +49,7 @@ async function replayed(...entries: Uint8Array[]) {
 const revisionsOf = (store, ...keys: string[]) =>
   keys.map((key) => (store.get(key) === null ? null : store.get(key).modRevision - before));
 
-test("a request without the permission takes no revision", async () => {
+test("an unauthorized request does not consume a revision", async () => {
   const [app, nobody] = [{ user: "app" }, { user: "" }];
   const store = await replayed(put("x", app), put("y", nobody), put("app/x", app));
   expect(revisionsOf(store, "x", "y", "app/x")).toEqual([null, null, 1]);

@@ -1,4 +1,4 @@
-/** A client of gRPC for tests, which can also do what clients should not. */
+/** A gRPC client for tests, which can also send invalid input. */
 import {
   type ClientHttp2Session,
   type ClientHttp2Stream,
@@ -17,13 +17,13 @@ import {
 import { FrameReader, frameOf } from "../grpc/frames.ts";
 import { until } from "../support/until.ts";
 
-/** How a call ended, by its trailers. */
+/** The status from a call's trailers. */
 export interface Status {
   readonly code: number;
   readonly message: string;
 }
 
-/** The method is at `/package.Service/Method`. */
+/** `path` has the form `/package.Service/Method`. */
 export interface Method<In extends DescMessage, Out extends DescMessage> {
   readonly path: string;
   readonly input: In;
@@ -80,7 +80,7 @@ export class RpcStream<In extends DescMessage, Out extends DescMessage> {
     return until("the call has ended", () => this.status);
   }
 
-  /** Resolves to the response with this number, from 0 on. */
+  /** Resolves to the response with this zero-based index. */
   async response(at: number): Promise<MessageShape<Out>> {
     return until(`response ${at}`, () => this.received[at] ?? null);
   }
@@ -92,7 +92,7 @@ export class RpcClient {
   constructor(url: string, localAddress = "127.0.0.1") {
     const { hostname: host, port } = new URL(url);
     const createConnection = () => connectTcp({ host, port: Number(port), localAddress });
-    // With less, a client that has much to send would reset its own calls.
+    // With a lower memory limit, Node.js resets the client's own calls during large uploads.
     this.session = connect(url, { createConnection, maxSessionMemory: 1_000 });
     this.session.on("error", () => {});
   }

@@ -1,6 +1,6 @@
 /**
- * Requests to the JSON gateway, in order, on a cluster that is new. `recorded.json` has what etcd
- * answers: `node test/etcd/record.ts http://127.0.0.1:2379` writes it.
+ * A sequence of JSON gateway requests for an empty cluster. `recorded.json` has etcd's responses,
+ * written by `node test/etcd/record.ts http://127.0.0.1:2379`.
  */
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 

@@ -1,6 +1,6 @@
 /**
- * Messages of every method with values that can be sent, but mean nothing, by gRPC and by the
- * gateway: the node goes on (B8). `STRANGE_ROUNDS` and `STRANGE_SEED` make a longer or another run.
+ * Fuzzes every method with well-formed but meaningless values, through gRPC and the gateway (hazard
+ * B8). `STRANGE_ROUNDS` and `STRANGE_SEED` set the length and seed of the run.
  */
 import { create, type DescMessage, ScalarType, toJsonString } from "@bufbuild/protobuf";
 import { expect, onTestFinished, test } from "vitest";
@@ -20,7 +20,7 @@ const SMALL = [0n, 0n, 1n, 2n, 901n, -1n];
 const LARGE = [2n ** 31n, 9_000_000_000n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 63n - 1n, -(2n ** 63n)];
 const HEADERS = [{ "grpc-timeout": "0n" }, { "grpc-timeout": "1500u" }, { hasleader: "true" }];
 const DEPTH_MAX = 5;
-/** These would end the cluster of one, as they should, or close it to the others. */
+/** These methods would legitimately stop the single-node cluster or lock out the other calls. */
 const LEFT_OUT = /Member(Add|Remove|Update)|AuthEnable/;
 
 function scalar(random: Prng, type: ScalarType): unknown {
@@ -34,7 +34,7 @@ function scalar(random: Prng, type: ScalarType): unknown {
   return type === ScalarType.UINT64 ? BigInt.asUintN(64, number) : number;
 }
 
-/** Has some of the fields, and one of those that exclude each other. */
+/** Builds a message with a random subset of fields, and at most one field per oneof. */
 function message(random: Prng, schema: DescMessage, depth = 0): Record<string, unknown> {
   const values: Record<string, unknown> = {};
   const presence = random.pick([25, 66]);
@@ -53,7 +53,7 @@ function message(random: Prng, schema: DescMessage, depth = 0): Record<string, u
   return values;
 }
 
-test("no value of any field ends the node", async () => {
+test("no field value crashes the node", async () => {
   const site = await startEtcdSite();
   onTestFinished(() => site.close());
   const random = new Prng(SEED);

@@ -1,4 +1,4 @@
-/** Requests that no good client sends: each gets a status, and changes nothing. */
+/** Malformed requests get an error status, and change nothing. */
 import { gzipSync } from "node:zlib";
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -49,12 +49,12 @@ const tooLarge = Buffer.of(0, 0, 0x20, 0, 1);
 
 test.each([
   ["no request", Buffer.alloc(0), Code.internal],
-  ["a part of the head", put.subarray(0, 3), Code.internal],
-  ["a message that is shorter than it says", put.subarray(0, -1), Code.internal],
-  ["a message that is longer than it says", Buffer.concat([put, bytes("x")]), Code.internal],
+  ["a truncated prefix", put.subarray(0, 3), Code.internal],
+  ["a message shorter than its prefix declares", put.subarray(0, -1), Code.internal],
+  ["a message longer than its prefix declares", Buffer.concat([put, bytes("x")]), Code.internal],
   ["two requests", Buffer.concat([put, put]), Code.internal],
   ["a compressed message without an encoding", compressed, Code.internal],
-  ["a message that is no message", frameOf(Buffer.of(0xff)), Code.internal],
+  ["invalid protobuf", frameOf(Buffer.of(0xff)), Code.internal],
   ["a message over the limit", tooLarge, Code.resourceExhausted],
 ])("%s is refused, and writes nothing", async (_what, body, code) => {
   const before = await revision();
@@ -64,7 +64,7 @@ test.each([
   expect(await revision()).toBe(before);
 });
 
-test("a request may be compressed, if it is not too large then", async () => {
+test("a compressed request is accepted unless it is invalid or expands too much", async () => {
   const send = async (bytes: Buffer, flag = 1) => {
     const call = client.open(KV.method.range, { "grpc-encoding": "gzip" });
     call.stream.end(Buffer.concat([Buffer.of(flag), frameOf(bytes).subarray(1)]));
@@ -86,27 +86,30 @@ test.each([
   ["in a list", KV.method.txn, Buffer.alloc(2 ** 17, Buffer.of(0x12, 0)), "more than"],
   ["in another message", KV.method.txn, largeField(0x12, 0x0a, 0), "more than"],
   ["behind a wrong wire type", KV.method.range, largeField(0x1a, 0x0a, 0), "wire type"],
-])("very many fields %s are not decoded, which takes long", async (_, method, message, why) => {
+])("too many fields %s are rejected before decoding", async (_, method, message, why) => {
   const call = client.open(method);
   call.stream.end(frameOf(message));
   expect((await call.ended()).message).toContain(why);
 });
 
-test("a client may wait for longer than a timer can", async () => {
+test("a timeout beyond the timer range does not fire immediately", async () => {
   const call = client.open(KV.method.put, { "grpc-timeout": "99999999H" });
   call.stream.end(put);
   expect(await call.ended()).toMatchObject({ code: Code.ok });
 });
 
-test.each([-1n, 0n, 2n ** 63n - 1n])("nobody leads since revision %d", async (rev) => {
-  const leader = { name: bytes("e"), key: bytes("e/1"), rev };
-  const { proclaim, resign } = Election.method;
-  expect(await client.call(proclaim, { leader })).toMatchObject({ code: Code.unknown });
-  expect(await client.call(resign, { leader })).toHaveProperty("header");
-  expect(cluster.members[0]?.process.exit).toBeNull();
-});
+test.each([-1n, 0n, 2n ** 63n - 1n])(
+  "a leader key with the invalid revision %d is not the leader",
+  async (rev) => {
+    const leader = { name: bytes("e"), key: bytes("e/1"), rev };
+    const { proclaim, resign } = Election.method;
+    expect(await client.call(proclaim, { leader })).toMatchObject({ code: Code.unknown });
+    expect(await client.call(resign, { leader })).toHaveProperty("header");
+    expect(cluster.members[0]?.process.exit).toBeNull();
+  },
+);
 
-test("a request that its client takes back before its end writes nothing", async () => {
+test("a request that is reset before its end writes nothing", async () => {
   const before = await revision();
   const connection = await RawConnection.open(cluster.members[0]?.url ?? "");
   const NO_ERROR = Buffer.alloc(4);
@@ -117,7 +120,7 @@ test("a request that its client takes back before its end writes nothing", async
     connection.send({ type: Type.data, stream, payload: body });
     connection.send({ type: Type.resetStream, stream, payload: NO_ERROR });
   });
-  // The answer to a ping comes after all that was sent before.
+  // The ping acknowledgement shows that all earlier frames were processed.
   connection.send({ type: Type.ping, payload: Buffer.alloc(8) });
   await until("the ping is answered", () =>
     connection.frames.some(({ type }) => type === Type.ping),
@@ -126,7 +129,7 @@ test("a request that its client takes back before its end writes nothing", async
   expect(await revision()).toBe(before);
 });
 
-/** Requests that are answered at once, with whatever values. */
+/** Requests that never block, whatever their values. */
 const valid: readonly Sample[] = [
   sample(KV.method.put, { key: bytes("m/1"), value: bytes("value"), prevKv: true }),
   sample(KV.method.range, { key: bytes("m/"), rangeEnd: bytes("m0"), limit: 9n }),
@@ -155,7 +158,7 @@ const EXPECTED: ReadonlySet<number> = new Set([
   Code.internal,
 ]);
 
-test("thousands of damaged requests get a status, and none that fails writes", async () => {
+test("corrupted requests each get a status, and failed ones write nothing", async () => {
   const random = new Prng("1");
   const mutator = new Mutator(random);
   const before = await revision();

@@ -1,4 +1,4 @@
-/** Clients that flood a node by HTTP/2, or read nothing: the others are served as before (B9). */
+/** HTTP/2 clients that flood a node or stop reading do not affect other clients (hazard B9). */
 import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { DescMessage } from "@bufbuild/protobuf";
@@ -15,7 +15,7 @@ import { type methodOf, RpcClient } from "../etcd/rpc-client.ts";
 type AnyMethod = Parameters<typeof methodOf<DescMessage, DescMessage>>[0];
 
 const MIB = 1024 * 1024;
-/** All that may be unread, and as much again for how it is made. */
+/** The memory budget, doubled to allow for garbage from encoding. */
 const GROWTH_MAX_BYTES = 2 * clientMemoryBytes();
 
 let cluster: Cluster;
@@ -47,7 +47,7 @@ async function flooder(): Promise<RawConnection> {
   return connection;
 }
 
-/** Clients with another address than that of those who must be served. */
+/** Misbehaving clients, on a different address from the well-behaved one. */
 function strangers(): readonly RpcClient[] {
   const clients = Array.from({ length: 8 }, () => new RpcClient(node.url, "127.0.0.2"));
   ends.push(...clients.map((client) => () => client.close()));
@@ -59,13 +59,13 @@ async function expectServed(): Promise<void> {
   expect(put).toHaveProperty("header");
 }
 
-/** Bytes of memory that the node has. */
+/** The node's resident memory, in bytes. */
 function memory(): number {
   const status = readFileSync(`/proc/${node.process.pid}/status`, "utf8");
   return Number(/^VmRSS:\s+(\d+) kB$/m.exec(status)?.[1]) * 1024;
 }
 
-/** The most memory that the node takes within a second, while others are served. */
+/** The node's peak memory growth over about a second, while it serves another client. */
 async function growth(before: number): Promise<number> {
   let most = 0;
   for (let round = 0; round < 10; round++) {
@@ -84,18 +84,18 @@ const call = (stream: number): Frame => ({
   payload: RANGE,
 });
 
-describe("a connection is closed that floods the node with", () => {
+describe("a connection is closed if it floods the node with", () => {
   const streamOf = (at: number) => 2 * at + 3;
   test.each<[string, (at: number) => readonly Frame[]]>([
     [
-      "calls that it resets at once (CVE-2023-44487)",
+      "rapid resets (CVE-2023-44487)",
       (at) => [
         call(streamOf(at)),
         { type: Type.resetStream, stream: streamOf(at), payload: Buffer.of(0, 0, 0, 8) },
       ],
     ],
     [
-      "headers without an end",
+      "endless CONTINUATION frames",
       (at) => [
         at === 0
           ? { type: Type.headers, stream: 1, payload: RANGE }
@@ -107,7 +107,7 @@ describe("a connection is closed that floods the node with", () => {
     ["empty data", (at) => [at === 0 ? call(1) : { type: Type.data, stream: 1 }]],
   ])("%s", async (_what, framesOf) => {
     const connection = await flooder();
-    // So that the answers to pings and settings pile up at the node.
+    // Stop reading, so that acknowledgements of pings and settings accumulate on the node.
     connection.socket.pause();
     for (let at = 0; at < 100_000 && !connection.isClosed; at += 100) {
       const frames = Array.from({ length: 100 }, (_, more) => framesOf(at + more)).flat();
@@ -119,7 +119,7 @@ describe("a connection is closed that floods the node with", () => {
   });
 });
 
-test("a connection that cancels thousands of calls is served on", async () => {
+test("a connection stays open after it cancels thousands of calls", async () => {
   const connection = await flooder();
   for (let at = 0; at < 5_000; at++) {
     const stream = 2 * at + 1;
@@ -137,9 +137,9 @@ test("a connection that cancels thousands of calls is served on", async () => {
   expect(isAnswered()).toBe(true);
 });
 
-test("headers that are small when compressed, and large otherwise, are refused", async () => {
+test("an HPACK bomb is refused", async () => {
   const connection = await flooder();
-  // One header of 100 bytes is remembered, and then named ten thousand times.
+  // One 100-byte header enters the dynamic table, and is then referenced ten thousand times.
   const remembered = Buffer.concat([Buffer.of(0x40, 1), bytes("x"), Buffer.of(100)]);
   const payload = Buffer.concat([
     RANGE,
@@ -153,7 +153,7 @@ test("headers that are small when compressed, and large otherwise, are refused",
   await expectServed();
 });
 
-test("calls beyond the limit are refused, and those of others are not", async () => {
+test("calls beyond the stream limit are refused, and other clients are still served", async () => {
   const connection = await flooder();
   for (let at = 0; at < 25_000; at += 100) {
     const calls = Array.from({ length: 100 }, (_, more) => call(2 * (at + more) + 1));
@@ -164,7 +164,7 @@ test("calls beyond the limit are refused, and those of others are not", async ()
   await expectServed();
 });
 
-describe("clients that read nothing hold no more together than answers may", () => {
+describe("memory stays bounded when clients do not read", () => {
   test.each<[string, AnyMethod, Record<string, unknown>]>([
     ["ranges", KV.method.range, LARGE],
     ["streams of ranges", KV.method.rangeStream, LARGE],
@@ -195,7 +195,7 @@ describe("clients that read nothing hold no more together than answers may", () 
   });
 });
 
-test("requests that never end are refused when they take too much memory", async () => {
+test("incomplete requests are refused when they use too much memory", async () => {
   const part = Buffer.concat([Buffer.of(0, 0, 0x1f, 0, 0), Buffer.alloc(0x1e0000)]);
   const calls = strangers().flatMap((client) =>
     Array.from({ length: 50 }, () => client.open(KV.method.put)),
@@ -204,7 +204,7 @@ test("requests that never end are refused when they take too much memory", async
   await until("one is refused", () =>
     calls.some(({ status }) => status?.code === Code.resourceExhausted),
   );
-  // The others are cut off in the middle.
+  // Disconnect the remaining calls in mid-request.
   for (const end of ends.splice(0)) end();
   await until("their memory is free", async () => {
     const metrics = await (await fetch(`${node.url}/metrics`)).text();
@@ -215,8 +215,8 @@ test("requests that never end are refused when they take too much memory", async
 
 test.each([
   ["watches", "/etcdserverpb.Watch/Watch", Buffer.of(10, 6, 10, 1, 98, 18, 1, 97)],
-  ["leases", "/etcdserverpb.Lease/LeaseKeepAlive", Buffer.of(8, 5)],
-])("requests about %s are not read on while nobody reads the answers", async (...about) => {
+  ["renewals", "/etcdserverpb.Lease/LeaseKeepAlive", Buffer.of(8, 5)],
+])("a stream of %s stops reading requests while its responses are unread", async (...about) => {
   const [, path, request] = about;
   const connection = await flooder();
   connection.send({ ...call(1), payload: callHeaders(path) });
@@ -224,12 +224,12 @@ test.each([
   const count = Math.floor(MIB / payload.length);
   for (let at = 0; at < count; at++) connection.send({ type: Type.data, stream: 1, payload });
   await growth(0);
-  // The node would say so when it has read half of what it takes at once.
+  // The node would send a window update after reading half of the window.
   const isRead = ({ type, stream }: Frame) => type === Type.windowUpdate && stream === 1;
   expect(connection.frames.some(isRead)).toBe(false);
 });
 
-test("a watch ends when its client has gone without a word (B10)", async () => {
+test("a watch ends when its client disconnects abruptly (B10)", async () => {
   const connection = await flooder();
   const request = frameOf(Buffer.of(10, 3, 10, 1, 98));
   connection.send({ ...call(1), payload: callHeaders("/etcdserverpb.Watch/Watch") });
@@ -243,7 +243,7 @@ test("a watch ends when its client has gone without a word (B10)", async () => {
   await until("it has ended", async () => (await watches()) === 0);
 });
 
-test("a node stops though a client keeps its connection", async () => {
+test("a node shuts down even if a client keeps its connection open", async () => {
   const connection = await flooder();
   connection.socket.pause();
   expect(await node.stop()).toEqual({ code: 0, signal: null });

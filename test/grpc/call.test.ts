@@ -53,7 +53,7 @@ function fieldsIn(frames: readonly ReadFrame[]): Record<string, string> {
   return Object.fromEntries(fields?.map(({ name, value }) => [name, value]) ?? []);
 }
 
-test("messages are found wherever their frames end", () => {
+test("messages are reassembled across any frame boundaries", () => {
   const sizes = fc.array(fc.constantFrom(0, 1, 300, 20_000), { maxLength: 5 });
   const cuts = fc.array(fc.constantFrom(1, 4, 7, 16_384), { minLength: 1 });
   fc.assert(
@@ -88,7 +88,7 @@ test("the window opens for a large message only when its memory is reserved", ()
   expect(updates).toEqual([frame.length - 65_535]);
 });
 
-test("a paused stream does not parse what a wide window lets through, and loses none of it", () => {
+test("a paused stream buffers input beyond its window unparsed, and loses none", () => {
   const { wire, call, transport } = begin({}, { windowBudget: new WindowBudget(64 * MIB) });
   const numbers = Array.from({ length: 30_000 }, (_, at) => at);
   const all = Buffer.concat(numbers.map((number) => frameOf(words(number))));
@@ -110,20 +110,20 @@ test("a paused stream does not parse what a wide window lets through, and loses 
   expect(call.buffered.mock.lastCall?.[0]).toBe(0);
 });
 
-test("a small message does not keep the input that came with it", () => {
+test("a small message does not retain the surrounding input buffer", () => {
   const { wire, call } = begin();
   wire.send(data(1, frameOf(Buffer.alloc(10))), { type: 99, payload: Buffer.alloc(16_000) });
   expect(call.message.mock.lastCall?.[0].buffer.byteLength).toBe(10);
 });
 
-test("a message above the limit is refused by its prefix", () => {
+test("an oversized message is refused based on its length prefix", () => {
   const { wire, call } = begin();
   wire.send(data(1, frameOf(Buffer.alloc(MIB + 1)).subarray(0, 5)));
   expect(call.fail.mock.lastCall?.[0].code).toBe(Code.resourceExhausted);
   expect(call.expect).not.toHaveBeenCalled();
 });
 
-test("a client that reads nothing is dropped with a status after which it resumes", async () => {
+test("a client that does not read is aborted with the retryable status UNAVAILABLE", async () => {
   const { wire, call, transport } = begin();
   wire.exchange(setting(Setting.initialWindowSize, 0));
   transport.beginMessage(100);
@@ -145,7 +145,7 @@ test("metadata reaches the method", () => {
   });
 });
 
-test("any text can be the message of a status", () => {
+test("any status message survives percent-encoding", () => {
   const { wire, transport } = begin();
   const message = " 100% é\r\n ";
   transport.end(new RpcError(Code.unknown, message));
@@ -161,7 +161,7 @@ test.each([
   [{ ":path": `/${"\xff".repeat(3_000)}` }, `unknown service ${"?".repeat(128)}`],
   [{ ":path": `/a.B/${"D".repeat(3_000)}` }, `unknown method ${"D".repeat(128)} for service a.B`],
   [{ "grpc-encoding": "z".repeat(3_000) }, expect.stringMatching(/ "z{128}"$/)],
-])("an unknown method or encoding is not implemented (%#)", (metadata, message) => {
+])("an unknown method or encoding fails with UNIMPLEMENTED (%#)", (metadata, message) => {
   const expected = { ":status": "200", "grpc-status": "12", "grpc-message": message };
   expect(fieldsIn(begin(metadata).wire.exchange())).toMatchObject(expected);
 });

@@ -1,10 +1,10 @@
 /** The framing of gRPC messages, for test clients. */
 import { gunzipSync } from "node:zlib";
 
-/** What gRPC clients take by default. */
+/** The default receive limit of gRPC clients. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** A message, which can come in parts. */
+/** Frames the concatenated parts as one message. */
 export function frameOf(...parts: readonly Uint8Array[]): Buffer {
   const frame = Buffer.concat([Buffer.alloc(5), ...parts]);
   frame.writeUInt32BE(frame.length - 5, 1);

@@ -67,7 +67,7 @@ test.for([
   expect(plain.frames.flags).toEqual([false]);
 });
 
-test("a watch takes a highly compressible request, and its events are compressed", async () => {
+test("a watch accepts a highly compressible request, and its events are compressed", async () => {
   const { open, memory } = await connected();
   const rangeEnd = Buffer.alloc(10_000, "z");
   const requestUnion = { case: "createRequest", value: { key, rangeEnd } };
@@ -82,7 +82,7 @@ test("a watch takes a highly compressible request, and its events are compressed
   }
 });
 
-test("a large request is decompressed only when it has memory", async () => {
+test("a large request is decompressed only after its memory is reserved", async () => {
   const layer = testLayer({ bytesMax: MIB });
   const [holder, waiter] = [openRequest(layer).scope, openRequest(layer).scope];
   await holder.reserve(MIB);
@@ -97,7 +97,7 @@ test("a large request is decompressed only when it has memory", async () => {
   waiter.close();
 });
 
-test("an address whose requests are slow to decode waits, and other addresses do not", async () => {
+test("slow decompression is rate-limited per address", async () => {
   let now = 0;
   const after = (ms, run) => void ((now += ms), run());
   const scope = {

@@ -1,4 +1,4 @@
-/** HTTP/2 frame by frame, for what no client library would send. */
+/** A frame-level HTTP/2 client, for input that client libraries cannot send. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { until } from "../support/until.ts";
@@ -55,7 +55,7 @@ export function callHeaders(path: string): Buffer {
   });
 }
 
-/** A connection that has sent the preface, and reads what comes. */
+/** A connection that has sent the preface, and records incoming frames. */
 export class RawConnection {
   readonly socket: Socket;
   readonly frames: Required<Omit<Frame, "flags">>[] = [];
@@ -64,7 +64,7 @@ export class RawConnection {
 
   private constructor(socket: Socket) {
     this.socket = socket;
-    socket.on("error", () => {}); // A reset is an end, too.
+    socket.on("error", () => {}); // A reset also emits `close`.
     socket.on("close", () => {
       this.isClosed = true;
     });
@@ -87,7 +87,7 @@ export class RawConnection {
     return this.socket.write(Buffer.concat(frames.map(encodeFrame)));
   }
 
-  /** How many streams the server has reset for this reason. */
+  /** How many streams the server has reset with this error code. */
   resets(code: number): number {
     return this.frames.filter(
       ({ type, payload }) => type === Type.resetStream && payload[3] === code,

@@ -1,4 +1,4 @@
-/** The server of gRPC alone, with a service that answers when the test says so. */
+/** The gRPC server in isolation, with handlers that the test controls. */
 import Fastify from "fastify";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
@@ -39,7 +39,7 @@ async function listening(methods: Iterable<readonly [string, Served]>, gate = ne
   return { server, memory, url: `http://127.0.0.1:${port}` };
 }
 
-test("a client that is cut off gets no answer any more, as that may be wrong", async () => {
+test("no response is sent after the server destroys its connections", async () => {
   const { promise, resolve } = Promise.withResolvers<object>();
   let isAsked = false;
   const check = () => {
@@ -58,7 +58,7 @@ test("a client that is cut off gets no answer any more, as that may be wrong", a
   expect([call.status, call.received]).toEqual([null, []]);
 });
 
-test("unknown fields are not kept, as there may be a million", async () => {
+test("unknown fields are discarded during decoding", async () => {
   const found: unknown[] = [];
   const check = async (request: unknown) => (found.push(request), {});
   const client = new RpcClient((await listening(served(Health, { check, watch() {} }))).url);
@@ -77,12 +77,12 @@ async function stranger(url: string): Promise<RawConnection> {
   return connection;
 }
 
-test("a call does not keep large headers that have come as a few bytes", async () => {
+test("a call whose headers expand beyond the limit is reset", async () => {
   let begun = 0;
   const watch = () => void (begun += 1);
   const { url } = await listening(served(Health, { check: async () => ({}), watch }));
   const connection = await stranger(url);
-  // HPACK: the header x with 4,000 bytes is remembered, and each further byte repeats it.
+  // HPACK: a 4,000-byte header enters the dynamic table, and each further byte references it.
   const head = Buffer.of(0x40, 1, 120, 127, 161, 30);
   const remembered = Buffer.concat([head, Buffer.alloc(4_000, "x")]);
   const call = (stream: number, more: Buffer) => {
@@ -96,7 +96,7 @@ test("a call does not keep large headers that have come as a few bytes", async (
   expect(begun).toBe(1);
 });
 
-/** Begins a call of Watch, whose handler answers each request. The client reads no response. */
+/** Starts a Watch call whose handler responds to each request. The client reads no responses. */
 async function deafCall(responseBytes: number) {
   let handled = 0;
   const watch: Handlers<typeof Watch>["watch"] = (exchange) => {
@@ -113,7 +113,7 @@ async function deafCall(responseBytes: number) {
     { type: Type.settings, payload: noWindow },
     { type: Type.headers, flags: Flag.endHeaders, stream: 1, payload },
   );
-  /** Sends so many frames, each with so many empty requests. */
+  /** Sends `frames` frames, each with `requests` empty requests. */
   const ask = (frames: number, requests: number) => {
     const payload = Buffer.concat(Array<Buffer>(requests).fill(frameOf()));
     connection.send(...Array<Frame>(frames).fill({ type: Type.data, stream: 1, payload }));
@@ -135,7 +135,7 @@ test("a stream whose responses are not read handles no more requests", async () 
 test.for([
   { length: 16_000, frames: 1 },
   { length: 65_536, frames: 4 },
-])("a part of $length bytes that waits for admission counts as memory", async (message) => {
+])("a partial message of $length bytes counts as memory before admission", async (message) => {
   const gate = new Gate();
   gate.catchingUp = () => new Promise(() => {});
   const handlers = Object.fromEntries(KV.methods.map(({ localName }) => [localName, () => {}]));
@@ -150,7 +150,7 @@ test.for([
   await until("it is counted", () => memory.bytes >= message.frames * data.payload.length);
 });
 
-test("a response that comes after the end of its call does not reach the transport", () => {
+test("a response sent after the call has ended does not reach the transport", () => {
   const watch = (exchange) => {
     exchange.end(null);
     exchange.send(Uint8Array.of(1));

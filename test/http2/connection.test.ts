@@ -27,7 +27,7 @@ const sizesOf = (frames: ReadFrame[]) =>
 const WIDE = [setting(Setting.initialWindowSize, 2 ** 30), windowUpdate(0, 2 ** 30)];
 
 describe("output", () => {
-  test("small responses of many streams are one piece, with one DATA frame each", () => {
+  test("small responses of several streams share one buffer, with one DATA frame each", () => {
     const wire = new Wire();
     for (const id of [1, 3, 5]) {
       const stream = wire.respond(id);
@@ -51,7 +51,7 @@ describe("output", () => {
     expect(onSent).toHaveBeenCalledOnce();
   });
 
-  test("streams take turns, also when the window of the connection opens frame by frame", () => {
+  test("streams send round-robin, even when the connection window opens frame by frame", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 2 ** 30));
     for (const id of [1, 3]) wire.respond(id).write(bytes(1_000_000));
@@ -61,7 +61,7 @@ describe("output", () => {
     expect(later).toEqual(["1: 16384", "3: 16384", "5: 10", "1: 16374"]);
   });
 
-  test("a stream without a window holds up no other, and follows changes of the settings", () => {
+  test("a blocked stream does not block others, and follows window size settings", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 10));
     wire.respond(1).write(bytes(100));
@@ -87,7 +87,7 @@ describe("output", () => {
     expect([onSent.mock.calls.length, wire.closedCount]).toEqual([1, 1]);
   });
 
-  test("after an early response, the rest of the request is dropped, and soon reset", () => {
+  test("after an early response, the rest of the request is discarded, then reset", () => {
     const wire = new Wire();
     for (const id of [1, 3]) wire.respond(id, 0).end();
     const upload = Array<Frame>(20).fill(data(1, bytes(16_000)));
@@ -97,7 +97,7 @@ describe("output", () => {
     expect(wire.closedCount).toBe(2);
   });
 
-  test("only the acknowledgement of a PING may wait", () => {
+  test("only PING acknowledgements are flushed lazily", () => {
     const wire = new Wire();
     wire.send(PING);
     expect(wire.wanted.at(-1)).toBe("lazily");
@@ -107,7 +107,7 @@ describe("output", () => {
 });
 
 describe("input", () => {
-  test("the window of a stream opens only when the application says so", () => {
+  test("a stream's window opens only when the application opens it", () => {
     const wire = new Wire();
     const stream = wire.respond(1, 0);
     const updates = (...frames: Frame[]) =>
@@ -122,7 +122,7 @@ describe("input", () => {
     expect(errorsIn(wire.exchange(...tooMuch))).toEqual(["reset 1: 3"]);
   });
 
-  test("the authority of etcdctl 3.4 is accepted", () => {
+  test("the nonstandard :authority of etcdctl 3.4 is accepted", () => {
     const heads = [];
     const wire = new Wire({}, ({ head }) => void heads.push(head));
     const authority = "#initially=[http://127.0.0.1:2379;http://127.0.0.1:22379]";
@@ -139,10 +139,10 @@ describe("input", () => {
   test.each<[string, Record<string, string>]>([
     ["an upper-case name", { Token: "x" }],
     ["a line break in a value", { x: "a\r\nhost: b" }],
-    ["a header of HTTP/1", { "transfer-encoding": "chunked" }],
+    ["an HTTP/1 connection header", { "transfer-encoding": "chunked" }],
     ["a pseudo-header after a regular one", { x: "y", ":status": "200" }],
     ["an empty path", { ":path": "" }],
-    ["a length that is no number", { "content-length": "-1" }],
+    ["an invalid content-length", { "content-length": "-1" }],
     ["less data than its length", { "content-length": "4" }],
     ["more data than its length", { "content-length": "2" }],
   ])("a request with %s is reset", (_what, fields) => {
@@ -153,12 +153,12 @@ describe("input", () => {
   test.each<[string, Frame[], string]>([
     ["an even stream id", [headers(2)], "0: 1"],
     ["data for an idle stream", [data(1, bytes(1))], "0: 1"],
-    ["a stream id that goes back", [headers(3), headers(1)], "3: 5"],
+    ["a decreasing stream id", [headers(3), headers(1)], "3: 5"],
     ["a frame inside a header block", [{ ...headers(1), flags: 0 }, PING], "0: 1"],
     ["a frame above the limit", [headers(1), data(1, bytes(16_385))], "1: 6"],
     ["too much padding", [headers(1), data(1, Buffer.of(1), Flag.padded)], "1: 1"],
     ["a window that overflows", [windowUpdate(0, UINT31_MAX)], "0: 3"],
-    ["a promise", [{ type: FrameType.pushPromise, stream: 1, payload: words(2) }], "0: 1"],
+    ["PUSH_PROMISE", [{ type: FrameType.pushPromise, stream: 1, payload: words(2) }], "0: 1"],
   ])("%s ends the connection", (_what, frames, error) => {
     const wire = new Wire();
     expect(errorsIn(wire.exchange(...frames))).toEqual([`goaway ${error}`]);
@@ -185,7 +185,7 @@ describe("bounds", () => {
     expect(errorsIn(wire.exchange()).at(-1)).toMatch(/^goaway \d+: 11$/);
   });
 
-  test("a response cannot be drawn byte by byte", () => {
+  test("a client cannot fetch a response with one-byte window updates", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 0));
     wire.respond(1).write(bytes(100_000));
@@ -207,7 +207,7 @@ describe("bounds", () => {
     expect(wire.closedCount).toBe(ids.length);
   });
 
-  test("a client may cancel all its waiting streams at once, again and again", () => {
+  test("a client may repeatedly cancel all its pending streams at once", () => {
     const wire = new Wire();
     for (const round of [0, 1, 2]) {
       const ids = Array.from({ length: 20_000 }, (_, at) => idOf(20_000 * round + at));
@@ -227,7 +227,7 @@ describe("bounds", () => {
     expect(errorsIn(wire.exchange()).at(-1)).toMatch(/^goaway \d+: 11$/);
   });
 
-  test("time refills the allowance", () => {
+  test("the flood allowance refills over time", () => {
     const wire = new Wire();
     for (let round = 0; round < 3; round++) {
       expect(errorsIn(wire.exchange(...Array<Frame>(5_000).fill(PING)))).toEqual([]);
@@ -235,7 +235,7 @@ describe("bounds", () => {
     }
   });
 
-  test("a header bomb and a stream above the limit fail alone", () => {
+  test("an HPACK bomb or an excess stream resets only that stream", () => {
     const wire = new Wire({ streamsMax: 1 });
     const field = Buffer.concat([Buffer.of(0x40, 1, 120, 100), Buffer.alloc(100, "x")]);
     const bomb = Buffer.concat([requestBlock(), field, Buffer.alloc(10_000, 0x80 | 62)]);
@@ -244,7 +244,7 @@ describe("bounds", () => {
     expect(wire.streams).toHaveLength(1);
   });
 
-  test("a starved stream is reset with a code after which clients resume", () => {
+  test("a stalled stream is reset with INTERNAL_ERROR, after which clients resume", () => {
     const wire = new Wire();
     wire.send(setting(Setting.initialWindowSize, 0));
     for (const id of [1, 3]) wire.respond(id).write(bytes(10_000));
@@ -287,7 +287,7 @@ describe("bounds", () => {
   });
 });
 
-test("a shutdown serves the requests that were on their way, and no later ones", () => {
+test("a shutdown serves in-flight requests, and ignores later ones", () => {
   const wire = new Wire();
   wire.connection.shutDown();
   const first = wire.exchange();

@@ -1,4 +1,4 @@
-/** An application on the transport that sends each request back, and keeps a record. */
+/** An echo server on the HTTP/2 state machine, which records its requests. */
 import { Connection } from "../../src/http2/connection.ts";
 import { encodeFields } from "../../src/http2/hpack.ts";
 import type { Stream } from "../../src/http2/stream.ts";
@@ -19,7 +19,7 @@ export class Echo {
     );
   }
 
-  /** Copies of all output. */
+  /** Drains the output, and returns a copy. */
   output(): Buffer {
     const writes: Buffer[] = [];
     while (this.connection.hasOutput) {

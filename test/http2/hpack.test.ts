@@ -23,13 +23,13 @@ test("decodes the requests of RFC 7541, appendix C.4", () => {
   expect(decode(decoder, "90bd")).toEqual(["accept-encoding gzip, deflate", "www-authenticate "]);
 });
 
-test("a repeated field is the same object", () => {
+test("a repeated field decodes to the same object", () => {
   const fields = new HpackDecoder(1_000).decode(Buffer.from("4001610162be", "hex"));
   expect(fields).toHaveLength(2);
   expect(fields?.[1]).toBe(fields?.[0]);
 });
 
-test("a list that is too large still updates the table", () => {
+test("an oversized header list still updates the dynamic table", () => {
   const decoder = new HpackDecoder(100);
   expect(decode(decoder, `${"82".repeat(10)}4001610162`)).toBeUndefined();
   expect(decode(decoder, "be")).toEqual(["a b"]);
@@ -51,7 +51,7 @@ test.each([
   expect(() => decode(new HpackDecoder(1_000), hex)).toThrow(error);
 });
 
-test("encoded fields are decoded as they were", () => {
+test("encoded fields round-trip", () => {
   const unit = fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code));
   const value = fc.oneof(fc.constantFrom("", "200"), fc.string({ unit, size: "large" }));
   const field = fc.tuple(fc.constantFrom(":status", "etag", "www-authenticate", "x-y"), value);

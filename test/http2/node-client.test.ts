@@ -41,7 +41,7 @@ function open(random: Prng, settings: Settings) {
   return { session, echo, sent };
 }
 
-/** Mostly letters, so that the client chooses the Huffman code, and every other allowed byte. */
+/** Mostly letters, so that the client uses Huffman coding, mixed with all other allowed bytes. */
 function textOf(random: Prng, length: number): string {
   const next = () => (random.chance(92) ? random.between(97, 101) : random.between(32, 255));
   const codes = Array.from({ length }, next).filter((code) => code !== 127);
@@ -70,7 +70,7 @@ async function expectEcho(session: ClientHttp2Session, random: Prng, bytesMax: n
   expect(echoed.equals(body)).toBe(true);
 }
 
-test("concurrent requests come back whole, whatever the settings and the splits", async () => {
+test("concurrent requests are echoed intact with any settings and input splits", async () => {
   for (let round = 0; round < 12; round++) {
     const random = new Prng(`${SEED}/${round}`);
     const { session, echo } = open(random, {
@@ -87,7 +87,7 @@ test("concurrent requests come back whole, whatever the settings and the splits"
   }
 });
 
-test("the bytes of a client mean the same when they are split at any position", async () => {
+test("splitting the input at any position does not change the result", async () => {
   for (let round = 0; round < 3; round++) {
     const random = new Prng(`${SEED}/split/${round}`);
     const { session, echo, sent } = open(random, {});

@@ -38,7 +38,7 @@ function acceptLarge(wire: Wire, id: number): number[] {
   return windowsIn(wire.exchange());
 }
 
-test("a node lets a client send the largest put of etcd without waiting", async () => {
+test("the initial window fits etcd's largest put", async () => {
   const site = await startEtcdSite();
   onTestFinished(() => site.close());
   const session = site.session();

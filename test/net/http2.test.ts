@@ -137,7 +137,7 @@ test("the checks of the HTTP server apply", async () => {
   expect(node.store.get(keyFor("never"))).toBeFalsy();
 });
 
-test("the HTTP server sees the address and the certificate of the client", async () => {
+test("the HTTP server sees the client's address and certificate", async () => {
   const { open } = await start({ tls: { ...tls, clientCertificates: "required" } });
   const seen = once(site.app.server, "request");
   expect((await ask(open({ cert, key }), { ":path": "/v1/status" })).status).toBe(200);
@@ -175,7 +175,7 @@ test("while the node starts, gRPC clients wait, and others are served", async ()
   expect(await call).toMatchObject({ body: "grpc" });
 });
 
-test("a connection that closes while the node starts is not kept", async () => {
+test("a connection that closes during startup is garbage-collected", async () => {
   const waiting: (() => void)[] = [];
   const { open, listener } = await start({ whenStarted: (run) => waiting.push(run) });
   const sockets: WeakRef<object>[] = [];

@@ -95,7 +95,7 @@ test("the timeouts of an HTTP server run although it does not listen itself", as
   expect(await exchange(connect(port, host), "GET / HTTP/1.1\r\n")).toMatch(/^HTTP\/1.1 408/);
 });
 
-test("a connection shows its next response, and its parser can be stopped", async () => {
+test("nextResponseOf finds the current response, and stopParser ends parsing", async () => {
   const { app, listener } = start();
   const isNext: boolean[] = [];
   app.server.prependListener("request", ({ socket }, response) => {

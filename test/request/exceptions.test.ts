@@ -9,14 +9,14 @@ import { eventually } from "../support/eventually.ts";
 import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
 
 const BUG = new Error("an injected bug");
-/** A request that has not reached the fault by then is taken for a stream that waits. */
+/** A request that has not reached the fault within this time is treated as an idle stream. */
 const QUIET_MS = 40;
 
-/** Throws at the `left`-th point that is passed; 0: at none. */
+/** Throws at the `left`-th injection point. 0 disables the fault. */
 class Fault {
   left = 0;
   hasThrown = false;
-  /** Called at each point. */
+  /** Called at each injection point. */
   onPass = () => {};
 
   pass(): void {
@@ -26,7 +26,9 @@ class Fault {
     throw BUG;
   }
 
-  /** Every method of the service and of its parts is a point. Async ones reject. */
+  /**
+   * Makes each method of the service and its components an injection point. Async methods reject.
+   */
   in(target: object, depth = 0): object {
     return new Proxy(target, {
       get: (_, name) => {
@@ -63,7 +65,7 @@ function isInternal({ kind }: Target, { status, text }): boolean {
   return status === "500" && /"code":"INTERNAL".*"outcome":"unknown"/.test(text);
 }
 
-test("an exception fails its request alone, is reported once, and keeps no memory", async () => {
+test("an exception fails only its request, is reported once, and leaks no memory", async () => {
   const etcd = await startEtcdSite();
   onTestFinished(() => etcd.close());
   const { site } = etcd;
@@ -91,7 +93,7 @@ test("an exception fails its request alone, is reported once, and keeps no memor
       Object.assign(fault, { left: point, hasThrown: false });
       const arrived = new Promise<void>((resolve) => (fault.onPass = resolve));
       const sent = send(target, { ...connection, body: bodyOf(target) });
-      // A request that is cancelled on its way would still arrive, and meet the next fault.
+      // A request that is cancelled in flight would still arrive, and trigger the next fault.
       await Promise.race([arrived, sent.ended]);
       await (point === 1 ? sent.ended : Promise.race([sent.ended, sleep(QUIET_MS)]));
       fault.left = 0;
@@ -109,7 +111,7 @@ test("an exception fails its request alone, is reported once, and keeps no memor
       ).toEqual([BUG]);
       injected += 1;
     }
-    // The work of a cancelled request must not meet the fault of the next.
+    // Wait, so that a cancelled request's work cannot trigger the next request's fault.
     while (requests.open.taken > 0) await sleep(1);
     expect(requests.memory.bytes, target.name).toBe(0);
   }

@@ -1,10 +1,10 @@
-/** A seeded part of `npm run largest`. */
+/** Runs a seeded sample of `npm run largest`. */
 import { expect, test } from "vitest";
 import { Prng } from "../support/prng.ts";
 import { runLargest } from "./largest.ts";
 import { allTargets } from "./targets.ts";
 
-test("a node with a small heap survives crowds of the largest requests", async () => {
+test("a node with a small heap survives many concurrent maximum-size requests", async () => {
   const seed = Number(process.env["PROPERTY_SEED"] ?? 1);
   const random = new Prng(String(seed));
   const all = allTargets();

@@ -1,7 +1,7 @@
 /**
- * Sends routes and RPCs at their largest sizes and counts, many at once, to a node with a heap of
- * 256 MB. `npm run largest -- [clients] [seed] [stayMs] [pattern of names]` sends all of them.
- * Requests that wait, and the largest headers, come from as many clients as a node takes.
+ * Sends many concurrent maximum-size requests to a node with a 256 MB heap. `npm run largest --
+ * [clients] [seed] [stayMs] [name pattern]` covers every route and RPC. Blocking requests and the
+ * largest headers use as many clients as the node accepts.
  */
 import { readFileSync } from "node:fs";
 import { get } from "node:http";
@@ -18,34 +18,38 @@ import { allTargets, bodyOfCall, send, type Target } from "./targets.ts";
 const MIB = 1024 * 1024;
 const VALUE_BYTES = 1.5 * MIB - 8_192;
 const KEY_BYTES = 4_096;
-/** It has all small keys. Requests that revoke a lease name another one. */
+/** The lease of all small keys. Revoke requests use a different lease. */
 const LEASE = 77;
-/** What the clients of one target send together: more than the node's whole budget. */
+/** The total upload per target, which exceeds the node's whole budget. */
 const UPLOAD_BYTES = 96 * MIB;
-/** How long clients stay that read nothing, or that wait by design. */
+/** How long non-reading clients and blocking requests stay connected. */
 const IDLE_MS = 1_500;
 const WAITING = /watch|observe|lock\/lock|campaign|waiting/i;
-/** The clients whose JSON is filled to the largest body with spaces. Each needs a whole pool. */
+/** How many clients pad their JSON to the maximum body size. Each needs a whole pool. */
 const PADDED = 4;
-/** So many clients connect at once, as more would overflow the node's listen queue. */
+/** How many clients connect at once. More would overflow the node's listen queue. */
 const BATCH = 400;
 
 export interface Run {
   readonly targets: readonly Target[];
   readonly clients: number;
-  /** The clients of a target that waits. Left out: `clients`, and no raw input is sent. */
+  /**
+   * The client count for blocking targets. If omitted, `clients` is used, and no raw input is sent.
+   */
   readonly clientsMax?: number;
   /** The number of small keys. */
   readonly keys: number;
   readonly seed: number;
   /** The longest time that the clients of a target wait for their responses. */
   readonly stayMs: number;
-  /** Selects crowds by their names. */
+  /** Selects targets by name. */
   readonly only?: RegExp;
   readonly report?: (line: string) => void;
 }
 
-/** Reads cover all data, and deletes a range of their own. `isMany`: the most parts. */
+/**
+ * Reads cover all data, and deletes use a separate range. `isMany` maximizes the number of parts.
+ */
 function valuesFor({ method }: Target, { random, peerUrl, isMany }) {
   const isTxn = method.name === "Txn";
   const count = isTxn && !isMany ? 1 : 128;
@@ -54,7 +58,7 @@ function valuesFor({ method }: Target, { random, peerUrl, isMany }) {
   return {
     bytes(field) {
       const isRange = field.parent.fields.some(({ name }) => name === "range_end");
-      // A compare looks at every key of its range, and has no limit.
+      // A compare scans its whole range, and has no limit.
       if (field.name === "range_end" && field.parent.name === "Compare") return Buffer.from("k/11");
       if (field.name === "range_end") return Buffer.from(isDelete(field) ? "d0" : "l0");
       if (isRange && field.name === "key") return Buffer.from(isDelete(field) ? "d/" : "k/");
@@ -65,7 +69,7 @@ function valuesFor({ method }: Target, { random, peerUrl, isMany }) {
     text: ({ name }) => (/^peer_?urls$/i.test(name) ? peerUrl : "n".repeat(256)),
     number({ name, parent }) {
       if (name === "ID") return parent.name === "LeaseRevokeRequest" ? 0 : LEASE;
-      // To cancel is the only valid action: there is no version to downgrade to.
+      // CANCEL is the only valid action, because there is no version to downgrade to.
       if (name === "action" && parent.name === "DowngradeRequest") return 2;
       // A transaction that reads too many keys is refused.
       if (name === "limit") return isTxn ? 300 : 0;
@@ -79,7 +83,7 @@ function valuesFor({ method }: Target, { random, peerUrl, isMany }) {
   };
 }
 
-/** The parameters that ask for the most, if the route has them. */
+/** Returns the route's path with the most expensive parameters that it supports. */
 function pathFor({ route, verb, path, isWaiting }: Target, revision: number): string {
   const isRead = verb === "GET";
   const most = {
@@ -114,7 +118,7 @@ function withWaiting(target: Target): Target[] {
   ];
 }
 
-/** The example with the largest values and lists. */
+/** Returns the route's example body, with maximum-size values and lists. */
 function bodyFor({ route, verb, isWaiting }: Target, { peerUrl, isMany }): Buffer | undefined {
   if (verb === "GET" || route.body === undefined) return undefined;
   const body = { ...route.example.body };
@@ -141,14 +145,14 @@ function bodyFor({ route, verb, isWaiting }: Target, { peerUrl, isMany }): Buffe
     body.role = { ...body.role, permissions: all };
   }
   if ("permissions" in body) body.permissions = permissions();
-  // The node is a member already, so it stays alone, and calls no other address.
+  // Use the node's own identity, so that membership does not change and no other address is called.
   const own = { name: "n1", peer_url: peerUrl };
   if ("peer_url" in body) Object.assign(body, own);
   if ("add" in body) body.add = [own];
   return Buffer.from(JSON.stringify(body));
 }
 
-/** A body for each client. They take turns with the largest parts and the most parts. */
+/** Returns one body per client, alternating between the largest parts and the most parts. */
 function bodiesFor(target: Target, { clients, ...given }): (Buffer | undefined)[] {
   const both = [false, true].map((isMany) =>
     target.kind === "http"
@@ -212,7 +216,7 @@ async function metric(url: string, name: string): Promise<number> {
   return Number(new RegExp(`^${name} (\\S+)$`, "m").exec(text)?.[1]);
 }
 
-/** Starts a client for each item. Resolves to them, and to the most open requests that it saw. */
+/** Starts one client per item. Resolves to the clients and the peak number of open requests. */
 async function inBatches(url: string, items: readonly unknown[], start) {
   const all = [];
   let open = 0;
@@ -225,8 +229,8 @@ async function inBatches(url: string, items: readonly unknown[], start) {
 }
 
 /**
- * Whether the request is malformed or beyond a limit, so that it tests nothing. The state may
- * refuse a valid one, as a crowd can create or delete a thing only once, and so may the load.
+ * Whether the request was malformed or over a limit, so that it tested nothing. Valid requests may
+ * still fail from conflicts or overload.
  */
 function isInvalid(status: string, text: string): boolean {
   const code = /^grpc (\d+)$/.exec(status)?.[1] ?? /"code":(\d+),/.exec(text)?.[1];
@@ -234,7 +238,7 @@ function isInvalid(status: string, text: string): boolean {
   return ["3", "12", "13"].includes(code) || (code === "8" && /larger than max/.test(text));
 }
 
-/** One client in four reads nothing. Resolves to how the requests ended. */
+/** Runs the clients of one target, a quarter of which do not read. Resolves to a summary. */
 async function crowd({ url, peerUrl }: Member, target: Target, options) {
   const { clients, random, stayMs, revision } = options;
   const bodies = bodiesFor(target, { clients, random, peerUrl });
@@ -267,7 +271,7 @@ async function crowd({ url, peerUrl }: Member, target: Target, options) {
   return { line, invalid };
 }
 
-/** Input that HTTP clients do not produce, by its name. */
+/** Raw input that HTTP clients cannot produce, by name. */
 function rawInputs({ clients, clientsMax }: Run, revision: number) {
   const poll = `GET /v1/kv/l/0?wait=60s&since=${revision} HTTP/1.1\r\nhost: 127.0.0.1\r\n`;
   const lines = Array.from({ length: 990 }, (_, at) => `X-Line-${at}: v${at}\r\n`).join("");
@@ -295,7 +299,10 @@ async function rawCrowd({ url }: Member, [count, text]) {
   return { line: `${count} x ${input.length} bytes, ${open} open: ${left} stay connected` };
 }
 
-/** Resolves to the revision of the store. The connections of a crowd take a while to close. */
+/**
+ * Retries a read until the previous load's connections have closed. Resolves to the store's
+ * revision.
+ */
 function untilServed(member: Member, name: string): Promise<number> {
   return until(`a read after ${name}`, async () => {
     if (!member.isRunning) throw new Error(`the node exited in ${name}: ${member.process.stderr}`);
@@ -305,7 +312,7 @@ function untilServed(member: Member, name: string): Promise<number> {
   });
 }
 
-/** Rejects unless each request is valid, and the node serves after it and releases its memory. */
+/** Rejects if a request is invalid, or if the node stops serving or does not release its memory. */
 export async function runLargest(run: Run): Promise<void> {
   const { targets, clients, clientsMax = clients, keys, seed, stayMs, only = /./, report } = run;
   const random = new Prng(String(seed));

@@ -1,4 +1,4 @@
-/** The memory budget: turns, deadlines, eviction, and what streams hold. */
+/** The memory budget: queue order, deadlines, eviction, and stream accounting. */
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { Guard } from "../../src/lib/guard.ts";
@@ -18,7 +18,7 @@ function budget() {
   return { clock, layer, open: (client?: string) => openRequest(layer, client) };
 }
 
-test("requests get memory in their order, whatever their sizes", async () => {
+test("memory is granted in arrival order, regardless of size", async () => {
   const { layer, open } = budget();
   const granted: number[] = [];
   const requests = [280, 900, 20, 20].map((size, at) => {
@@ -44,7 +44,7 @@ test("a request that waits is refused at its deadline", async () => {
   await expect(waiting).rejects.toMatchObject({ code: "OVERLOADED", outcome: "not_applied" });
 });
 
-test("requests that hold memory and need more all finish, within a bound", async () => {
+test("requests that grow their reservations never deadlock, and memory stays bounded", async () => {
   const steps = fc.array(fc.integer({ min: 17, max: 200 }), { minLength: 1, maxLength: 4 });
   const requests = fc.array(fc.tuple(fc.constantFrom("a", "b"), steps), { maxLength: 40 });
   const property = fc.asyncProperty(requests, async (all) => {
@@ -72,7 +72,7 @@ test("one address leaves room for others", () => {
   expect(open("other").scope.reserve(50 * KB, FAR)).toBe(null);
 });
 
-test("a stalled request is evicted when its memory is needed, but not for a larger user", () => {
+test("under memory pressure, only a stalled request of a heavy user is evicted", () => {
   const { clock, open } = budget();
   const [small, large, reading] = [open("other"), open("greedy"), open("greedy")];
   small.scope.response.write(new Uint8Array(10 * KB));
@@ -89,7 +89,7 @@ test("a stalled request is evicted when its memory is needed, but not for a larg
   expect(response.hasRoom()).toBe(true);
 });
 
-test("an exception in one search for stalled requests does not end the searches", () => {
+test("eviction continues after an exception in one pass", () => {
   const clock = new ManualClock();
   const report = vi.fn();
   const scheduler = new Scheduler(clock, undefined, new Guard({ failStop: vi.fn(), report }));
@@ -119,7 +119,7 @@ test("bytes that several streams send count once, until the last has sent them",
   expect(layer.memory.bytes).toBe(0);
 });
 
-test("memory stays reserved while work goes on for a client that has left", async () => {
+test("memory stays reserved until the work of a disconnected client finishes", async () => {
   const { layer, open } = budget();
   const { scope } = open();
   const work = Promise.withResolvers<void>();
@@ -145,7 +145,7 @@ test("long-lived state and the number of requests have limits", () => {
   expect(layer.errorCount).toBe(0);
 });
 
-test("an exception while a scope closes keeps no memory, and is reported", async () => {
+test("an exception while a scope closes is reported, and leaks no memory", async () => {
   const onError = vi.fn();
   const layer = testLayer({ onError });
   const { scope } = openRequest(layer);
@@ -157,7 +157,7 @@ test("an exception while a scope closes keeps no memory, and is reported", async
   expect([onError.mock.calls.length, layer.errorCount, layer.memory.bytes]).toEqual([1, 1, 0]);
 });
 
-test("a callback for the close runs even if the scope has closed before", async () => {
+test("onClose runs its callback even if the scope is already closed", async () => {
   const { scope } = budget().open();
   const run = vi.fn();
   scope.close();
@@ -166,7 +166,7 @@ test("a callback for the close runs even if the scope has closed before", async 
   expect(run).toHaveBeenCalledOnce();
 });
 
-test("many small messages that are not read count, and fill their stream", () => {
+test("small unread messages count with their overhead, and fill the stream", () => {
   const { layer, open } = budget();
   const { response } = open().scope;
   let count = 1;
@@ -180,7 +180,7 @@ test("watches and waiters leave room for short requests of their address", () =>
   expect(open().errors).toEqual([]);
 });
 
-test("a request that can neither fail nor abort is released", () => {
+test("a request is released even if its fail and abort handlers throw", () => {
   const layer = testLayer({ onError() {} });
   const broken = () => {
     throw new Error("planted");

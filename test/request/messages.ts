@@ -8,7 +8,7 @@ export interface Values {
   number(field: DescField): number;
   /** The length of a list. */
   count(field: DescField): number;
-  /** Which field of a oneof is set. Left out: the first. */
+  /** Chooses the field of a oneof to set. Default: the first. */
   choice?(fields: readonly DescField[]): DescField;
 }
 

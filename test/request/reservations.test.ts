@@ -1,4 +1,4 @@
-/** What the operations of the service reserve, and what they may not hide. */
+/** Memory reservations and error handling in the service's operations. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { CallAccess } from "../../src/etcd/access.ts";
 import { rpcMethodsOf } from "../../src/etcd/call.ts";
@@ -43,19 +43,22 @@ function txnOf(operation) {
   return { compares: [], success: [operation], failure: [] };
 }
 
-test.each(["a transaction", "a list", "a batch"])("%s reserves for deleted keys", async (kind) => {
-  await putAll("v");
-  const { revision } = service;
-  await service.txn(txnOf({ ...ALL, type: "delete", returnPrevious: false }), linearizable());
-  const { call, scope } = request();
-  if (kind === "a transaction") await service.txn(txnOf({ ...ALL, type: "get", revision }), call);
-  else if (kind === "a batch") {
-    await service.reads.getMany({ keys: NAMES.map(keyFor), revision, bytesMax: MB }, call);
-  } else await service.reads.list({ ...ALL, limit: 1_000, revision }, MB, call);
-  expect(scope.reservedBytes).toBeGreaterThan(NAMES.length * 128);
-});
+test.each(["a transaction", "a list", "a batch"])(
+  "%s at a past revision reserves memory for keys deleted since",
+  async (kind) => {
+    await putAll("v");
+    const { revision } = service;
+    await service.txn(txnOf({ ...ALL, type: "delete", returnPrevious: false }), linearizable());
+    const { call, scope } = request();
+    if (kind === "a transaction") await service.txn(txnOf({ ...ALL, type: "get", revision }), call);
+    else if (kind === "a batch") {
+      await service.reads.getMany({ keys: NAMES.map(keyFor), revision, bytesMax: MB }, call);
+    } else await service.reads.list({ ...ALL, limit: 1_000, revision }, MB, call);
+    expect(scope.reservedBytes).toBeGreaterThan(NAMES.length * 128);
+  },
+);
 
-test("a slow range is aborted for replaced values only after the history drops them", async () => {
+test("a slow range that retains old values is aborted only after compaction", async () => {
   await putAll("v".repeat(4_000));
   const slow = request();
   await service.reads.query(ALL, Number.POSITIVE_INFINITY, slow.call);
@@ -67,7 +70,7 @@ test("a slow range is aborted for replaced values only after the history drops t
   expect(slow.isAborted).toBe(true);
 });
 
-test("a lock waiter holds no memory that others wait for, and leaves with its client", async () => {
+test("a lock waiter releases its reservation, and leaves the queue on disconnect", async () => {
   const wanted = { name: "job", ttlMs: 60_000, waitMs: 60_000 };
   const waiting = async () => (await service.locks.state("job", linearizable())).waiting;
   await service.locks.acquire({ ...wanted, owner: "a" }, linearizable());
@@ -97,7 +100,7 @@ test("an exception while a backup settles the store stops the node", () => {
   expect(failStop).toHaveBeenCalledTimes(1);
 });
 
-test("a stream keeps the memory for its next large request while it handles one", async () => {
+test("a stream keeps the reservation for its next large request while handling one", async () => {
   const handle = vi.fn();
   const served = { method: Watch.method.watch, unary: null, stream: (it) => it.receive(handle) };
   const gate = new Gate();

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 
-/** Time passes only as the slices say. */
+/** A simulated event loop, in which only the work items advance the clock. */
 function loop() {
   const deferred = [];
   const done = [];
@@ -19,7 +19,7 @@ function loop() {
   return { scheduler, work, iterate, isIdle: () => deferred.length === 0 };
 }
 
-test("all kinds of work share one budget in each iteration, and take turns", () => {
+test("all kinds of work share each iteration's budget, round-robin", () => {
   const { scheduler, work, iterate, isIdle } = loop();
   for (const name of ["a1", "a2", "a3", "a4"]) scheduler.defer("a", work(name, 1));
   scheduler.defer("b", work("b1", 1));
@@ -40,7 +40,7 @@ test("an iteration has a bounded number of slices, even if no time passes", () =
   expect([iterate(), iterate()].map((done) => done.split(",").length)).toEqual([64, 36]);
 });
 
-test("inline work has its time again in the next iteration", () => {
+test("the time budget for inline work resets in the next iteration", () => {
   const { scheduler, work, iterate } = loop();
   expect(scheduler.hasTime()).toBe(true);
   work("inline", 25)();

@@ -1,4 +1,4 @@
-/** Every route and RPC of the client port, and a request to any of them. */
+/** Lists every route and RPC of the client port, and sends requests to them. */
 import { request } from "node:http";
 import type { ClientHttp2Session } from "node:http2";
 import { type DescMethod, toBinary, toJsonString } from "@bufbuild/protobuf";
@@ -43,7 +43,9 @@ export function bodyOfCall({ kind, method: { input } }: Target, values: Values):
 }
 
 export interface Sent {
-  /** Resolves to the HTTP status, `grpc N`, or `reset`; and to the end of the body or error. */
+  /**
+   * Resolves to the status (an HTTP code, `grpc N` or `reset`), and the tail of the body or error.
+   */
   readonly ended: Promise<{ readonly status: string; readonly text: string }>;
   cancel(): void;
 }

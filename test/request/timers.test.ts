@@ -20,7 +20,7 @@ function guarded() {
   return { guard, reported };
 }
 
-test("an exception in a retry fails its write or read alone", async () => {
+test("an exception in a retry fails only that write or read", async () => {
   const lab = await Lab.start(["n1"]);
   onTestFinished(() => lab.close());
   const { node, service } = await lab.leader();

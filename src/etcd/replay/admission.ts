@@ -2,7 +2,7 @@
  * Decides whether etcd applies a logged request, given the permissions and the NOSPACE alarm.
  *
  * Patch releases of etcd have added checks, and its files do not name the release. So each request
- * is judged by the most and by the least strict release, and these must agree.
+ * is evaluated as the strictest and the most lenient release would, and the results must agree.
  */
 import { UnsupportedError } from "../../etcd-data/obstacles.ts";
 import { refusalOfCommand } from "../../kv/auth/needs.ts";
@@ -27,7 +27,7 @@ export function isAdmitted(request: LoggedRequest, circumstances: Circumstances)
 function verdictsOf(request: LoggedRequest, given: Circumstances): readonly [boolean, boolean] {
   const { state, author, hasNoSpace } = given;
   const { users, leases } = state;
-  // Any change of users or roles invalidates all requests for keys that were proposed before it.
+  // Any change to users or roles invalidates all key requests that were proposed before it.
   const isCurrent = !users.isEnabled || (author?.authRevision ?? 0) >= users.revision;
   const user = author && { ...author, authRevision: users.revision };
   const isRoot = users.refusalOf(user, "root") === null;

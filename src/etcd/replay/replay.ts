@@ -1,6 +1,6 @@
 /**
- * Applies the end of etcd's log to its database, as etcd does at its next start. The requests run
- * on Quorate's store, but with etcd's permission checks and without Quorate's limits on reads.
+ * Applies the tail of etcd's log to its database, as etcd does at its next start. The requests run
+ * on Quorate's store, but with etcd's permission checks and without Quorate's read limits.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { EtcdDatabase } from "../../etcd-data/database.ts";
@@ -28,9 +28,9 @@ import { isAdmitted } from "./admission.ts";
 import { authorOf, decodeRequest, type LoggedRequest } from "./requests.ts";
 
 export interface ReplayOptions {
-  /** Becomes the hash of the state. */
+  /** The initial state digest. */
   readonly digest: Buffer;
-  /** Gets the bytes that are loaded so far, and may throw. */
+  /** Called with the number of bytes loaded so far. May throw. */
   readonly onProgress?: (bytes: number) => void;
 }
 
@@ -43,7 +43,7 @@ export async function replay(
   { digest, onProgress }: ReplayOptions,
 ): Promise<Generator<Uint8Array>> {
   const chunks = database.chunks(digest);
-  // Without a replay, the data goes from file to file.
+  // With nothing to replay, the data streams from file to file without being loaded.
   if (requests.length === 0) return chunks;
   const machine = new Machine(database, await inSlices(load(chunks), onProgress));
   for (const [at, { index, data }] of requests.entries()) {
@@ -138,7 +138,7 @@ class Machine {
         if (leases.has(request.id)) endLease(this.#state, request.id, { revision, expired: false });
         return;
       case "checkpoint":
-        // It may record a renewal, and a lease must never end early.
+        // A checkpoint may record a renewal, and a lease must never expire early.
         for (const id of request.ids) if (leases.has(id)) leases.renew(leases.of(id), time);
         return;
       case "alarm":
@@ -171,12 +171,15 @@ class Machine {
         ? "TOO_MANY_USERS"
         : changeUsers(users, change, { time: this.#fields.time, sessionsMax: null });
     if (refusal === "TOO_MANY_USERS") throw new UnsupportedError("it exceeds a limit on users");
-    // In etcd, this change alone keeps the revision.
+    // In etcd, enabling authentication is the only change that keeps the auth revision.
     if (change.type === "enable") users.revision = revision;
   }
 }
 
-/** Nobody receives the results. A read can still fail the transaction, by its revision. */
+/**
+ * Drops the results, which no client receives. A read's revision is kept, as it can fail the
+ * transaction.
+ */
 function withoutResults({ compares, success, failure }: Txn): Txn {
   return { compares, success: success.map(withoutResult), failure: failure.map(withoutResult) };
 }

@@ -50,7 +50,7 @@ export function authorOf(entry: Uint8Array): Author | null {
   return user === "" ? null : { user, authRevision };
 }
 
-/** Null: it changes nothing. Rejects with UnsupportedError or MalformedError. */
+/** Null: the request changes nothing. Rejects with UnsupportedError or MalformedError. */
 export async function decodeRequest(entry: Uint8Array): Promise<LoggedRequest | null> {
   const fields = new Fields(entry);
   const field = fields.present.find((each) => each !== ID && each !== HEADER) ?? 0;
