@@ -28,7 +28,7 @@ function apply(store: KvStore, command, time = 0) {
 const kindsAt = (store: KvStore, time: number) =>
   activeAlarms(store.alarms, store, time).map(({ kind }) => kind);
 
-test("the alarm for a refused write refuses nothing, and ends for good when there is room", () => {
+test("the refused alarm blocks no writes, and clears permanently once there is room", () => {
   const store = storeWith(quota(1_000), refused);
   expect(apply(store, put).ok).toBe(true);
   expect(kindsAt(store, 1e9)).toEqual(["refused"]);
@@ -38,7 +38,7 @@ test("the alarm for a refused write refuses nothing, and ends for good when ther
   expect(kindsAt(store, 0)).toEqual([]);
 });
 
-test("where history is kept, it stays for a minute", () => {
+test("with keepsHistory, the refused alarm lasts at least a minute", () => {
   const store = storeWith(quota(10_000, { keepsHistory: true }), refused);
   expect([kindsAt(store, 59_999), kindsAt(store, 60_000)]).toEqual([["refused"], []]);
 });
@@ -68,7 +68,7 @@ test("alarms are limited, need format 3, and do not outlast a restore", () => {
 const lock = { type: "alarm", isOn: true, kind: "import", member: "n1", neededBytes: 0 };
 const locked = () => storeWith({ type: "format", format: 4 }, put, lock);
 
-test("the lock of an import refuses what could take its revisions, also after a snapshot", () => {
+test("the import lock refuses writes and lease changes, also after a restore", () => {
   const store = new KvStore();
   const reader = store.restorer();
   for (const chunk of locked().freeze().chunks()) if (chunk.length > 0) reader.feed(chunk);

@@ -30,7 +30,7 @@ function token(user: string, hash: string, purpose: string | null = null): AuthC
 
 const ANN = { type: "putUser", user: "ann", passwordHash: "h", newRoles: ["r"] } as const;
 
-test("a cluster that is full after its upgrade adds nothing, but deletes and signs in", () => {
+test("over quota after an upgrade, additions fail but deletes and logins succeed", () => {
   const store = storeOf(2, 100_000);
   for (const each of [role("r", 100), role("s", 100), ANN]) expect(change(store, each)).toBe("ok");
   expect(store.usedBytes).toBe(0);
@@ -57,7 +57,7 @@ test("a cluster that is full after its upgrade adds nothing, but deletes and sig
   for (const each of others) expect(change(store, each), each.type).toBe("ok");
 });
 
-test("the count is equal after a restore, and returns to zero", () => {
+test("auth usage survives a restore, and returns to zero after deletes", () => {
   const store = storeOf(3, 1e9);
   const changes: readonly AuthChange[] = [
     role("r", 3),
@@ -79,7 +79,7 @@ test("the count is equal after a restore, and returns to zero", () => {
   expect(store.usedBytes).toBe(0);
 });
 
-test("a sign-in ends no session, others can sign in after a flood, and expiry frees all", () => {
+test("a login flood evicts no session, blocks no other user, and is freed on expiry", () => {
   const store = storeOf(3, 1e6);
   for (const each of [role("r", 0), ANN, { ...ANN, user: "bob" }]) change(store, each);
   const { usedBytes } = store;

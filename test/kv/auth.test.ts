@@ -1,4 +1,4 @@
-/** Users, roles and rights in the replicated state: who may have which command carried out. */
+/** Users, roles and permissions in the replicated state, and the authorization of commands. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import type { AuthChange } from "../../src/kv/auth/change.ts";
@@ -37,13 +37,13 @@ function by(user: string | Author, command: PlainCommand | Once): Command {
   return { type: "as", author: typeof user === "string" ? now(user) : user, command };
 }
 
-/** What the store says to a command of this user: ok, or why not. */
+/** Applies a command as this user, and returns "ok" or the error code. */
 function says(user: string | Author, command: PlainCommand | Once): string {
   const result = apply(store, by(user, command));
   return result.ok ? "ok" : result.code;
 }
 
-/** Switches users on, with ann, whose only role has these permissions. */
+/** Enables auth with a user ann, whose only role has these permissions. */
 function withAnn(...permissions: readonly Permission[]): void {
   change(
     { type: "addUser", user: "ann", passwordHash: "h" },
@@ -70,7 +70,7 @@ const operations: Readonly<Record<string, readonly [Operation, readonly ("read" 
   put: [putA, ["write"]],
   "put that returns the old value": [{ ...putA, returnPrevious: true }, ["read", "write"]],
   delete: [{ type: "delete", key: key("a"), returnPrevious: false }, ["write"]],
-  "delete that returns": [
+  "delete that returns the old value": [
     { type: "delete", key: key("a"), returnPrevious: true },
     ["read", "write"],
   ],
@@ -80,13 +80,13 @@ const operations: Readonly<Record<string, readonly [Operation, readonly ("read" 
 };
 const EMPTY = { compares: [], success: [], failure: [] } as const;
 const places: Readonly<Record<string, (operation: Operation) => Txn>> = {
-  "the list that is done": (operation) => ({ ...EMPTY, success: [operation] }),
-  "the list that is not done": (operation) => ({ ...EMPTY, failure: [operation] }),
-  "a transaction within": (operation) => ({
+  "the success branch": (operation) => ({ ...EMPTY, success: [operation] }),
+  "the failure branch": (operation) => ({ ...EMPTY, failure: [operation] }),
+  "a nested transaction": (operation) => ({
     ...EMPTY,
     success: [{ type: "txn", ...EMPTY, success: [operation] }],
   }),
-  "a transaction within the list that is not done": (operation) => ({
+  "a nested transaction in the failure branch": (operation) => ({
     ...EMPTY,
     failure: [
       { type: "txn", ...EMPTY, failure: [{ type: "txn", ...EMPTY, success: [operation] }] },
@@ -111,7 +111,7 @@ describe("rights", () => {
     expect(chunksOf(store)).toHaveLength(before);
   });
 
-  test("conditions, compares, leases and repeated commands tell nothing of keys either", () => {
+  test("conditions, compares, leases and replays also require key permissions", () => {
     withAnn({ key: key("a"), right: "write" }, { key: key("c"), right: "readwrite" });
     expect(says("ann", putNow)).toBe("ok");
     const isNew = { target: "createRevision", relation: "=", number: 0 } as const;
@@ -129,7 +129,7 @@ describe("rights", () => {
     expect(says("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
   });
 
-  test("only operators compact, and only root manages users, but for own tokens", () => {
+  test("compaction needs an operator, and auth changes need root except for own tokens", () => {
     withAnn({ key: key("a"), right: "readwrite" });
     const permissions = [{ key: key("a"), right: "readwrite" }] as const;
     const role = { type: "putRole", role: "r", permissions, isOperator: true } as const;
@@ -146,7 +146,7 @@ describe("rights", () => {
     );
   });
 
-  test("what was sent before users were needed is refused, and what nodes do is not", () => {
+  test("with auth on, anonymous commands are refused but internal ones are not", () => {
     withAnn();
     for (const command of [
       putNow,
@@ -160,7 +160,7 @@ describe("rights", () => {
     });
   });
 
-  test("a user who was made anew, or has another password, has to show it again", () => {
+  test("a recreated user or a changed password invalidates earlier logins", () => {
     withAnn({ key: key("a"), right: "write" });
     const before = now("ann");
     const put = { type: "txn", ...EMPTY, success: [putA] } as const;
@@ -178,7 +178,7 @@ describe("rights", () => {
     expect(says(after, put)).toBe("AUTH_OUTDATED");
   });
 
-  test("root is made with the switch, and stays as long as users are needed", () => {
+  test("enabling auth creates root, which is protected while auth is on", () => {
     const enable = { type: "auth", change: { type: "enable", passwordHash: null } } as const;
     expect(apply(store, enable)).toMatchObject({ code: "ROOT_NOT_FOUND" });
     change({ type: "addUser", user: "root", passwordHash: "h" });
@@ -194,7 +194,7 @@ describe("rights", () => {
     }
   });
 
-  test("a revoked token counts no more, nor does one whose time is over", () => {
+  test("revoked and expired tokens are rejected", () => {
     withAnn({ key: key("a"), right: "write" });
     change({ type: "addToken", user: "ann", hash: "t", purpose: "ci", ttlMs: 1_000 });
     const { clusterTime } = store;
@@ -204,12 +204,12 @@ describe("rights", () => {
     expect(store.users.refusalOf(author, "user")).toBe(null);
     change({ type: "deleteToken", hash: "t" });
     expect(store.users.refusalOf({ ...author, authRevision: 99 }, "user")).toBe("AUTH_OUTDATED");
-    // A node that had not heard of it yet has sent this on.
+    // A node that had not yet applied the revocation forwarded this command.
     expect(says({ ...author, authRevision: 99 }, putNow)).toBe("AUTH_OUTDATED");
   });
 });
 
-test("in format 2, one user cannot take the places of all tokens", () => {
+test("in format 2, one user cannot exhaust the token limit", () => {
   withAnn();
   const add = (user: string, at: number, purpose: string | null) => {
     const about = { type: "addToken", user, hash: `${user}-${at}`, purpose, ttlMs: 1e9 } as const;
@@ -219,13 +219,13 @@ test("in format 2, one user cannot take the places of all tokens", () => {
   expect(add("ann", 0, null)).toBe("ok");
   for (let at = 1; at < 1_001; at++) expect(add("ann", at, "mine")).toBe("ok");
   expect(add("ann", 1_001, "mine")).toBe("TOO_MANY_USERS");
-  // Her own session had to go, and no other.
+  // Only ann's own session was evicted.
   expect(store.users.tokens.any("ann-0")).toBe(null);
   expect(store.users.tokens.any("root-0")).not.toBe(null);
   expect(add("root", 1, "mine")).toBe("ok");
 });
 
-test("a stored result is for the user who has sent the command, or before there were users", () => {
+test("a cached response is replayed only to its user, unless it was anonymous", () => {
   const grant = {
     type: "once",
     key: "x",
@@ -241,7 +241,7 @@ test("a stored result is for the user who has sent the command, or before there 
   expect(apply(copy, by("root", grant))).toMatchObject({ isReplay: true, leases: [{ id: 2 }] });
 });
 
-test("a token makes no others, which would outlive it", () => {
+test("a token cannot create other tokens", () => {
   withAnn();
   const token = { type: "addToken", user: "ann", purpose: "ci", ttlMs: 1_000 } as const;
   change({ ...token, hash: "t" });
@@ -251,7 +251,7 @@ test("a token makes no others, which would outlive it", () => {
   expect(says("ann", more)).toBe("ok");
 });
 
-test("where there is no room, nobody learns by that what a key holds", () => {
+test("the quota check does not reveal a value's size to unauthorized users", () => {
   withAnn();
   const put = (value: string) => {
     const change = { key: key("a"), value: bytesOf(value), conditions: [], returnPrevious: false };
@@ -279,12 +279,12 @@ const someRange: fc.Arbitrary<KeyRange> = fc.oneof(
   fc.record({ key: someKey, end: fc.oneof(fc.constant(null), someKey) }),
 );
 
-/** As two roles would grant them. */
+/** Splits the ranges between two roles, and returns their union. */
 function unionOf(ranges: readonly KeyRange[]): KeyRanges {
   return new KeyRanges([0, 1].map((role) => spansOf(ranges.filter((_, at) => at % 2 === role))));
 }
 
-test("ranges cover another where all of its keys are in one of them", () => {
+test("a union of ranges covers a range exactly if it contains all its keys", () => {
   const all = [
     "\0",
     "\0\0",
@@ -314,7 +314,7 @@ test("ranges cover another where all of its keys are in one of them", () => {
   );
 });
 
-test("a lease needs the rights to its keys, however many, and none to those between", () => {
+test("a lease requires permissions for its keys, but not for keys between them", () => {
   withAnn(
     { key: key("a"), end: key("b"), right: "readwrite" },
     { key: key("c"), end: key("d"), right: "readwrite" },
@@ -332,7 +332,7 @@ test("a lease needs the rights to its keys, however many, and none to those betw
   expect(says("ann", { type: "revoke", id: 7 })).toBe("ok");
 });
 
-test("ranges cover keys where each is in one of them", () => {
+test("a union of ranges covers a key set exactly if it contains each key", () => {
   fc.assert(
     fc.property(fc.array(someRange), fc.uniqueArray(someKey), (ranges, found) => {
       const keys = found.filter((each) => each !== "").toSorted();

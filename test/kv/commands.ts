@@ -1,4 +1,4 @@
-/** Arbitrary commands of the kinds that are about more than one key: for tests of properties. */
+/** fast-check generators for transactions, lease commands and their wrappers. */
 import fc from "fast-check";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import type { Command, PlainCommand } from "../../src/kv/commands/command.ts";
@@ -8,7 +8,7 @@ import type { Query } from "../../src/kv/mvcc/query.ts";
 import { validateTxn } from "../../src/kv/commands/txn-shape.ts";
 import { key } from "./fixtures.ts";
 
-/** Few names and ids, so that commands meet. */
+/** Few keys and ids, so that commands often touch the same ones. */
 export const someName = fc.constantFrom("a", "b", "ab", "c", "single", "\xff");
 const id = fc.oneof(
   { weight: 6, arbitrary: fc.nat({ max: 5 }) },
@@ -24,7 +24,7 @@ const someValue = fc.oneof(
   fc.constantFrom("", "0", "7", "-3", "9007199254740991", "text").map(bytesOf),
   fc.uint8Array({ maxLength: 3 }),
 );
-/** Of a put. */
+/** The value of a put. */
 export const someValueChoice = fc.oneof(
   { weight: 4, arbitrary: someValue },
   { weight: 1, arbitrary: fc.constant("keep" as const) },
@@ -76,7 +76,7 @@ const compare = fc.oneof(
 );
 
 const bound = fc.nat({ max: 12 });
-/** Revisions so small that there are such keys. */
+/** Uses small revisions, so that the bounds match existing keys. */
 export const someQuery: fc.Arbitrary<Query> = fc
   .tuple(
     range,
@@ -139,14 +139,14 @@ const first = txnOf(
   fc.oneof({ weight: 4, arbitrary: operation }, { weight: 1, arbitrary: second }),
 );
 
-/** Well-formed ones, with others in them. */
+/** Valid transactions, including nested ones. */
 const someTxn: fc.Arbitrary<Txn> = txnOf(
   fc.oneof({ weight: 4, arbitrary: operation }, { weight: 1, arbitrary: first.map(inTxn) }),
 ).filter((txn) => validateTxn(txn) === null);
 
 const ids = fc.array(id, { maxLength: 4 });
 
-/** Commands of every kind; those about one key and `compact` are given. */
+/** Generates commands of all kinds. `others` supplies the single-key commands and `compact`. */
 export function commandOf(others: fc.Arbitrary<PlainCommand>): fc.Arbitrary<Command> {
   const client: fc.Arbitrary<PlainCommand> = fc.oneof(
     { weight: 3, arbitrary: others },

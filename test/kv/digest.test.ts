@@ -1,4 +1,4 @@
-/** Digests of states: the chain over all commands, and the walk over what they left (D4, D5). */
+/** The running hash over commands, and the digests of key pages (D4, D5). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ByteReader, ByteWriter, bytesOf } from "../../src/lib/bytes.ts";
@@ -21,7 +21,7 @@ function twins(): readonly [KvStore, KvStore] {
   const make = () => {
     const store = new KvStore();
     for (let i = 0; i < 40; i++) apply(store, put(`key/${i % 20}`, `value ${i}`));
-    // Between two pages of the walk there is a key that only some nodes have purged.
+    // This key lies between two pages, and only some nodes have purged it.
     apply(store, del("key/16"), put("large", "L".repeat(5_000)), compact(20));
     return store;
   };
@@ -29,7 +29,7 @@ function twins(): readonly [KvStore, KvStore] {
 }
 
 describe("a digest", () => {
-  test("a flipped bit anywhere makes another one, whatever the length", () => {
+  test("changes with any flipped bit, at any length", () => {
     for (const length of [1, 2, 3, 4, 5, 31, 32, 255, 256, 257, 1_000]) {
       const bytes = new Uint8Array(length).map((_, at) => at * 7);
       const found = new Set([digestOf(bytes)]);
@@ -42,14 +42,14 @@ describe("a digest", () => {
     }
   });
 
-  test("the same bytes cut otherwise, or in another order, make another one", () => {
+  test("depends on the order and the boundaries of its inputs", () => {
     const [a, b] = [bytesOf("abc"), bytesOf("def")];
     const all = [digestOf(a, b), digestOf(b, a), digestOf(bytesOf("abcdef")), digestOf(a)];
     all.push(digestOf(a, b, new Uint8Array()), digestOf(a, bytesOf("de"), bytesOf("f")));
     expect(new Set(all).size).toBe(all.length);
   });
 
-  test("two that differ stay different, whatever both of them add", () => {
+  test("stays different from another after equal input", () => {
     const number = fc.maxSafeNat();
     fc.assert(
       fc.property(number, number, fc.array(number, { maxLength: 20 }), (one, other, more) => {
@@ -63,7 +63,7 @@ describe("a digest", () => {
     );
   });
 
-  test("is the same after it was written and read", () => {
+  test("round-trips through its encoding", () => {
     const digest = new Digest();
     digest.bytes(bytesOf("anything"));
     const out = new ByteWriter();
@@ -71,7 +71,7 @@ describe("a digest", () => {
     expect(decodeDigest(new ByteReader(out.finish())).text).toBe(digest.text);
   });
 
-  test("is the same on every machine and in every version that is to work with this one", () => {
+  test("is stable across machines and versions", () => {
     const digest = new Digest();
     digest.number(2 ** 53 - 1);
     digest.bytes(bytesOf("Quorate"));
@@ -80,8 +80,8 @@ describe("a digest", () => {
   });
 });
 
-describe("the chain of a state", () => {
-  test("is equal after equal commands, and told at every place that is not long ago (D4)", () => {
+describe("the state hash", () => {
+  test("is equal after equal commands, and known for recent commands (D4)", () => {
     const [one, other] = twins();
     expect(one.commands).toBe(43);
     expect(other.digest).toBe(one.digest);
@@ -94,9 +94,9 @@ describe("the chain of a state", () => {
 
   test.each<[string, Partial<Version>]>([
     ["a version", { version: 9 }],
-    ["the revision of the create", { createRevision: 3 }],
+    ["the create revision", { createRevision: 3 }],
     ["a value that is longer", { stored: "value 13 and more" }],
-  ])("differs from the next write on where memory was changed: %s (D4)", (_what, change) => {
+  ])("diverges at the next write to a corrupted key: %s (D4)", (_what, change) => {
     const [one, other] = twins();
     patch(other, "key/13", change);
     expect(other.digest).toBe(one.digest);
@@ -106,7 +106,7 @@ describe("the chain of a state", () => {
     expect(other.digest).not.toBe(one.digest);
   });
 
-  test("differs at the next command, whichever it is, where a key is gone (D4)", () => {
+  test("diverges at the next command after a key is lost (D4)", () => {
     const [one, other] = twins();
     const live = other["keyspace"]["index"]["live"];
     expect(live.delete(key("key/13"))).toBe(true);
@@ -114,7 +114,7 @@ describe("the chain of a state", () => {
     expect(other.digest).not.toBe(one.digest);
   });
 
-  test("goes on after a snapshot and a restore as if there had been none (D5)", () => {
+  test("is unaffected by a snapshot and restore (D5)", () => {
     const [one, other] = twins();
     const again = restored(chunksOf(other));
     expect([again.commands, again.digest]).toEqual([one.commands, one.digest]);
@@ -124,7 +124,7 @@ describe("the chain of a state", () => {
     expect(again.digest).toBe(one.digest);
   });
 
-  test("a snapshot is of the moment it was frozen at, whatever is written meanwhile (D5)", () => {
+  test("in a snapshot ignores writes after the freeze (D5)", () => {
     const [one, other] = twins();
     const frozen = other.freeze();
     apply(other, put("key/1", "later"));
@@ -133,7 +133,7 @@ describe("the chain of a state", () => {
     expect(restored(chunks).digest).toBe(one.digest);
   });
 
-  test("places are forgotten one by one, and those far apart much later", () => {
+  test("is retained for recent commands, and longer at checkpoint intervals", () => {
     const store = new KvStore();
     const count = 3 * CHECKPOINTS_MAX + 7;
     for (let i = 0; i < count; i++) apply(store, put("k", "v"));
@@ -144,7 +144,7 @@ describe("the chain of a state", () => {
       expect(known(place)).toBe(true);
   });
 
-  test("the place to compare at is known to whoever is a little behind or ahead", () => {
+  test("is still retained at the checkpoint chosen for a comparison", () => {
     const store = new KvStore();
     for (let now = 1; now <= 4 * CHECKPOINTS_MAX; now++) {
       apply(store, put("k", "v"));
@@ -164,7 +164,7 @@ describe("the digest of a page", () => {
     while (step.done !== true) step = slices.next();
     return step.value;
   };
-  /** Of all pages, one after another. */
+  /** Returns the digests of all pages. */
   const walk = (store: KvStore, revision: number): readonly string[] => {
     const digests: string[] = [];
     for (let start: string | null = ""; start !== null; ) {
@@ -175,7 +175,7 @@ describe("the digest of a page", () => {
     return digests;
   };
 
-  test("is equal on all nodes, and of the revision alone, whatever comes after it (D4)", () => {
+  test("is equal on all nodes, and unaffected by later writes (D4)", () => {
     const [one, other] = twins();
     const { revision } = one;
     const before = walk(one, revision);
@@ -195,9 +195,9 @@ describe("the digest of a page", () => {
   test.each<[string, Partial<Version>]>([
     ["one bit of a value", { stored: "value 32" }],
     ["the version", { version: 9 }],
-    ["the revision of the create", { createRevision: 3 }],
+    ["the create revision", { createRevision: 3 }],
     ["the lease", { lease: 12 }],
-  ])("differs where memory was changed, though nobody wrote: %s (D4)", (_what, change) => {
+  ])("detects memory corruption without a write: %s (D4)", (_what, change) => {
     const [one, other] = twins();
     patch(other, "key/13", change);
     expect(walk(other, other.revision)).not.toEqual(walk(one, one.revision));

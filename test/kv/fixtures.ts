@@ -1,4 +1,4 @@
-/** Commands, stores and snapshots in few words. Keys and values are byte strings here. */
+/** Helpers that build commands, stores and snapshots. Keys and values are byte strings here. */
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
@@ -27,7 +27,7 @@ export function compact(revision: number): Command {
   return { type: "compact", revision };
 }
 
-/** Applies commands one after another, a millisecond apart, and returns what the last one gave. */
+/** Applies commands a millisecond apart, and returns the last result. */
 export function apply(store: KvStore, first: Command, ...more: readonly Command[]): KvResult {
   let result = applyOne(store, first);
   for (const command of more) result = applyOne(store, command);
@@ -38,17 +38,17 @@ function applyOne(store: KvStore, command: Command): KvResult {
   return store.apply(encodeCommand(command), store.clusterTime + 1);
 }
 
-/** What is seen of a key, with its value as text. */
+/** Converts a key's value to text, for comparisons. */
 export function shown(found: KeyValue | null): unknown {
   return found === null ? null : { ...found, value: byteString(found.value) };
 }
 
-/** Everything that a revision holds. */
+/** All keys at a revision. */
 export function allAt(store: KvStore, revision: number): readonly unknown[] {
   return ask(store, revision).items.map(shown);
 }
 
-/** Answers a query: about all keys, unless it says which. */
+/** Runs a query, over all keys by default. */
 export function ask(
   store: KvStore,
   revision: number,
@@ -79,7 +79,7 @@ export function pageQuery({
   };
 }
 
-/** Does all the slices, with `between` after each but the last. */
+/** Runs an incremental read to completion, and calls `between` between slices. */
 export function run<Result>(slices: IncrementalRead<Result>, between = () => {}): Result {
   for (;;) {
     const step = slices.next();
@@ -104,7 +104,7 @@ export function drain(chunks: Iterator<Uint8Array>): Uint8Array[] {
   return drained;
 }
 
-/** Each chunk's kind, length and checksum: enough to compare, and to be printed. */
+/** Summarizes each chunk by kind, length and checksum, for readable comparisons. */
 export function sums(chunks: readonly Uint8Array[]): string[] {
   return chunks.map((chunk) => `${chunk[0]}: ${chunk.length} bytes, ${crc32c(chunk)}`);
 }
@@ -120,7 +120,7 @@ export function restored(chunks: readonly Uint8Array[]): KvStore {
   return restore(new KvStore(), chunks);
 }
 
-/** Whether `run` throws a MalformedError. Nothing else may be thrown at bad bytes. */
+/** Whether `run` throws MalformedError. Any other error is rethrown. */
 export function isMalformed(run: () => void): boolean {
   try {
     run();

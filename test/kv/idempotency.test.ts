@@ -1,4 +1,4 @@
-/** What is remembered of commands that carry an idempotency key, and for how long (X1, X2). */
+/** The response cache for idempotency keys: its contents and its limits (X1, X2). */
 import { describe, expect, test } from "vitest";
 import { byteString, ByteWriter } from "../../src/lib/bytes.ts";
 import { applyCommand } from "../../src/kv/commands/apply.ts";
@@ -38,7 +38,7 @@ const LARGE: Metadata = {
   lease: NUMBER_MAX,
 };
 
-/** All its numbers are as large as they can be. */
+/** The result with the largest possible encoding. */
 const LARGEST: KvResult = {
   ok: true,
   revision: NUMBER_MAX,
@@ -63,7 +63,7 @@ function sizeOfOutcome(result: KvResult): number {
   return encodedOutcome(result).length;
 }
 
-/** An empty state, and whom to ask for changes of it. */
+/** An empty state, with a function that applies commands to it. */
 function stateOf() {
   const state = {
     keyspace: new Keyspace(),
@@ -85,7 +85,7 @@ describe("idempotency keys", () => {
   };
   const putOnce = (name: string) => once(name, put("k", name) as PlainCommand);
 
-  test("only so many are remembered, also after a restore: the oldest goes first", () => {
+  test("the oldest response is evicted at the count limit, also after a restore", () => {
     const store = new KvStore();
     for (let i = 0; i < TABLE_SIZE_SOFT; i++) apply(store, once(`i${i}`, { type: "clock" }));
     const other = restored(chunksOf(store));
@@ -100,7 +100,7 @@ describe("idempotency keys", () => {
 
   const nameOf = (at: number) => String(at).padStart(IDEMPOTENCY_KEY_MAX, "i");
 
-  /** Fills it with the largest there are, all of one time. Returns how many have room. */
+  /** Fills the table with maximum-size responses, and returns how many fit. */
   function fill(
     responses: IdempotencyTable,
     { from, time }: { from: number; time: number },
@@ -115,17 +115,17 @@ describe("idempotency keys", () => {
     return count;
   }
 
-  test("only so many bytes are: none goes before its time, then the oldest, a few at once", () => {
+  test("at the byte limit, responses are evicted in batches after the minimum retention", () => {
     const responses = new IdempotencyTable();
     const first = fill(responses, { from: 0, time: 1 });
-    expect(first).toBeGreaterThan(39_000); // As is promised, whatever the results are.
+    expect(first).toBeGreaterThan(39_000); // The guaranteed capacity for any results.
     expect(responses.makeRoom(1 + RESPONSE_MIN_MS, RULES)).toBe(false);
     expect(responses.size).toBe(first);
     const time = 2 + RESPONSE_MIN_MS;
     expect(fill(responses, { from: first, time })).toBe(first);
     const has = (at: number) => responses.has(nameOf(at));
     expect([has(first - 1), has(first), has(2 * first - 1)]).toEqual([false, true, true]);
-    // Whose time is not over yet stay where there are not too many.
+    // Unexpired responses stay once the table is below the soft limit.
     for (let calls = 0; calls < first; calls++)
       responses.makeRoom(time + RESPONSE_MIN_MS + 1, RULES);
     const rest = responses.size;
@@ -136,7 +136,7 @@ describe("idempotency keys", () => {
     expect(rest - responses.size).toBeLessThanOrEqual(100);
   });
 
-  test("X1: what was done is not done again, however many others come for a minute", () => {
+  test("X1: a retry within a minute is replayed, even above the soft limit", () => {
     const { ask, responses } = stateOf();
     const increment = { type: "increment", key: key("n"), by: 1, initial: 0 } as const;
     const count = { type: "txn", compares: [], success: [increment], failure: [] } as const;
@@ -148,19 +148,19 @@ describe("idempotency keys", () => {
     }
     for (let i = 0; i < 10; i++) expect(ask(putOnce(`other-${i}`), time).ok).toBe(true);
     expect(ask(once("mine", count), time)).toMatchObject({ ...done, isReplay: true });
-    // Afterwards the others count for more.
+    // After the minimum retention, the response can be evicted.
     ask(putOnce("one-more"), time + 1);
     expect(ask(once("mine", count), time + 1)).toMatchObject({ txn: { results: [{ value: 2 }] } });
   });
 
-  test("X1: what there is no room to remember is refused, and may be done later", () => {
+  test("X1: a command is refused while the cache is full, and succeeds later", () => {
     const { ask, keyspace, responses } = stateOf();
     fill(responses, { from: 0, time: 1 });
     const refused = { ok: false, code: "TOO_MANY_REPLIES", revision: 1 };
     expect(ask(putOnce("mine"), 1)).toMatchObject(refused);
     expect(ask(putOnce("mine"), 1 + RESPONSE_MIN_MS)).toMatchObject(refused);
     expect(keyspace.liveKeys).toBe(0);
-    // Others go on: those that are known already, and those who do not ask for it.
+    // Cached keys and commands without an idempotency key are unaffected.
     expect(ask(putOnce(nameOf(0)), 1)).toMatchObject({ code: "IDEMPOTENCY_CONFLICT" });
     expect(ask(put("k", "plain"), 1)).toMatchObject({ ok: true, revision: 2 });
     const done = ask(putOnce("mine"), 2 + RESPONSE_MIN_MS);
@@ -172,12 +172,12 @@ describe("idempotency keys", () => {
     });
   });
 
-  test("the largest outcome is within its bound", () => {
+  test("the largest result fits in RESPONSE_BYTES_MAX", () => {
     expect(sizeOfOutcome(LARGEST)).toBeLessThanOrEqual(RESPONSE_BYTES_MAX);
     expect(sizeOfOutcome(LARGEST)).toBeGreaterThan(RESPONSE_BYTES_MAX / 2);
   });
 
-  test("values that were read are not, so nobody is forgotten for their sake (X1)", () => {
+  test("read values are not cached, so large reads evict nothing (X1)", () => {
     const store = new KvStore();
     const large = put("large", "v".repeat(1_000_000)) as PlainCommand;
     const all = { type: "get", key: key(""), end: null, limit: 0 } as const;
@@ -202,7 +202,7 @@ describe("idempotency keys", () => {
       ];
       expect(apply(each, once("read", read))).toMatchObject({ isReplay: true, txn: { results } });
     }
-    // Far below what a snapshot can hold in one.
+    // The snapshot's chunks stay small.
     expect(Math.max(...chunks.map(({ length }) => length))).toBeLessThan(256 * 1024);
   });
 });

@@ -20,7 +20,7 @@ function apply(store: KvStore, command: Command, time = store.clusterTime): void
   store.apply(encodeCommand(command), time);
 }
 
-/** Names in no order. */
+/** Key names in scrambled order. */
 function nameOf(at: number, count: number) {
   return key(`/registry/pods/${(at * 7_919) % count}`);
 }
@@ -90,7 +90,7 @@ export function manyKeys(count: number, meter: Meter): void {
   copy(store, meter);
 }
 
-/** Pages of the keys of one lease, wherever they begin. */
+/** Lists pages of one lease's keys, from various start keys. */
 export function manyKeysOnOneLease(count: number, meter: Meter): void {
   const store = new KvStore();
   apply(store, { type: "grant", id: 1, ttlMs: TTL_MS });
@@ -108,7 +108,7 @@ export function manyKeysOnOneLease(count: number, meter: Meter): void {
   });
 }
 
-/** Leases are granted, renewed, saved and expired, beside as many cached responses. */
+/** Grants, renews, snapshots and expires leases, with an equal number of cached responses. */
 export function manyLeases(count: number, meter: Meter, batch: number = LEASES_MAX): void {
   const store = new KvStore();
   for (let at = 0; at < count; at++) {

@@ -1,4 +1,4 @@
-/** Random commands against the naive model: every answer, every revision that can be read. */
+/** Compares the store with a naive model on random commands, at every readable revision. */
 import { ABSENT, EXISTS } from "../../src/kv/commands/compare.ts";
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -9,7 +9,7 @@ import { type KvResult, KvStore } from "../../src/kv/store.ts";
 import { allAt, chunksOf, del, drain, key, put, restored, shown, sums } from "./fixtures.ts";
 import { Model, type ModelCommand } from "./model.ts";
 
-/** Freezing, reading a frozen state, and going on from it: none of that may ever be noticed. */
+/** A command, or a snapshot or restore step that must not affect any result. */
 type Action =
   | { readonly type: "command"; readonly make: (model: Model) => ModelCommand }
   | { readonly type: "freeze" }
@@ -91,7 +91,7 @@ function expectEqual(store: KvStore, model: Model): void {
   );
 }
 
-/** The oldest revision from which on there is little enough, found by trying each. */
+/** The oldest revision that leaves at most `bytesMax` of history, by linear search. */
 function revisionLeaving(model: Model, bytesMax: number): number | null {
   if (model.historyBytes(model.compactRevision) <= bytesMax) return null;
   let revision = model.compactRevision;
@@ -117,7 +117,7 @@ class Pair {
     else this.store = restored(chunksOf(this.store));
   }
 
-  /** Everything is as in the model and in the plain store, to the byte. */
+  /** Checks the store against the model, and its snapshot against the plain store's. */
   finish(): void {
     while (this.frozen.length > 0) this.thaw();
     expectEqual(this.store, this.model);
@@ -152,7 +152,7 @@ class Pair {
   }
 }
 
-test("a store answers as the model does, also frozen, restored and compacted at any time", () => {
+test("the store matches the model under random snapshots, restores and compactions", () => {
   fc.assert(
     fc.property(fc.array(action, { maxLength: 80, size: "max" }), (actions) => {
       const pair = new Pair();
@@ -163,7 +163,7 @@ test("a store answers as the model does, also frozen, restored and compacted at 
   );
 });
 
-test("the same over thousands of changes, across the blocks of the history", () => {
+test("the store matches the model across several history blocks", () => {
   const random = new Prng("history");
   const model = new Model();
   let store = new KvStore();

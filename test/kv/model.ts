@@ -1,4 +1,4 @@
-/** The store as simple as it can be: a list of changes, read through from the start every time. */
+/** A naive model of the store: a list of changes that every read replays from the start. */
 import { byteString } from "../../src/lib/bytes.ts";
 import type { Delete, PlainCommand, Put } from "../../src/kv/commands/command.ts";
 import type { Condition } from "../../src/kv/commands/compare.ts";
@@ -41,7 +41,7 @@ export class Model {
     for (const change of changes) this.changes.push({ revision: this.revision, ...change });
   }
 
-  /** Every key at a revision, in bytewise order: plain comparison of one character a byte. */
+  /** All keys at a revision, in bytewise order. */
   allAt(revision: number): ModelKey[] {
     const changes = this.changes.filter((change) => change.revision <= revision);
     return [...replay(changes).values()].sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -51,7 +51,7 @@ export class Model {
     return this.changes.filter((change) => change.revision >= revision);
   }
 
-  /** What was replaced or deleted from `revision` on, and the tombstones. */
+  /** The size of the versions replaced or deleted from `revision` on, and of their tombstones. */
   historyBytes(revision: number): number {
     let bytes = 0;
     for (const [at, change] of this.changes.entries()) {
@@ -105,7 +105,7 @@ export class Model {
   }
 }
 
-/** What is put. Where the value stays, it is what was `before`. */
+/** The value that a put writes. For `keep`, that is `before`. */
 export function valueOf({ value }: Pick<Put, "value">, before = ""): string {
   return value === "keep" ? before : byteString(value);
 }

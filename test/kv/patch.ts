@@ -1,10 +1,10 @@
-/** What a flipped bit or a bug does to a state in memory, and no command ever does. */
+/** Simulates memory corruption in a store. */
 import type { Keyspace } from "../../src/kv/mvcc/keyspace.ts";
 import type { KvStore } from "../../src/kv/store.ts";
 import type { Version } from "../../src/kv/mvcc/version.ts";
 import { key } from "./fixtures.ts";
 
-/** Changes what memory holds of a key, which must be there. */
+/** Overwrites fields of an existing key's version in place. */
 export function patch(store: KvStore, name: string, change: Partial<Version>): void {
   const { keyspace } = (store as unknown as { state: { keyspace: Keyspace } }).state;
   const live = keyspace.get(key(name));

@@ -1,4 +1,4 @@
-/** Where the state holds as much as it may, what adds is refused, and all else goes on. */
+/** At the quota, commands that add data are refused, and all others succeed. */
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
@@ -41,14 +41,14 @@ function fullStore(isDiskLow = false): KvStore {
 describe.each([
   ["memory", false],
   ["a disk", true],
-])("where there is no room left in %s", (_what, isDiskLow) => {
+])("with no space left in %s", (_what, isDiskLow) => {
   const increment = { type: "increment", key: key("n"), by: 1, initial: 0 } as const;
   const add = { type: "put", key: key("new"), value: bytesOf("v"), returnPrevious: false } as const;
   const inner = { type: "txn", compares: [], success: [], failure: [increment] } as const;
 
   test.each<[string, Command]>([
     ["a put", put("new", "v")],
-    ["a put in place of another", put("k1", "v")],
+    ["an overwrite", put("k1", "v")],
     ["a counter", txn(increment)],
     ["a transaction that puts", txn({ ...add, lease: { kind: "none" } })],
     ["a transaction that may put", txn(inner)],
@@ -66,20 +66,20 @@ describe.each([
   test.each<[string, Command]>([
     ["a delete", remove("k1")],
     ["a delete with an idempotency key", { type: "once", key: "i", command: remove("k1") }],
-    ["a delete of many", txn(range)],
+    ["a range delete", txn(range)],
     ["a compaction", { type: "compact", revision: 50 }],
     ["a renewal", { type: "renew", ids: [7] }],
     ["the renewal of a lock", putWith("held", "owner", { kind: "ttl", ttlMs: 9_000 })],
     ["a revocation", { type: "revoke", id: 7 }],
     ["an expiry", { type: "expire", ids: [7] }],
-    ["the time", { type: "clock" }],
-  ])("%s goes on", (_name, command) => {
+    ["a clock command", { type: "clock" }],
+  ])("%s succeeds", (_name, command) => {
     const store = fullStore(isDiskLow);
     expect(store.hasRoom(encodeCommand(command))).toBe(true);
     expect(apply(store, command)).toMatchObject({ ok: true });
   });
 
-  test("a restored state refuses alike, until there is a greater quota", () => {
+  test("a restored store also refuses writes until the quota is raised", () => {
     const store = fullStore(isDiskLow);
     const other = restored(chunksOf(store));
     expect([other.quota, other.usedBytes]).toEqual([store.quota, store.usedBytes]);
@@ -92,7 +92,7 @@ describe.each([
   });
 });
 
-test("deletes alone make room, at once, also where they carry an idempotency key", () => {
+test("deletes free space immediately, even with an idempotency key", () => {
   const store = new KvStore();
   apply(store, quota(4 * MIB));
   let count = 0;
@@ -104,7 +104,7 @@ test("deletes alone make room, at once, also where they carry an idempotency key
   }
 });
 
-test("history gives way, so that one large key can be overwritten without end", () => {
+test("history is trimmed, so a large key can be overwritten indefinitely", () => {
   const store = new KvStore();
   apply(store, quota(8 * MIB));
   for (let i = 0; i < 100; i++) {
@@ -114,7 +114,7 @@ test("history gives way, so that one large key can be overwritten without end", 
   expect(store.problemAt(store.revision - 1)).toBeNull();
 });
 
-describe("history that is kept", () => {
+describe("with keepsHistory, history", () => {
   const keeping = { type: "quota", bytes: MIB, isDiskLow: false, keepsHistory: true } as const;
   const overwrite = put("hot", "v".repeat(100_000));
 
@@ -132,7 +132,7 @@ describe("history that is kept", () => {
     }
   });
 
-  test("has room again after a delete of all keys, and a compaction", () => {
+  test("is freed by deleting all keys and compacting", () => {
     const store = new KvStore();
     apply(store, keeping);
     for (let at = 0; apply(store, put(`k${at}`, "v".repeat(100_000))).ok; at++);
@@ -143,7 +143,7 @@ describe("history that is kept", () => {
     expect(store.compactRevision).toBe(revision);
   });
 
-  test("has a limit even so, as renewals of locks are never refused", () => {
+  test("is still bounded, because lock renewals are never refused", () => {
     const store = new KvStore();
     apply(store, keeping);
     const renewal = putWith("held", "v".repeat(4_000), { kind: "ttl", ttlMs: 1e6 });
@@ -173,7 +173,7 @@ test("a quota for etcd counts 36 bytes per version and 28 per lease, also after 
   expectUsed(28 + 38);
 });
 
-test("a large delete makes room at once, also of keys with leases of their own", () => {
+test("a bulk delete of keys with TTLs frees space immediately", () => {
   const store = new KvStore(10);
   for (let at = 0; at < 100; at++) apply(store, putWith(`k${at}`, "", { kind: "ttl", ttlMs: 1e6 }));
   apply(store, quota(store.usedBytes));
@@ -184,7 +184,7 @@ test("a large delete makes room at once, also of keys with leases of their own",
   expect(apply(store, next)).toMatchObject({ ok: true });
 });
 
-test("what a delete of everything leaves gives way, too", () => {
+test("the history of a bulk delete is trimmed too", () => {
   const store = new KvStore();
   apply(store, quota(4 * MIB));
   for (const round of ["a", "b"]) {
@@ -192,19 +192,19 @@ test("what a delete of everything leaves gives way, too", () => {
     const all = { type: "delete", key: key("a"), end: null, returnPrevious: false } as const;
     if (round === "a") apply(store, txn(all));
   }
-  // A snapshot has what is in memory.
+  // The snapshot's size stands in for the memory in use.
   const bytes = chunksOf(store).reduce((sum, chunk) => sum + chunk.length, 0);
   expect(bytes).toBeLessThan(5 * MIB);
 });
 
-test("history has some room where there is none for keys", () => {
+test("a full store still keeps some history", () => {
   const store = fullStore();
   const { revision } = store;
   apply(store, remove("k1"));
   expect(store.problemAt(revision)).toBeNull();
 });
 
-test("a restored state forgets alike, whatever was purged before", () => {
+test("a restored store trims history identically, regardless of purging", () => {
   const store = new KvStore();
   apply(store, quota(100_000));
   const fill = (each: KvStore, at: number) => {
@@ -221,7 +221,7 @@ test("a restored state forgets alike, whatever was purged before", () => {
   expect(store.compactRevision).toBeGreaterThan(150);
 });
 
-test("replies have room of their own, which is free again a minute later", () => {
+test("the response cache has its own limit, and frees space after a minute", () => {
   const store = new KvStore();
   apply(store, quota(MIB));
   const putOnce = (at: number, time: number) => {

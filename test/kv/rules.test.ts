@@ -101,7 +101,7 @@ const FORMAT_3 = {
 /** Unreleased: its values may change until it is released. */
 const FORMAT_4 = { ...FORMAT_3 };
 
-/** Numbers in src/kv that are not in rules.ts, and why they are no rules. */
+/** The numeric constants in src/kv outside rules.ts, by the reason why they are not rules. */
 const OTHER_NUMBERS = {
   "codes in commands and digests, which the golden logs contain": [
     "commands/command.ts: HAS_LEASE",
@@ -135,7 +135,7 @@ test("every format has the rules that are recorded for it", () => {
   expect(all).toEqual([FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4]);
 });
 
-test("every other numeric constant of the state machine is known to be no rule", () => {
+test("every numeric constant outside rules.ts is listed as not affecting results", () => {
   const folder = join(import.meta.dirname, "../../src/kv");
   // Snapshots have a format number of their own.
   const files = readdirSync(folder, { recursive: true, encoding: "utf8" }).filter(

@@ -1,4 +1,4 @@
-/** The rules of revisions, one by one: what changes them, what they mean, what cannot be read. */
+/** Revisions, conditions, compaction, ranges and the digest of the store. */
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../src/lib/assert.ts";
 import type { Command } from "../../src/kv/commands/command.ts";
@@ -9,7 +9,7 @@ import { patch } from "./patch.ts";
 
 const missing = null;
 
-describe("what a command does to the revision and to the key", () => {
+describe("revision and key metadata after commands", () => {
   const once = { version: 1, createRevision: 2, modRevision: 2 };
   test.each<[string, Command[], { revision: number; key: typeof once | null }]>([
     ["nothing was written", [compact(1)], { revision: 1, key: missing }],
@@ -29,7 +29,7 @@ describe("what a command does to the revision and to the key", () => {
       { revision: 3, key: missing },
     ],
     [
-      "after a delete the version begins anew",
+      "the version restarts after a delete",
       [put("k", "a"), put("k", "b"), del("k"), put("k", "c")],
       { revision: 5, key: { version: 1, createRevision: 5, modRevision: 5 } },
     ],
@@ -58,17 +58,17 @@ describe("conditions", () => {
   const notAt = (n: number): Condition => ({ target: "modRevision", relation: "!=", number: n });
 
   test.each<[string, readonly [Command, ...Command[]], Condition[], KvRefusal | "ok"]>([
-    ["the version it has", exists, [version(2)], "ok"],
-    ["a version it had", exists, [version(1)], "VERSION_MISMATCH"],
+    ["the current version", exists, [version(2)], "ok"],
+    ["an old version", exists, [version(1)], "VERSION_MISMATCH"],
     ["create only, and it is there", exists, [version(0)], "VERSION_MISMATCH"],
     ["create only, and it is gone", gone, [version(0)], "ok"],
     ["a version of a key that is gone", gone, [version(1)], "KEY_NOT_FOUND"],
-    ["the revision it has", exists, [at(3)], "ok"],
-    ["a revision it had", exists, [at(2)], "PRECONDITION_FAILED"],
+    ["the current revision", exists, [at(3)], "ok"],
+    ["an old revision", exists, [at(2)], "PRECONDITION_FAILED"],
     ["the revision of its delete", gone, [at(3)], "PRECONDITION_FAILED"],
     ["revision 0 of a key that is gone", gone, [at(0)], "ok"],
-    ["not the revision it has", exists, [notAt(3)], "PRECONDITION_FAILED"],
-    ["not a revision it had", exists, [notAt(2)], "ok"],
+    ["not the current revision", exists, [notAt(3)], "PRECONDITION_FAILED"],
+    ["not an old revision", exists, [notAt(2)], "ok"],
     ["not some revision, and it is gone", gone, [notAt(2)], "ok"],
     ["exists", exists, [EXISTS], "ok"],
     ["exists, and it is gone", gone, [EXISTS], "PRECONDITION_FAILED"],
@@ -96,7 +96,7 @@ describe("conditions", () => {
     }
   });
 
-  test("a refusal says what the key is", () => {
+  test("a failed condition returns the key's current metadata", () => {
     const store = new KvStore();
     expect(apply(store, put("k", "a"), put("k", "b", version(7)))).toEqual({
       ok: false,
@@ -107,7 +107,7 @@ describe("conditions", () => {
   });
 });
 
-test("the previous version is returned where that was asked for", () => {
+test("the previous version is returned only on request", () => {
   const store = new KvStore();
   const previousOf = (command: Command) => {
     const result = apply(store, command);
@@ -143,7 +143,7 @@ describe("compaction", () => {
     expect(store.compactRevision).toBe(expected === "ok" ? revision : 4);
   });
 
-  test("what is older cannot be read, the revision itself and later can (R13)", () => {
+  test("only revisions from the compaction revision on are readable (R13)", () => {
     const store = written();
     const before = [4, 5, 6].map((revision) => allAt(store, revision));
     apply(store, compact(4));
@@ -158,14 +158,14 @@ describe("compaction", () => {
     expect(() => allAt(store, 7)).toThrow(AssertionError);
   });
 
-  test("a key that is written again and again keeps only what is not compacted", () => {
+  test("a frequently rewritten key retains only uncompacted versions", () => {
     const store = new KvStore();
     for (let i = 0; i < 500; i++) {
       apply(store, put("k", "x".repeat(100)), del("k"), put("k", "y"));
       apply(store, compact(store.revision - 2));
     }
     expect(store.historyBytes).toBeLessThan(1000);
-    // Through the snapshot, for what is in memory: one base and three changes.
+    // The snapshot shows what is retained: one base version and three changes.
     expect(chunksOf(store).reduce((sum, chunk) => sum + chunk.length, 0)).toBeLessThan(200);
   });
 });
@@ -176,7 +176,7 @@ describe("ranges", () => {
 
   test.each<[string, { start: string; end: string | null; at: number; limit: number }, string]>([
     ["all", { start: "", end: null, at: 7, limit: 9 }, "a c d e"],
-    ["the end is not in it", { start: "a", end: "d", at: 7, limit: 9 }, "a c"],
+    ["the end is exclusive", { start: "a", end: "d", at: 7, limit: 9 }, "a c"],
     ["from a key that is not there", { start: "b", end: null, at: 7, limit: 9 }, "c d e"],
     ["before a delete", { start: "", end: null, at: 5, limit: 9 }, "a b c d"],
     ["before the first write", { start: "", end: null, at: 1, limit: 9 }, ""],
@@ -192,7 +192,7 @@ describe("ranges", () => {
     expect([...items.map((item) => item.key), ...(more ? ["…"] : [])].join(" ")).toBe(expected);
   });
 
-  test("pages at one revision make one view, whatever is written meanwhile (R12)", () => {
+  test("pages at one revision are consistent despite concurrent writes (R12)", () => {
     const paged = new KvStore();
     for (let i = 0; i < 20; i++) apply(paged, put(`k${String(i).padStart(2, "0")}`, "old"));
     const { revision } = paged;
@@ -214,16 +214,16 @@ describe("the digest", () => {
   test.each<[string, (store: KvStore) => void]>([
     ["another command", (store) => apply(store, put("k", "b"))],
     ["another time", (store) => store.apply(new Uint8Array([1, 3, 1]), store.clusterTime + 2)],
-    ["a command more", (store) => apply(store, compact(1), compact(1))],
+    ["an extra command", (store) => apply(store, compact(1), compact(1))],
     ["a refusal", (store) => apply(store, compact(9))],
-  ])("tells apart: %s", (_, change) => {
+  ])("differs after %s", (_, change) => {
     const [one, other] = [new KvStore(), new KvStore()];
     apply(one, compact(1));
     change(other);
     expect(other.digest).not.toBe(one.digest);
   });
 
-  test("tells apart states in which the same command has another result", () => {
+  test("differs if the same command has a different result", () => {
     const [one, other] = [new KvStore(), new KvStore()];
     for (const store of [one, other]) apply(store, put("k", "a"));
     patch(other, "k", { version: 2 });
@@ -234,7 +234,7 @@ describe("the digest", () => {
   });
 });
 
-test("only so many leases are due together as have few keys, or one that has many", () => {
+test("a batch of expired leases is limited by key count, but has at least one lease", () => {
   const store = new KvStore();
   for (const id of [1, 2, 3]) apply(store, { type: "grant", id, ttlMs: 1_000 });
   for (const [name, id] of Object.entries({ a: 1, b: 1, c: 1, d: 2, e: 2 })) {
@@ -244,7 +244,7 @@ test("only so many leases are due together as have few keys, or one that has man
   expect(due).toEqual([[1], [1], [1], [1, 2], [1, 2, 3]]);
 });
 
-test("a command that cannot be read, or a time that goes back, is a bug: nothing goes on", () => {
+test("an undecodable command or a decreasing time fails an assertion", () => {
   const store = new KvStore();
   expect(() => store.apply(new Uint8Array([9]), 1)).toThrow(AssertionError);
   apply(store, put("k", "a"));

@@ -1,6 +1,6 @@
 /**
- * Transactions, leases and idempotency keys against the simple model, with a store beside it that
- * is restored from its own snapshot at any time: nobody may notice (D1, X2).
+ * Compares transactions, leases and idempotency keys with a naive model. A second store is restored
+ * from its own snapshot at random times, and must give the same results (D1, X2).
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -29,7 +29,7 @@ import { isHidden, WholeModel } from "./whole-model.ts";
 
 interface Step {
   readonly command: Command;
-  /** Cluster time that goes by before it. */
+  /** The cluster time that passes before the command. */
   readonly waitMs: number;
   readonly restarts: boolean;
   readonly purges: boolean;
@@ -77,7 +77,7 @@ function eventsOf(store: KvStore): unknown[] {
   );
 }
 
-/** Page by page, of two keys at most. */
+/** Lists a lease's keys in pages of at most two. */
 function keysOn(store: KvStore, lease: LeaseId): readonly Key[] {
   const found: Key[] = [];
   for (let pages = 0; pages < 1_000; pages++) {
@@ -114,7 +114,7 @@ function expectEqual(store: KvStore, model: WholeModel, time: number): void {
   expect(store.leases.due(time, 3)).toEqual(first.map(({ id }) => id));
 }
 
-test("every command is answered as the model does, restored at any time or never", () => {
+test("all commands match the model, with or without restores", () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 60, size: "max" }),
@@ -132,7 +132,7 @@ test("every command is answered as the model does, restored at any time or never
           expect(plainly(plain.apply(bytes, time))).toEqual(expected);
           expect(plainly(store.apply(bytes, time))).toEqual(expected);
           expect(store.digest).toBe(plain.digest);
-          // What is freed when differs from node to node, and nobody may notice.
+          // Nodes purge at different times, which must not affect results.
           if (purges) store.purge(1e9);
           if (restarts) store = restore(new KvStore(max), chunksOf(store));
         }
@@ -156,7 +156,7 @@ test("every command is answered as the model does, restored at any time or never
   );
 });
 
-test("a command applies whatever its numbers are, and a snapshot can be made", () => {
+test("commands with extreme numbers apply, and survive a snapshot", () => {
   const max = Number.MAX_SAFE_INTEGER;
   const store = new KvStore();
   const lease = { kind: "ttl", ttlMs: max } as const;

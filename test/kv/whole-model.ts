@@ -1,6 +1,6 @@
 /**
- * All commands as simple as they can be: plain maps, looked through from end to end, and copied
- * before a transaction. It shares no code with the store but the names of things.
+ * A naive model of all commands, with plain maps that are scanned in full and copied before each
+ * transaction. It shares no logic with the store.
  */
 import { bytesOf, byteString } from "../../src/lib/bytes.ts";
 import {
@@ -32,7 +32,7 @@ interface ModelLease {
 }
 interface CachedResponse {
   readonly name: string;
-  /** Null: the client gave none, so it may be any. */
+  /** Null for an anonymous client, which matches any user. */
   readonly user: string | null;
   readonly bytes: string;
   readonly time: number;
@@ -47,7 +47,7 @@ interface ModelEvent {
 
 const RESPONSE_TTL_MS = 10 * 60_000;
 const NUMBER_MAX = 2 ** 53 - 1;
-/** From here on leases belong to one key; smaller ones that do are hidden from clients. */
+/** The first id of TTL leases. Those with smaller ids are hidden from clients. */
 const OWN_MIN = 2 ** 52;
 
 export function isHidden({ id, isTtlLease }: ModelLease): boolean {
@@ -56,7 +56,7 @@ export function isHidden({ id, isTtlLease }: ModelLease): boolean {
 
 export class WholeModel {
   revision = 1;
-  /** The oldest that can be read. */
+  /** The oldest readable revision. */
   oldest = 0;
   keys = new Map<string, Entry>();
   /** All keys as they were, by revision. */
@@ -66,7 +66,7 @@ export class WholeModel {
   private nextLease = 1;
   private replies: CachedResponse[] = [];
   private time = 0;
-  /** Of the command under way. */
+  /** The revision that the current command writes. */
   private at = 0;
 
   apply(command: Command, time: number): object {
@@ -181,7 +181,7 @@ export class WholeModel {
     return this.done({ txn: this.carryOut(txn, before) });
   }
 
-  /** Compares see what was `before` everything, operations what is now. */
+  /** Compares see the state `before` the transaction, and operations see the current state. */
   private carryOut(txn: Txn, before: ReadonlyMap<string, Entry>): object {
     const succeeded = txn.compares.every((compare) => holds(compare, before));
     const list = succeeded ? txn.success : txn.failure;
@@ -251,7 +251,7 @@ export class WholeModel {
     this.events.push({ revision: this.at, key: entry.key, type });
   }
 
-  /** A lease of its own goes. */
+  /** Removes the key's TTL lease, if it has one. */
   private leave({ lease = 0 }: Entry): void {
     if (this.leases.get(lease)?.isTtlLease === true) this.leases.delete(lease);
   }
@@ -303,7 +303,7 @@ export class WholeModel {
   }
 }
 
-/** What those are told who ask again: no values that were read, and that they are left out. */
+/** The replayed form of a result: read values are removed, and `more` is set. */
 function withoutValues(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutValues);
   if (typeof value !== "object" || value === null) return value;
@@ -315,7 +315,7 @@ function withoutValues(value: unknown): unknown {
   return { ...all, items: [], more: more === true || items.length > 0 };
 }
 
-/** What would be carried out, one after another. */
+/** The operations that the transaction would run, in order. */
 function flatten(txn: Txn, keys: ReadonlyMap<string, Entry>): { readonly all: Operation[] } {
   const list = txn.compares.every((compare) => holds(compare, keys)) ? txn.success : txn.failure;
   return {

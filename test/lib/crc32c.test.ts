@@ -14,7 +14,7 @@ test("has the check value of the standard", () => {
   expect(crc32c(bytesOf("123456789"))).toBe(0xe3069283);
 });
 
-test("long inputs are reduced, and have the checksum of the tables at any length and seed", () => {
+test("reduced inputs match the table-based CRC at any length and seed", () => {
   expect(createReducer()).not.toBeNull();
   const around = (length: number) => Array.from({ length: 80 }, (_, at) => length - 40 + at);
   const lengths = [512, 4096, REDUCED_BYTES_MAX, 2 * REDUCED_BYTES_MAX + 512].flatMap(around);

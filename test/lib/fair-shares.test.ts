@@ -1,8 +1,8 @@
-/** Who may have how much of what all clients need. */
+/** The fair division of a limited resource among clients. */
 import { expect, test } from "vitest";
 import { FairShares } from "../../src/lib/fair-shares.ts";
 
-/** Takes one at a time, for as long as it may. Returns how many that were. */
+/** Takes one unit at a time until refused, and returns the count. */
 function takeAll(shares: FairShares, who: string): number {
   let count = 0;
   for (; shares.hasRoom(who); count++) shares.take(who);
@@ -13,7 +13,7 @@ test.each([
   [3, 2],
   [11, 10],
   [12_288, 11_170],
-])("of %i, one alone has %i, and another finds the rest", (max, most) => {
+])("of %i units, one client gets %i, and another still finds room", (max, most) => {
   const shares = new FairShares(max);
   expect(takeAll(shares, "greedy")).toBe(most);
   expect(shares.hasRoom("other")).toBe(true);
@@ -21,7 +21,7 @@ test.each([
   expect(shares.taken).toBeLessThanOrEqual(max);
 });
 
-test("what is given back is there for others", () => {
+test("released units are available to other clients", () => {
   const shares = new FairShares(10);
   shares.take("a", 9);
   expect(shares.hasRoom("b", 2)).toBe(false);

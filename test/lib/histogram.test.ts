@@ -4,7 +4,7 @@ import { Histogram } from "../../src/lib/histogram.ts";
 import { Meter } from "../../src/lib/sliding-window.ts";
 
 describe("durations", () => {
-  test("are counted up to each bound, and those that equal it too", () => {
+  test("are counted in cumulative buckets with inclusive bounds", () => {
     const histogram = new Histogram(1);
     for (const ms of [0, 0.5, 1, 1.001, 2, 3, 4, 4.1, 1e12]) histogram.observe(0, ms);
     const buckets = histogram.cumulative(4);
@@ -18,7 +18,7 @@ describe("durations", () => {
     expect(histogram.sumMs).toBeCloseTo(1e12 + 15.601, 2);
   });
 
-  test.each([0.02, 0.3, 1, 3.1, 77, 5_000])("of %d ms are told to a quarter", (ms) => {
+  test.each([0.02, 0.3, 1, 3.1, 77, 5_000])("of %d ms give a p99 within 25 percent", (ms) => {
     const histogram = new Histogram(1);
     for (let count = 0; count < 100; count++) histogram.observe(500, ms);
     histogram.observe(500, 60_000);
@@ -27,7 +27,7 @@ describe("durations", () => {
     expect(p99Ms).toBeLessThanOrEqual(1.25 * ms + 1 / 64);
   });
 
-  test("are forgotten after some seconds, although no timer runs", () => {
+  test("leave the sliding window without a timer", () => {
     const histogram = new Histogram(1);
     expect(histogram.recent(0)).toEqual({ perSecond: 0, p99Ms: null });
     for (let at = 0; at < 60_000; at += 10) histogram.observe(at, 1);
@@ -38,7 +38,7 @@ describe("durations", () => {
   });
 });
 
-test("a meter tells the rate of whole seconds, and the sum of all", () => {
+test("a meter reports a recent rate and a total", () => {
   const meter = new Meter();
   meter.add(100, 30);
   meter.add(1_900, 60);

@@ -1,4 +1,4 @@
-/** The Runtime on Node's event loop: what is read before what, above all after a pause. */
+/** The production clock, and the order of timers and socket reads after a pause. */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
@@ -34,7 +34,7 @@ function block(ms: number): void {
   while (performance.now() < end);
 }
 
-/** What came first after a pause during which a peer has spoken, with ticks made by `every`. */
+/** Returns the order of a tick and a heartbeat that both became due during a pause. */
 async function orderAfterPause(every: Runtime["every"]): Promise<string[]> {
   const { near, far } = await socketPair();
   const order: string[] = [];
@@ -50,7 +50,7 @@ async function orderAfterPause(every: Runtime["every"]): Promise<string[]> {
       order.push("tick");
       resolve();
     });
-    // Immediates run between reading the sockets and the timers: the wrong place for a pause.
+    // Immediates run after the poll phase and before timers, the worst place for a pause.
     setImmediate(() => {
       near.write("heartbeat");
       block(50);
@@ -60,14 +60,14 @@ async function orderAfterPause(every: Runtime["every"]): Promise<string[]> {
   return order;
 }
 
-test("after a pause, a tick comes behind what the sockets hold", async () => {
+test("after a pause, pending socket data is read before a tick runs", async () => {
   expect(await orderAfterPause((ms, run) => nodeClock.every(ms, run))).toEqual([
     "heartbeat",
     "tick",
   ]);
 });
 
-test("a bare timer would come before it: the pause of the test is a real one", async () => {
+test("control: a plain setInterval fires before the socket data", async () => {
   const bare = (ms: number, run: () => void) => {
     const timer = setInterval(run, ms);
     return () => clearInterval(timer);
@@ -75,10 +75,10 @@ test("a bare timer would come before it: the pause of the test is a real one", a
   expect(await orderAfterPause(bare)).toEqual(["tick", "heartbeat"]);
 });
 
-test("a stopped clock ticks no more, not even a tick that was due", async () => {
+test("canceling an interval also cancels a tick that is already due", async () => {
   let ticks = 0;
   await new Promise<void>((resolve) => {
-    // In the next timers phase the clock is due, and puts its work off; then this stops it.
+    // In the next timers phase, the interval defers its callback, and the timeout cancels it.
     setImmediate(() => {
       const stop = nodeClock.every(1, () => {
         ticks += 1;
@@ -93,7 +93,7 @@ test("a stopped clock ticks no more, not even a tick that was due", async () => 
   expect(ticks).toBe(0);
 });
 
-test("turns run after the present one, in order", async () => {
+test("deferred callbacks run after the current task, in order", async () => {
   const order: string[] = [];
   await new Promise<void>((resolve) => {
     nodeClock.defer(() => order.push("first"));

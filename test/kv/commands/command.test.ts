@@ -1,4 +1,4 @@
-/** Commands survive their bytes, and nothing else passes as one. */
+/** Encoding, decoding and validation of commands. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../src/lib/assert.ts";
@@ -47,7 +47,6 @@ const change = {
   returnPrevious: fc.boolean(),
 };
 
-/** A command of any kind; with what operation.ts tells of transactions. */
 const command = commandOf(
   fc.oneof(
     fc.record(
@@ -64,7 +63,7 @@ const command = commandOf(
   ),
 );
 
-test("what is encoded is what is decoded", () => {
+test("commands round-trip through their encoding", () => {
   fc.assert(
     fc.property(command, (given) => {
       expect(decodeCommand(encodeCommand(given))).toEqual(given);
@@ -73,7 +72,7 @@ test("what is encoded is what is decoded", () => {
   );
 });
 
-test("no bytes do worse than to be refused", () => {
+test("random bytes decode or throw MalformedError", () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
       isMalformed(() => decodeCommand(bytes));
@@ -82,7 +81,7 @@ test("no bytes do worse than to be refused", () => {
   );
 });
 
-test("damaged commands are refused, or are other commands within all limits", () => {
+test("corrupted commands are rejected or decode to valid commands", () => {
   const damage = fc.record({ at: fc.nat(), byte: fc.integer({ min: 0, max: 255 }) });
   fc.assert(
     fc.property(command, fc.array(damage, { minLength: 1, maxLength: 3 }), (given, damages) => {
@@ -94,7 +93,7 @@ test("damaged commands are refused, or are other commands within all limits", ()
   );
 });
 
-test("a part of a command, or more than one, is none", () => {
+test("truncated commands and trailing bytes are rejected", () => {
   fc.assert(
     fc.property(command, fc.nat(), (given, cut) => {
       const bytes = encodeCommand(given);
@@ -127,7 +126,7 @@ const incrementOf = (name: string): Operation => {
 const txn = (success: readonly Operation[], failure: readonly Operation[] = []) => {
   return { type: "txn", compares: [], success, failure } as const;
 };
-/** So many transactions in one. */
+/** A transaction with `depth` levels of nesting. */
 const nested = (depth: number): ReturnType<typeof txn> => {
   return depth === 0 ? txn([GET]) : txn([nested(depth - 1)]);
 };
@@ -148,7 +147,7 @@ test.each<[string, boolean, Txn]>([
   ["put and deleted", false, txn([putOf("k"), delOf("k")])],
   ["deleted with all, then put", false, txn([delOf("", null), putOf("k")])],
   ["put, and deleted with its range", false, txn([putOf("k"), delOf("a", key("l"))])],
-  ["put in a transaction in it too", false, txn([putOf("k"), txn([], [putOf("k")])])],
+  ["put again in a nested transaction", false, txn([putOf("k"), txn([], [putOf("k")])])],
   ["in the failure list", false, txn([], [putOf("k"), putOf("k")])],
   ["deleted in one, put in a later one", false, txn([txn([delOf("k", null)]), txn([putOf("k")])])],
   ["10,000 in one list", true, txn([txn(times(10_000, GET))])],
@@ -158,8 +157,8 @@ test.each<[string, boolean, Txn]>([
   ["64 of 64, as etcd allows", true, txn(times(64, txn(times(64, GET))))],
   ["128 of 128", false, txn(times(128, txn(times(128, GET))))],
   ["many in branches that exclude each other", true, branching(8, times(100, GET))],
-  ["129 in each other", false, nested(129)],
-  ["128 in each other", true, nested(128)],
+  ["nested 129 deep", false, nested(129)],
+  ["nested 128 deep", true, nested(128)],
   ["deleted twice", true, txn([delOf("k", null), delOf("k")])],
   ["put in one list and in the other", true, txn([putOf("k")], [putOf("k")])],
   ["put, and deleted in the other list within", true, txn([txn([putOf("k")], [delOf("k", null)])])],
@@ -181,7 +180,7 @@ test("only a list of more than 128 needs format 4", () => {
   for (const each of all) expect(decodeCommand(encodeCommand(each))).toEqual(each);
 });
 
-test("a key is written twice exactly if some choice of branches does that", () => {
+test("a duplicate write is reported exactly if some choice of branches causes one", () => {
   const name = fc.constantFrom(..."abcdefgh".split(""));
   const { whole } = fc.letrec((tie) => {
     const ranges = fc.tuple(name, fc.constantFrom(undefined, null, key("c"), key("f")));
@@ -205,7 +204,7 @@ test("a key is written twice exactly if some choice of branches does that", () =
   );
 });
 
-test("a forwarded command passes the same gate as a local one", () => {
+test("forwarded commands are validated like local ones", () => {
   const bytes = encodeValid({ type: "auth", change: { type: "addRole", role: "r".repeat(257) } });
   expect(() => decodeCommand(bytes)).not.toThrow();
   expect(() => checkForwarded(bytes)).toThrow("a name has at most 256 bytes");
@@ -229,7 +228,7 @@ describe("limits", () => {
       "many conditions",
       () => del("k", ...Array.from({ length: CONDITIONS_MAX + 1 }, () => EXISTS)),
     ],
-    ["a broken number", () => compact(1.5)],
+    ["a fractional revision", () => compact(1.5)],
     [
       "too many leases",
       () => ({ type: "renew", ids: Array.from({ length: LEASES_MAX + 1 }, () => 1) }),
@@ -255,52 +254,52 @@ describe("limits", () => {
   const k = [1, 0x6b];
   test.each<[string, number[]]>([
     ["nothing", []],
-    ["a format of the future", [5, 3, 1]],
+    ["an unknown format", [5, 3, 1]],
     ["no format", [0, 3, 1]],
     ["op 0", [1, 0, 1]],
-    ["an op of the future", [2, 16, 1]],
+    ["an unknown op", [2, 16, 1]],
     ["once of once", [1, 10, 1, 0x6b, 1, 10, 1, 0x6b, 1, 9]],
     ["once of a renewal", [1, 10, 1, 0x6b, 1, 6, 0]],
     ["once of an expiry", [1, 10, 1, 0x6b, 1, 8, 0]],
-    ["once of once without end", Array.from({ length: 100_000 }, () => [1, 10, 1, 0x6b]).flat()],
-    ["a lease of no kind", [1, 1, 2, 6, 0, ...k, 0]],
+    ["deeply nested once commands", Array.from({ length: 100_000 }, () => [1, 10, 1, 0x6b]).flat()],
+    ["an unknown lease kind", [1, 1, 2, 6, 0, ...k, 0]],
     ["a lease that is none", [1, 1, 2, 0, 0, ...k, 0]],
     ["an author of an author", [2, 14, 1, 0x6b, 0, 2, 14, 1, 0x6b, 0, 1, 9]],
     ["an author of an expiry", [2, 14, 1, 0x6b, 0, 1, 8, 0]],
-    ["once in somebody's name", [2, 10, 1, 0x6b, 2, 14, 1, 0x6b, 0, 1, 9]],
+    ["an author inside once", [2, 10, 1, 0x6b, 2, 14, 1, 0x6b, 0, 1, 9]],
     ["an author without a name", [2, 14, 0, 0, 1, 9]],
     ["a delete whose value stays", [2, 2, 4, 0, ...k]],
     ["a lease beyond 2^64", [2, 7, ...Array.from({ length: 9 }, () => 0xff), 2]],
     ["a delete with a lease", [1, 2, 2, 1, 0, ...k]],
-    ["a target of the future", [1, 4, 1, 5, 0, ...k, 0, 0, 0, 0]],
-    ["a relation of the future", [1, 4, 1, 0, 4, ...k, 0, 0, 0, 0]],
-    ["a range of the future", [1, 4, 1, 0, 0, ...k, 3, 0, 0, 0]],
-    ["an operation of the future", [1, 4, 0, 1, 6, 0]],
+    ["an unknown compare target", [1, 4, 1, 5, 0, ...k, 0, 0, 0, 0]],
+    ["an unknown relation", [1, 4, 1, 0, 4, ...k, 0, 0, 0, 0]],
+    ["an unknown range kind", [1, 4, 1, 0, 0, ...k, 3, 0, 0, 0]],
+    ["an unknown operation", [1, 4, 0, 1, 6, 0]],
     ["an increment by minus zero", [1, 4, 0, 1, 4, ...k, 1, 0, 0, 0, 0]],
     [
-      "transactions in each other without end",
+      "deeply nested transactions",
       [3, 4, ...Array.from({ length: 100_000 }, () => [0, 1, 5]).flat()],
     ],
     ["too many leases", [1, 6, 0x91, 0x4e]],
-    ["flags of the future", [1, 2, 2, 0, ...k]],
-    ["a condition of the future", [1, 2, 0, 1, 6, ...k]],
+    ["unknown flags", [1, 2, 2, 0, ...k]],
+    ["an unknown condition", [1, 2, 0, 1, 6, ...k]],
     ["too many conditions", [1, 2, 0, 17, ...Array.from({ length: 17 }, () => 4), ...k]],
     ["an empty key", [1, 2, 0, 0, 0]],
     ["a key longer than the rest", [1, 2, 0, 0, 5, 0x6b]],
     ["a number beyond 2^53", [1, 3, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]],
-    ["a number without end", [1, 3, ...Array.from({ length: 200 }, () => 0x80)]],
+    ["an unterminated varint", [1, 3, ...Array.from({ length: 200 }, () => 0x80)]],
   ])("refuses %s", (_, bytes) => {
     expect(() => decodeCommand(new Uint8Array(bytes))).toThrow(MalformedError);
   });
 });
 
-test("a range up to the key `single` is not taken for one key, as version 0.1 does", () => {
+test("a range ending at the key `single` needs format 2, since 0.1 misreads it", () => {
   const bytes = encodeCommand(txn([delOf("singld", key("single"))]));
   expect(bytes[0]).toBe(2);
   expect(decodeCommand(bytes)).toMatchObject({ success: [{ end: "single" }] });
 });
 
-test("the bytes stay as they are: nodes of other versions read them", () => {
+test("the encoding is stable across versions", () => {
   const version: Condition = { target: "version", relation: "=", number: 300 };
   expect([...encodeCommand(put("k", "v", version))]).toEqual([
     1, 1, 1, 1, 1, 0xac, 2, 1, 0x6b, 1, 0x76,

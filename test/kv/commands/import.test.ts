@@ -1,4 +1,4 @@
-/** The command that repeats changes of another cluster. */
+/** The import command, which replays changes from another cluster. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import {
@@ -46,7 +46,7 @@ test("a revision keeps its number unless the store has passed it", () => {
   expect(store.getAt("b", 49)).toBeNull();
 });
 
-test("a lease is held for longer than its TTL, and released", () => {
+test("an imported lease can outlast its TTL, and a later import can shorten it", () => {
   const store = newStore();
   apply(store, importOf(5, [putOf("a", 1, 5, 7)], [{ id: 7, ttlMs: 10, leftMs: 900 }]));
   expect(store.leases.due(899, 9)).toEqual([]);
@@ -100,7 +100,7 @@ test("a key that is changed twice is refused before the log, not by the decoder"
   expect(decodeCommand(bytes)).toEqual(command);
 });
 
-test("imported history survives snapshots of both kinds", () => {
+test("imported history survives both native and etcd snapshots", () => {
   const key = fc.constantFrom("a", "b", "c", "d");
   const revision = fc.integer({ min: 5, max: 40 });
   const change = fc.oneof(

@@ -1,4 +1,4 @@
-/** What a transaction may read: counted alike on every node, and before anything is written. */
+/** The read budget of transactions is deterministic, and is checked before any write. */
 import { describe, expect, test } from "vitest";
 import { bytesOf } from "../../../src/lib/bytes.ts";
 import { encodeCommand, type PlainCommand } from "../../../src/kv/commands/command.ts";
@@ -14,9 +14,9 @@ const { txnReadBytesMax: TXN_READ_BYTES_MAX, txnKeysMax: TXN_KEYS_MAX } = rulesO
 const ALL = { key: key(""), end: null } as const;
 type TxnCommand = Extract<PlainCommand, { readonly type: "txn" }>;
 
-/** Of which eight are too many, with their keys. */
+/** Eight values of this size, with their keys, exceed the budget. */
 const LARGE = TXN_READ_BYTES_MAX / 8;
-/** As many operations as a transaction may have, but for a put. */
+/** The maximum number of operations in a transaction, minus one. */
 const DELETED_COUNTS = 127;
 
 function get(prefix: string, more: Partial<Extract<Operation, { type: "get" }>> = {}): Operation {
@@ -55,7 +55,7 @@ function fill(store: KvStore, count: number, { prefix = "k/", value = "v" } = {}
   return store;
 }
 
-/** Refused as a whole: the marker that it would put is not there. */
+/** Expects TXN_TOO_LARGE, and that the marker key was not written. */
 function expectRefused(store: KvStore, command: TxnCommand): void {
   const { revision } = store;
   const refusal = { ok: false, code: "TXN_TOO_LARGE", revision };
@@ -66,7 +66,7 @@ function expectRefused(store: KvStore, command: TxnCommand): void {
 const marker = putOf("marker");
 
 describe("a transaction that would read too much is refused, and writes nothing", () => {
-  test("of keys: whether they are told, counted or compared", () => {
+  test("too many keys, whether returned, counted or compared", () => {
     const store = filled(TXN_KEYS_MAX);
     const more: readonly Operation[] = [get("k/", { countOnly: true }), get("k/", { limit: 1 })];
     for (const operation of [...more, get("k/", { keysOnly: true, limit: 1_000 })]) {
@@ -87,7 +87,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, { ...compares, compares: [compare] })).toMatchObject({ ok: true });
   });
 
-  test("of bytes: what is read, what was before, and what is deleted and told", () => {
+  test("too many bytes in gets and previous values", () => {
     const store = new KvStore();
     const large = new Uint8Array(LARGE);
     const names = ["k/a", "k/b", "k/c", "k/d", "k/e", "k/f", "k/g"];
@@ -101,7 +101,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, txn(get("k/g"), remove("k/")))).toMatchObject({ ok: true });
   });
 
-  test("an item counts as much as is said", () => {
+  test("an item costs its key, its value and a fixed overhead", () => {
     const store = new KvStore();
     const size = TXN_READ_BYTES_MAX / 8 - READ_KEY_BYTES - "k/a".length;
     for (const name of "abcdefgh") apply(store, txn(putOf(`k/${name}`, new Uint8Array(size))));
@@ -110,7 +110,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expect(apply(store, txn(get("k/")))).toMatchObject({ code: "TXN_TOO_LARGE" });
   });
 
-  test("what it has written itself counts, and so does what comes into a page by a delete", () => {
+  test("own writes count, and so do keys that a delete shifts into a page", () => {
     const store = new KvStore();
     const gets = repeated(30, get("k/"));
     expectRefused(store, txn(marker, putOf("k/a", new Uint8Array(LARGE / 2)), ...gets));
@@ -120,7 +120,7 @@ describe("a transaction that would read too much is refused, and writes nothing"
     expectRefused(store, txn(marker, remove("k/a"), ...first));
   });
 
-  test("of values that are compared", () => {
+  test("too many bytes in compared values", () => {
     const store = new KvStore();
     const large = new Uint8Array(LARGE);
     for (const name of ["a", "b"]) apply(store, txn(putOf(name, large)));
@@ -133,16 +133,16 @@ describe("a transaction that would read too much is refused, and writes nothing"
       txn: { succeeded: true },
     });
     expect(apply(store, { ...txn(), compares: repeated(5, whole) })).toMatchObject({ ok: false });
-    // The first decides, and no more is looked at than it takes.
+    // The first compare fails, so the others are not evaluated.
     const short = { ...txn(), compares: compares(20, 10) };
     expect(apply(store, short)).toMatchObject({ txn: { succeeded: false } });
   });
 });
 
-describe("reads of the past", () => {
+describe("historical reads", () => {
   const counted = (prefix: string, revision: number) => get(prefix, { revision, countOnly: true });
 
-  test("go back so many revisions together, and no further", () => {
+  test("are limited in the total number of revisions they go back", () => {
     const store = filled(1);
     const { revision } = store;
     const again = encodeCommand(txn(putOf("other")));
@@ -155,7 +155,7 @@ describe("reads of the past", () => {
     expectRefused(store, txn(marker, counted("k/", revision - 1)));
   });
 
-  test("look at so many keys that were deleted since, however a node keeps them", () => {
+  test("are charged for keys deleted since, individually or in bulk", () => {
     for (const deletedSinglyMax of [0, 1e9]) {
       const store = new KvStore(deletedSinglyMax);
       for (const [prefix, count] of [
@@ -175,7 +175,7 @@ describe("reads of the past", () => {
   });
 });
 
-test("the largest keys count where it is not known which are told", () => {
+test("a sorted page is charged for the largest values in its range", () => {
   const store = new KvStore();
   apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(LARGE))));
   const order = { by: "createRevision", isReverse: false } as const;
@@ -184,7 +184,7 @@ test("the largest keys count where it is not known which are told", () => {
   expectRefused(store, txn(marker, ...first(8)));
 });
 
-test("all values count that are put in order, however few are told", () => {
+test("sorting by value is charged for all values, regardless of the limit", () => {
   const store = new KvStore();
   const order = { by: "value", isReverse: false } as const;
   const first = get("k/", { limit: 1, keysOnly: true, order });
@@ -194,14 +194,14 @@ test("all values count that are put in order, however few are told", () => {
   expectRefused(store, txn(marker, first));
 });
 
-test("deleting by prefix is not bounded, but by the same prefix again and again it is", () => {
+test("one prefix delete is unlimited, but overlapping deletes are charged", () => {
   const store = filled(TXN_KEYS_MAX + 1);
   expectRefused(store, txn(marker, remove("k/"), remove("k/")));
   const results = [{ deleted: TXN_KEYS_MAX + 1 }, { deleted: 0 }];
   expect(apply(store, txn(remove("k/"), remove("l/")))).toMatchObject({ txn: { results } });
 });
 
-test("every node counts alike, whatever it has purged, and so does a restored one", () => {
+test("the charge does not depend on purging or restoring", () => {
   const store = filled(TXN_KEYS_MAX + 1_000);
   apply(store, txn(remove("k/")));
   const counts = txn(...repeated(DELETED_COUNTS, get("k/", { countOnly: true })));
@@ -210,7 +210,7 @@ test("every node counts alike, whatever it has purged, and so does a restored on
   }
   apply(store, txn(marker));
   apply(store, compact(store.revision));
-  // One has purged next to nothing yet, the other has nothing to purge.
+  // The original has purged almost nothing, and the restored copy has nothing to purge.
   for (const each of [store, restored(chunksOf(store))]) {
     expect(apply(each, counts)).toMatchObject({ ok: true });
   }
@@ -218,7 +218,7 @@ test("every node counts alike, whatever it has purged, and so does a restored on
   expect(apply(store, counts)).toMatchObject({ ok: true });
 });
 
-describe("from format 3 on, a read counts only the keys that it looks at", () => {
+describe("from format 3 on, a read is charged only for the keys it visits", () => {
   const { txnKeysMax, txnReadBytesMax } = rulesOfFormat(3);
   const raised = () => {
     const store = new KvStore();
@@ -226,7 +226,7 @@ describe("from format 3 on, a read counts only the keys that it looks at", () =>
     return store;
   };
 
-  test("a page or a count of a range of any size, now and in the past", () => {
+  test("pages and counts succeed on ranges of any size, at any revision", () => {
     const count = txnKeysMax + 1;
     const store = fill(raised(), count);
     const { revision } = store;
@@ -246,7 +246,7 @@ describe("from format 3 on, a read counts only the keys that it looks at", () =>
     expectRefused(store, txn(marker, before));
   });
 
-  test("a page counts the keys that a delete before it brings in", () => {
+  test("a page is charged for keys that an earlier delete shifts into it", () => {
     const store = raised();
     apply(store, txn(putOf("k/a"), putOf("k/b", new Uint8Array(txnReadBytesMax / 8))));
     const first = repeated(8, get("k/", { limit: 1 }));

@@ -1,4 +1,4 @@
-/** A read-only transaction runs in slices, and finds what it would find in the log. */
+/** Read-only transactions run in slices, with the same results as through the log. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import type { Operation, Txn } from "../../../src/kv/commands/operation.ts";
@@ -34,7 +34,7 @@ const { txn } = fc.letrec((tie) => {
   return { txn: fc.record({ type: fc.constant("txn"), compares, success: list, failure: list }) };
 });
 
-test("its result equals that of the same transaction in the log", () => {
+test("a read-only transaction returns the same result as through the log", () => {
   const store = new KvStore();
   apply(store, put("a", "a"), put("b", "c"), put("a", "b"), put("c", "c"), put("d", "a"));
   apply(store, del("b"), put("d", "e"), compact(3));
@@ -46,7 +46,7 @@ test("its result equals that of the same transaction in the log", () => {
   );
 });
 
-test("it reads more than the log allows, at one revision, up to the caller's limit", () => {
+test("a read-only transaction may exceed the read budget, and reads one revision", () => {
   const count = 15_000;
   const store = filled(count);
   const { revision } = store;

@@ -1,4 +1,4 @@
-/** Ranges of many keys are deleted as one change: no work grows with them, and nothing differs. */
+/** Bulk deletions take little work, and are indistinguishable from individual deletions. */
 import { expect, test, vi } from "vitest";
 import { bytesOf } from "../../../src/lib/bytes.ts";
 import type { Command, Put } from "../../../src/kv/commands/command.ts";
@@ -39,7 +39,7 @@ function filled(store: KvStore, lease: "none" | "ttl" = "none"): KvStore {
   return store;
 }
 
-test("a range is counted, weighed and cut out without a look at what is in it", () => {
+test("a range is counted, sized and cut out without visiting its keys", () => {
   const tree = new VersionTree<LiveVersion>();
   let looks = 0;
   for (let at = 0; at < KEYS; at++) {
@@ -63,7 +63,7 @@ test("a range is counted, weighed and cut out without a look at what is in it", 
   expect(looks).toBeLessThan(500);
 });
 
-test("for a restored node, keys that went together are no range if another is between", () => {
+test("a restore does not merge deletions across a surviving key", () => {
   const success = ["a", "c"].map((name) => {
     return { type: "delete", key: key(name), returnPrevious: false } as const;
   });
@@ -75,7 +75,7 @@ test("for a restored node, keys that went together are no range if another is be
   expect(again.get(key("b"))).not.toBeNull();
 });
 
-test("many keys go as one change, which a restored node has, too, and nobody else can tell", () => {
+test("a bulk deletion is one history change, and equivalent to individual deletions", () => {
   const [many, single] = [filled(new KvStore()), filled(new KvStore(Number.POSITIVE_INFINITY))];
   const length = many["keyspace"]["history"].length;
   for (const store of [many, single]) apply(store, put("n", "v"), deleteOf("m/"), put("m/1", "v"));
@@ -101,7 +101,7 @@ test("many keys go as one change, which a restored node has, too, and nobody els
   }
 });
 
-test("keys are taken off their leases in short steps, and the next command finds none", () => {
+test("bulk-deleted keys are detached from leases in slices, or by the next command", () => {
   const store = filled(new KvStore(), "ttl");
   apply(store, deleteOf("m/"));
   expect(store.leases.size).toBe(KEYS);
@@ -114,7 +114,7 @@ test("keys are taken off their leases in short steps, and the next command finds
   expect(other.leases.size).toBe(0);
 });
 
-test("a lease with many keys between others ends as one change, and the others stay", () => {
+test("revoking a large lease is one change, and keeps interleaved keys of other leases", () => {
   const stores = [new KvStore(), new KvStore(Number.POSITIVE_INFINITY)] as const;
   for (const store of stores) {
     for (const id of [7, 8]) apply(store, { type: "grant", id, ttlMs: 1e9 });
@@ -133,7 +133,7 @@ test("a lease with many keys between others ends as one change, and the others s
 
 const NAMES = ["a/1", "a/2", "b/1", "b/2"];
 
-test("however many ranges were deleted, only reads of the past look into them", () => {
+test("only historical reads search bulk deletions", () => {
   const store = new KvStore(1);
   const write = () => NAMES.map((name) => apply(store, put(name, "v")));
   for (let at = 0; at < 3; at++) {
@@ -152,7 +152,7 @@ test("however many ranges were deleted, only reads of the past look into them", 
   expect(found).toEqual(counts.map((count) => [count, count, count]));
 });
 
-/** How many keys there were: in a list, in a reverse one, and of those asked for one by one. */
+/** Counts the keys at a revision in three ways: forward list, reverse list and single gets. */
 function countsAt(store: KvStore, revision: number): readonly number[] {
   const query = pageQuery({ isReverse: true, limit: 100, keysOnly: true });
   const page = store.readPage(query, revision, 1e6).next().value;

@@ -12,7 +12,7 @@ import {
 import { KvStore } from "../../../src/kv/store.ts";
 import { allAt, apply, chunksOf, key, put, restored } from "../fixtures.ts";
 
-/** In bytewise order: neither numbers, nor names of properties, nor UTF-16 come first. */
+/** In bytewise order, which differs from numeric, property and UTF-16 order. */
 const ORDERED = [
   "\0",
   "\0\0",
@@ -40,20 +40,20 @@ const ORDERED = [
   "\xff\xff",
 ];
 
-describe("weird keys", () => {
+describe("unusual keys", () => {
   const store = new KvStore();
-  // Some order other than their own, and not its reverse.
+  // Insert in an order that is neither ascending nor descending.
   const shuffled = ORDERED.map((_, at) => ORDERED[(at * 7) % ORDERED.length] ?? "");
   for (const name of shuffled) apply(store, put(name, `=${name}`));
 
-  test("are all there, in bytewise order", () => {
+  test("are listed in bytewise order", () => {
     const keysOf = (from: KvStore) =>
       allAt(from, from.revision).map((item) => (item as { readonly key: string }).key);
     expect(keysOf(store)).toEqual(ORDERED);
     expect(keysOf(restored(chunksOf(store)))).toEqual(ORDERED);
   });
 
-  test("are keys like any other", () => {
+  test("can be read individually", () => {
     for (const name of ORDERED) expect(store.get(key(name))?.value).toEqual(bytesOf(`=${name}`));
   });
 });
@@ -68,7 +68,7 @@ test.each<[string, string | null]>([
   ["\xff", null],
   ["\xff\xff", null],
   ["", null],
-])("after all keys that begin with %j comes %j", (prefix, end) => {
+])("the range of prefix %j ends at %j", (prefix, end) => {
   expect(prefixEnd(key(prefix))).toBe(end);
 });
 
@@ -76,7 +76,7 @@ const anyKey = fc.uint8Array({ maxLength: 4 }).map((bytes) => {
   return key(String.fromCharCode(...bytes.map((byte) => (byte % 5 === 0 ? 0xff : byte))));
 });
 
-test("a prefix's range holds those that begin with it, and no others", () => {
+test("a prefix range contains exactly the keys with that prefix", () => {
   fc.assert(
     fc.property(anyKey, anyKey, (prefix, other) => {
       const end = prefixEnd(prefix);
@@ -87,7 +87,7 @@ test("a prefix's range holds those that begin with it, and no others", () => {
   );
 });
 
-test("nothing lies between a key and the one after it", () => {
+test("keyAfter returns the immediate successor", () => {
   fc.assert(
     fc.property(anyKey, anyKey, (one, other) => {
       expect(keyAfter(one) > one).toBe(true);

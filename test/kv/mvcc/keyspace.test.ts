@@ -16,7 +16,7 @@ import { Model } from "../model.ts";
 
 type Op = readonly [name: string, value: string | null];
 
-/** Makes the changes that change something, all at the next revision. */
+/** Applies the operations at the next revision, skipping deletes of missing keys. */
 function transact(keyspace: Keyspace, model: Model, ops: readonly Op[]): void {
   const revision = keyspace.revision + 1;
   const made: { key: string; value: string | null }[] = [];
@@ -78,7 +78,7 @@ function expectEqual(keyspace: Keyspace, model: Model): void {
   for (let at = Math.max(model.compactRevision, 1); at <= model.revision; at++) {
     expect(allAt(keyspace, at)).toEqual(model.allAt(at));
   }
-  // Those at the compaction revision are kept, for who watches from there.
+  // Changes at the compaction revision are kept for watches that start there.
   expect(changesOf(keyspace)).toEqual(model.changesFrom(model.compactRevision));
 }
 
@@ -126,7 +126,7 @@ describe("purging", () => {
     return keyspace;
   };
 
-  test("frees as much as it is told, up to the compaction revision", () => {
+  test("frees the requested number of changes, up to the compaction revision", () => {
     const keyspace = full();
     expect(keyspace.purge(100)).toBe(0);
     keyspace.compact(6);
@@ -134,7 +134,7 @@ describe("purging", () => {
     expect(keyspace["history"].length).toBe(2);
   });
 
-  test("waits for the views that need the past", () => {
+  test("keeps the history that open views need", () => {
     const keyspace = full();
     const [early, later] = [keyspace.freeze(), keyspace.freeze()];
     keyspace.compact(7);

@@ -1,4 +1,4 @@
-/** Parts of ranges, as they were at any revision, held against a sorted array. */
+/** Compares paged range reads at any revision with a sorted array. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { AssertionError } from "../../../src/lib/assert.ts";
@@ -40,7 +40,7 @@ function write(store: KvStore, past: Past, [name, value]: readonly [string, stri
   );
 }
 
-/** What a list has to tell: values by their keys, and prefixes with a star. */
+/** The expected listing: `key=value` for keys, and `prefix*` for groups. */
 function expected(live: readonly Live[], range: List): string[] {
   const { key: start, end, since, grouping = null, isReverse } = range;
   const told: string[] = [];
@@ -69,7 +69,7 @@ function told({ items, prefixes }: Page): { items: string[]; prefixes: string[] 
   };
 }
 
-/** All pages, one after another, each of which must be full but for the last. */
+/** Reads all pages, and checks that each except the last is full. */
 function readAll(
   store: KvStore,
   first: PageQuery,
@@ -118,7 +118,7 @@ const query = fc
     ...(delimiter !== null && { grouping: { prefixBytes, delimiter: key(delimiter) } }),
   }));
 
-test("pages tell what a sorted array would, at every revision, in both directions", () => {
+test("pages match a sorted array at every revision, in both directions", () => {
   fc.assert(
     fc.property(writes, fc.array(query, { minLength: 5, maxLength: 20 }), (made, queries) => {
       const store = new KvStore();
@@ -137,7 +137,7 @@ test("pages tell what a sorted array would, at every revision, in both direction
   );
 });
 
-test("keys are read as they were at every revision, in the order in which they are named", () => {
+test("readKeys returns keys in the requested order, at any revision", () => {
   fc.assert(
     fc.property(writes, fc.array(name, { maxLength: 9 }), fc.nat({ max: 9 }), (made, names, n) => {
       const store = new KvStore();
@@ -162,7 +162,7 @@ describe("a page", () => {
     return run(store.readPage(pageQuery(given), revision, bytes));
   };
 
-  test("is cut by the bytes of keys and values, but has one entry at least", () => {
+  test("is limited by size, but has at least one entry", () => {
     expect(page({ bytes: 12 }).items.map((item) => item.key)).toEqual(["a", "b"]);
     expect(page({ bytes: 11 }).items.map((item) => item.key)).toEqual(["a"]);
     expect(page({ bytes: 1 })).toMatchObject({ items: [{ key: "a" }], next: "a\0" });
@@ -172,7 +172,7 @@ describe("a page", () => {
     });
   });
 
-  test("of keys only has no values, and counts none", () => {
+  test("with keysOnly omits values, and does not count their size", () => {
     const { items, next } = page({ bytes: 4, keysOnly: true });
     expect(next).toBeNull();
     expect(items).toHaveLength(4);
@@ -185,13 +185,13 @@ describe("a page", () => {
     });
   });
 
-  test("that ends with the range has no next, even if it is full", () => {
+  test("has no continuation at the end of the range, even if full", () => {
     expect(page({ limit: 4 }).next).toBeNull();
     expect(page({ limit: 3 }).next).toBe("c\0");
     expect(page({ limit: 1, end: key("b") }).next).toBeNull();
   });
 
-  test("that answers a query whole is refused where it is too large", () => {
+  test("of an unpaged query is refused above the size limit", () => {
     const query = { key: key("b"), end: null, limit: 0, keysOnly: false, countOnly: false };
     const sizeOf = (given: Partial<Query>) => {
       const fits = (bytes: number) =>
@@ -205,7 +205,7 @@ describe("a page", () => {
     expect(sizeOf({ countOnly: true })).toBe(0);
   });
 
-  test("of keys named one by one is refused where it is too large", () => {
+  test("of individual keys is refused above the size limit", () => {
     const keys = [key("a"), key("x"), key("b")];
     expect(run(store.readKeys({ keys, revision, bytesMax: 11 }))).toBeNull();
     expect(run(store.readKeys({ keys, revision, bytesMax: 12 }))).toHaveLength(3);
@@ -220,7 +220,7 @@ describe("between slices", () => {
     for (let i = 0; i < COUNT; i++) apply(store, put(nameOf(i), String(i)));
     return store;
   };
-  /** Deletes, replaces and adds keys, and forgets what it can. */
+  /** Deletes, replaces and adds keys, then compacts and purges. */
   const disturb = (store: KvStore) => {
     for (let i = 0; i < COUNT; i += 7) apply(store, del(nameOf(i)), put(nameOf(i + 1), "new"));
     apply(store, put("k/00000/0", "added"), compact(store.revision));
@@ -255,7 +255,7 @@ describe("between slices", () => {
     expect(slices).toBeGreaterThan(1);
   });
 
-  test("large values that differ late, or not at all, are put in order", () => {
+  test("sorting by value handles large values with long common prefixes", () => {
     const store = new KvStore();
     const long = "v".repeat(100_000);
     const values = { a: long, b: long, c: `${long}v`, d: `${long.slice(1)}w`, e: "v", f: "w" };
@@ -270,24 +270,27 @@ describe("between slices", () => {
     expect(slices).toBeGreaterThan(2);
   });
 
-  test.each(["return", "throw"] as const)("what is read is not purged, until %s", (end) => {
-    const keyspace = new Keyspace();
-    const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
-    for (const name of names) keyspace.put(key(name), "", next());
-    const { revision } = keyspace;
-    const counting = countRange(keyspace.index, pageQuery({ since: 1 }), revision);
-    const reading = keyspace.pinned(revision, counting);
-    expect(reading.next().done).toBe(false);
-    for (let i = 0; i < 100; i++) keyspace.put(key("k"), "", next());
-    keyspace.compact(keyspace.revision);
-    const purged = keyspace.purge(1e9);
-    expect(keyspace.purge(1e9)).toBe(0);
-    if (end === "return") reading.return(0);
-    else expect(() => reading.throw(new Error("given up"))).toThrow("given up");
-    expect([purged, keyspace.purge(1e9)]).toEqual([COUNT - 1, 100]);
-  });
+  test.each(["return", "throw"] as const)(
+    "a pinned revision is not purged until the read ends by %s",
+    (end) => {
+      const keyspace = new Keyspace();
+      const next = () => ({ revision: keyspace.revision + 1, lease: undefined });
+      for (const name of names) keyspace.put(key(name), "", next());
+      const { revision } = keyspace;
+      const counting = countRange(keyspace.index, pageQuery({ since: 1 }), revision);
+      const reading = keyspace.pinned(revision, counting);
+      expect(reading.next().done).toBe(false);
+      for (let i = 0; i < 100; i++) keyspace.put(key("k"), "", next());
+      keyspace.compact(keyspace.revision);
+      const purged = keyspace.purge(1e9);
+      expect(keyspace.purge(1e9)).toBe(0);
+      if (end === "return") reading.return(0);
+      else expect(() => reading.throw(new Error("given up"))).toThrow("given up");
+      expect([purged, keyspace.purge(1e9)]).toEqual([COUNT - 1, 100]);
+    },
+  );
 
-  test("a revision that is compacted before the first is refused", () => {
+  test("a read fails if its revision is compacted before the first slice", () => {
     const store = filled();
     const reading = store.countRange(ALL, store.revision - 1);
     apply(store, compact(store.revision));
@@ -295,7 +298,7 @@ describe("between slices", () => {
   });
 });
 
-test("a common prefix is passed over in one step, however many keys it has", () => {
+test("a common prefix is skipped in one step, however many keys it has", () => {
   const store = new KvStore();
   for (let i = 0; i < 10_000; i++) apply(store, put(`dir/${i}`, ""));
   apply(store, put("e/1", ""), put("f", ""));

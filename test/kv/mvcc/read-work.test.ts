@@ -8,7 +8,7 @@ import { DELETE_ALL, filled, readsOfAll } from "../large-stores.ts";
 
 const READS = 127;
 
-test.each([false, true])("deleted keys cost nothing, compacted: %s, while all is kept", (is) => {
+test.each([false, true])("unpurged tombstones add no work to counts (compacted: %s)", (is) => {
   const store = filled(5_000);
   const view = store.freeze(); // As long as it is open, nothing is purged.
   apply(store, DELETE_ALL);
@@ -32,22 +32,22 @@ const QUEUE = { key: key("q/"), end: key("q0"), limit: 1 };
 
 test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unknown]>([
   [
-    "a past revision of a key, by changes of other keys",
+    "a historical read after many changes to other keys",
     (store, at) => apply(store, put(`other/${at}`, "")),
     (store) => expect(ask(store, 2, { key: key("a") }).count).toBe(1),
   ],
   [
-    "a past revision of a key, by its later versions",
+    "a historical read of a key with many later versions",
     (store) => apply(store, put("a", "later")),
     (store) => expect(store.getAt(key("a"), 2)?.modRevision).toBe(2),
   ],
   [
-    "a past revision of a key, by how often it was created again",
+    "a historical read of an often recreated key",
     (store) => apply(store, del("a"), put("a", "later")),
     (store) => expect(allAt(store, 2)).toMatchObject([{ value: "first" }]),
   ],
   [
-    "a list in either direction, by the deleted keys of its range",
+    "a list over many deleted keys",
     (store, at) => apply(store, put(`q/${at}`, ""), del(`q/${at}`)),
     (store) => {
       for (const isReverse of [false, true]) {
@@ -57,7 +57,7 @@ test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unk
     },
   ],
   [
-    "a list of recent changes, by the older keys of its range",
+    "a list of recent changes among many older keys",
     (store, at) => apply(store, put(`q/${at}`, "")),
     (store) => {
       const { revision } = store;
@@ -65,7 +65,7 @@ test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unk
       expect(run(store.countRange(query, revision))).toBe(1);
     },
   ],
-])("no more work is needed for %s", (_, change, read) => {
+])("work stays bounded for %s", (_, change, read) => {
   const store = new KvStore();
   apply(store, put("a", "first"));
   for (let at = 0; at < 3_000; at++) change(store, at);

@@ -1,4 +1,4 @@
-/** What is forgotten when: by age, by size, and never more than that. */
+/** Automatic compaction by the age and the size of the history. */
 import { describe, expect, test } from "vitest";
 import { encodeCommand } from "../../../src/kv/commands/command.ts";
 import { KvStore } from "../../../src/kv/store.ts";
@@ -8,7 +8,7 @@ import { chunksOf, compact, put, restored } from "../fixtures.ts";
 const MINUTE = 60_000;
 const plenty = { ageMs: 1e12, bytesMax: 1e12 };
 
-/** One put every second, each revision 2, 3, … at its second 1, 2, …. */
+/** A store with one put per second: revision n + 1 is written at second n. */
 function written(seconds: number): KvStore {
   const store = new KvStore();
   const command = encodeCommand(put("k", "v"));
@@ -17,13 +17,13 @@ function written(seconds: number): KvStore {
 }
 
 describe("by age", () => {
-  test("what is younger is kept", () => {
+  test("history younger than the retention is kept", () => {
     const store = written(10 * 60);
     const due = store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 5 * MINUTE });
-    expect(due).toBe(5 * 60); // Written at 4:59, and what was there at 5:00.
+    expect(due).toBe(5 * 60); // Written at 4:59, just before the cutoff.
   });
 
-  test("nothing is due when all is young, or the old is compacted already", () => {
+  test("no compaction is due if history is recent or already compacted", () => {
     const store = written(10 * 60);
     expect(store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 10 * MINUTE })).toBeNull();
     store.apply(encodeCommand(compact(300)), 10 * MINUTE);
@@ -31,7 +31,7 @@ describe("by age", () => {
     expect(store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 4 * MINUTE })).toBe(360);
   });
 
-  test("days are kept as well as minutes, only less exactly", () => {
+  test("a retention of days works with coarser samples", () => {
     const hours = 30;
     const store = written(hours * 3600);
     const ageMs = 24 * 60 * MINUTE;
@@ -40,32 +40,32 @@ describe("by age", () => {
     expect(due).toBeLessThanOrEqual(6 * 3600);
   });
 
-  test("an empty store, and one that was just restored, forget nothing", () => {
+  test("no compaction is due in an empty or just restored store", () => {
     expect(new KvStore().compactionDue(MINUTE, { ageMs: 0, bytesMax: 0 })).toBeNull();
     const store = restored(chunksOf(written(60)));
     expect(store.compactionDue(MINUTE, { ...plenty, ageMs: 1 })).toBeNull();
   });
 
-  test("a restored store knows the age of what it was restored to", () => {
+  test("a restored store dates its revision by the snapshot's time", () => {
     const store = restored(chunksOf(written(60)));
     expect(store.compactionDue(10 * MINUTE, { ...plenty, ageMs: 5 * MINUTE })).toBe(61);
   });
 });
 
 describe("by size", () => {
-  test("as much is kept as may be", () => {
+  test("history is kept up to the size limit", () => {
     const store = written(100);
     const each = store.historyBytes / 99;
     expect(store.compactionDue(0, { ...plenty, bytesMax: store.historyBytes })).toBeNull();
     const due = store.compactionDue(0, { ...plenty, bytesMax: 10 * each });
-    // What is forgotten is all before it: its own change stays.
+    // The change at the compaction revision itself is kept.
     expect(due).toBe(102 - 10);
     store.apply(encodeCommand(compact(due ?? 0)), 1e9);
     expect(store.historyBytes).toBe(10 * each);
     expect(store.compactionDue(0, { ...plenty, bytesMax: 10 * each })).toBeNull();
   });
 
-  test("the stricter of the two counts", () => {
+  test("the stricter of the age and size limits applies", () => {
     const store = written(100);
     const each = store.historyBytes / 99;
     const due = (seconds: number, changes: number) =>
@@ -75,7 +75,7 @@ describe("by size", () => {
   });
 });
 
-test("a timeline is bounded, and forgets what is compacted", () => {
+test("a timeline is bounded, and drops compacted samples", () => {
   const timeline = new Timeline();
   for (let second = 1; second <= 100_000; second++) timeline.note(second * 1000, second);
   const known = new Set<number | null>();

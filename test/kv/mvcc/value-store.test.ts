@@ -1,4 +1,4 @@
-/** Where values are in memory: little of it is unused, and no reader notices when they move. */
+/** Slab allocation: fragmentation stays bounded, and moving values does not affect readers. */
 import { expect, test } from "vitest";
 import { encodeCommand } from "../../../src/kv/commands/command.ts";
 import { Keyspace } from "../../../src/kv/mvcc/keyspace.ts";
@@ -26,7 +26,7 @@ class Filled {
     this.expected.set(name, { length, byte: revision % 251 });
   }
 
-  /** Drops all history, with steps of the size that a command has. */
+  /** Compacts all history, and purges it in the batch size that commands use. */
   compact(): void {
     this.put("last", 1);
     this.keyspace.compact(this.keyspace.revision);
@@ -64,7 +64,7 @@ test("unused memory stays bounded under random overwrites of any size", () => {
   }
 });
 
-test("a deleted range frees its slabs, and the values between its keys move together", () => {
+test("deleting a range frees its slabs, and defragments the surviving values", () => {
   const filled = new Filled();
   for (let at = 0; at < 4_000; at++) filled.put(`${at % 20 === 0 ? "kept" : "gone"}/${at}`, 4096);
   const { keyspace } = filled;
@@ -114,7 +114,7 @@ test("the result of a command keeps no slab alive", () => {
   }
 });
 
-test("a cleared store takes a snapshot in the place of its state", () => {
+test("a cleared store can be restored from a snapshot", () => {
   const source = new KvStore();
   apply(source, put("a", "1".repeat(5000)), put("b", "2".repeat(200)), put("a", "3"));
   const chunks = chunksOf(source);

@@ -1,4 +1,4 @@
-/** The tree of versions against a plain map, which is sorted and added up anew each time. */
+/** Compares VersionTree with a plain map that is sorted and summed on every check. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { must } from "../../../src/lib/assert.ts";
@@ -20,7 +20,7 @@ function nameOf(name: number): Key {
   return key(String(name).padStart(4, "0"));
 }
 
-/** The same twice: as a tree, and as a map. */
+/** A tree and a reference map with the same contents. */
 class Pair {
   readonly tree: VersionTree<LiveVersion>;
   readonly map: Map<Key, LiveVersion>;
@@ -81,14 +81,14 @@ class Pair {
   }
 }
 
-/** The same objects, which is quicker to see than what is in them. */
+/** Compares by identity, which is faster than deep equality. */
 function expectSame(found: Iterable<LiveVersion>, wanted: readonly LiveVersion[]): void {
   const all = [...found];
   expect(all.length).toBe(wanted.length);
   expect(all.every((version, at) => version === wanted[at])).toBe(true);
 }
 
-/** Whatever the order in which keys came: else some of them are not found, or take much memory. */
+/** Checks the B+ tree invariants: node sizes, key order, separators, totals and equal depth. */
 function expectSound(tree: VersionTree<LiveVersion>): void {
   const heights = new Set<number>();
   const look = (node: Node<LiveVersion>, height: number, from: Key, to: Key | null): void => {
@@ -129,7 +129,7 @@ function sumsOf(versions: readonly LiveVersion[]) {
   };
 }
 
-test("keys may come before all that are left when the first ones have gone", () => {
+test("smaller keys can be inserted after the first keys were deleted", () => {
   const pair = new Pair();
   let revision = 0;
   for (let name = 500; name < 1_000; name++) pair.set(versionOf(name, ++revision));
@@ -157,7 +157,7 @@ test.each([1, 32, 33, 1_025, 2_000])(
   },
 );
 
-/** Each is an order of 2,000 keys, all between others. */
+/** Insertion orders for 2,000 keys that fill a gap between existing keys. */
 const orders: Readonly<Record<string, (at: number) => number>> = {
   ascending: (at) => at,
   descending: (at) => 1_999 - at,
@@ -168,18 +168,21 @@ const orders: Readonly<Record<string, (at: number) => number>> = {
   mixed: (at) => (at * 789) % 2_000,
 };
 
-test.each(Object.entries(orders))("nodes are about half full where keys come %s", (_, order) => {
-  const pair = new Pair();
-  // The last node before the gap is full.
-  for (let name = 0; name < 31 * 32; name++) pair.set(versionOf(name, 1));
-  for (let name = 3_000; name < 4_000; name++) pair.set(versionOf(name, 1));
-  const before = leavesOf(pair.tree["root"]);
-  for (let at = 0; at < 2_000; at++) pair.set(versionOf(1_000 + order(at), at));
-  pair.expectEqual(nameOf(900), nameOf(1_500));
-  expect(leavesOf(pair.tree["root"]) - before).toBeLessThan(2_000 / 14);
-});
+test.each(Object.entries(orders))(
+  "nodes stay about half full with insertion order: %s",
+  (_, order) => {
+    const pair = new Pair();
+    // The last node before the gap is full.
+    for (let name = 0; name < 31 * 32; name++) pair.set(versionOf(name, 1));
+    for (let name = 3_000; name < 4_000; name++) pair.set(versionOf(name, 1));
+    const before = leavesOf(pair.tree["root"]);
+    for (let at = 0; at < 2_000; at++) pair.set(versionOf(1_000 + order(at), at));
+    pair.expectEqual(nameOf(900), nameOf(1_500));
+    expect(leavesOf(pair.tree["root"]) - before).toBeLessThan(2_000 / 14);
+  },
+);
 
-test("what is taken at one end, and added at the other or there, leaves no small nodes", () => {
+test("queue-like inserts and deletes leave no underfull nodes", () => {
   const pair = new Pair();
   const ends = { first: 3_000, next: 3_000 };
   let revision = 0;
@@ -201,7 +204,7 @@ test("what is taken at one end, and added at the other or there, leaves no small
   expect(leavesOf(pair.tree["root"])).toBeLessThan(pair.map.size / 10);
 });
 
-/** Of few keys, so that nodes empty and join; of many, so that the tree has several levels. */
+/** Short runs make nodes empty and merge. Long runs make the tree several levels deep. */
 const step = fc.record({
   action: fc.constantFrom("set", "set", "set", "delete", "cut", "cut lease", "clone"),
   from: fc.nat({ max: 999 }),
@@ -209,7 +212,7 @@ const step = fc.record({
   isToEnd: fc.nat({ max: 9 }).map((roll) => roll === 0),
 });
 
-test("a tree is what a sorted map is, also after cuts and beside its copies", () => {
+test("the tree matches a sorted map after cuts and clones", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 30, size: "max" }), fc.string(), (steps, seed) => {
       const random = new Prng(seed);
@@ -229,7 +232,7 @@ test("a tree is what a sorted map is, also after cuts and beside its copies", ()
         if (action === "clone") others.push(pair.clone());
         pair.expectEqual(start, end);
       }
-      // What was cut out or copied goes on by itself, and sees nothing that happened since.
+      // Cut-out and cloned trees are independent of later changes to the original.
       for (const other of others) {
         other.expectEqual(nameOf(200), nameOf(700));
         other.set(versionOf(random.below(1_000), ++revision));

@@ -1,4 +1,4 @@
-/** Snapshots: one state, one sequence of bytes; and from other bytes an error, not a state. */
+/** Snapshots are deterministic, and invalid chunks are rejected. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { byteString } from "../../../src/lib/bytes.ts";
@@ -23,7 +23,7 @@ import {
 } from "../fixtures.ts";
 
 const KIB = 1024;
-/** Of the largest value. */
+/** The number of parts of the largest value. */
 const PARTS_MAX = VALUE_BYTES_MAX / (128 * KIB);
 const BASES = 2;
 const CHANGES = 3;
@@ -31,7 +31,7 @@ const END = 6;
 const LEASES = 4;
 const REPLIES = 5;
 const PART = 7;
-/** The end of a header: how many commands made the state, and their chain. */
+/** The end of a header: a command count of zero, and a zero state hash. */
 const noCommands = [0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /** How many chunks of a frozen state are only pauses. */
@@ -42,7 +42,7 @@ function pausesOf(store: KvStore): number {
   return all.filter((chunk) => chunk.length === 0).length;
 }
 
-/** Keys of before the compaction, keys of after it, deleted ones, and chunks of every kind. */
+/** A store with base keys, later changes, deletions and large values. */
 function varied(): KvStore {
   const store = new KvStore();
   const random = new Prng("varied");
@@ -65,7 +65,7 @@ const source = varied();
 const chunks = chunksOf(source);
 const kindOf = (chunk: Uint8Array | undefined) => chunk?.[0];
 
-test("the sample has chunks of every kind, and several", () => {
+test("the sample snapshot has several base, change and part chunks", () => {
   const kinds = chunks.map(kindOf);
   expect([kinds.at(0), kinds.at(-1)]).toEqual([1, END]);
   for (const kind of [BASES, CHANGES, PART]) {
@@ -92,13 +92,13 @@ describe("the same state has the same bytes", () => {
       for (let i = 0; i < 500; i++) apply(store, del("missing"));
     }
     expect(sums(chunksOf(kept))).toEqual(sums(chunksOf(purged)));
-    // What is deleted and not purged takes time, and a purge leaves nothing of it.
+    // Unpurged tombstones cause pauses, and purged ones do not.
     expect(pausesOf(kept)).toBe(Math.floor(7499 / 2048));
     expect(pausesOf(purged)).toBe(0);
     view.release();
   });
 
-  test("frozen before many keys were added, changed and deleted", () => {
+  test("even if many keys change after the freeze", () => {
     const store = new KvStore();
     const random = new Prng("many");
     const names = Array.from({ length: 3000 }, (_, i) => `key/${(i * 7919) % 3000}`);
@@ -120,7 +120,7 @@ describe("the same state has the same bytes", () => {
     expect(sums(drained)).toEqual(sums(expected));
   });
 
-  test("read twice from one frozen state, written to meanwhile", () => {
+  test("when one frozen state is encoded twice during writes", () => {
     const store = restored(chunks);
     const frozen = store.freeze();
     const [one, other] = [frozen.chunks(), frozen.chunks()];
@@ -136,7 +136,7 @@ describe("the same state has the same bytes", () => {
   });
 });
 
-test("to restore and go on is the same as to go on", () => {
+test("a restored store behaves like the original under further commands", () => {
   const [one, other] = [varied(), restored(chunks)];
   const random = new Prng("on");
   for (let i = 0; i < 300; i++) {
@@ -171,7 +171,7 @@ describe("values of every size", () => {
     VALUE_BYTES_MAX,
   ];
 
-  test("come back as they were, however many large ones follow each other", () => {
+  test("round-trip, even when large ones are adjacent", () => {
     const store = new KvStore();
     const sizes = [...edges, ...edges];
     for (const [at, size] of sizes.entries()) {
@@ -189,7 +189,7 @@ describe("values of every size", () => {
     sameValues(restored(chunksOf(store))); // … and as bases.
   });
 
-  test("no chunk is much larger than it should be", () => {
+  test("produce chunks of bounded size", () => {
     const store = new KvStore();
     for (const [at, size] of edges.entries()) apply(store, put(`k${at}`, "v".repeat(size)));
     for (let i = 0; i < 100; i++) apply(store, put(`m${i}`, "v".repeat(20 * KIB)));
@@ -198,7 +198,7 @@ describe("values of every size", () => {
     expect(lengths.length).toBeLessThan(150);
   });
 
-  test("a value does not keep the buffer alive in which it came", () => {
+  test("a small value is copied out of its command's buffer", () => {
     const value = "v".repeat(600);
     const bytes = encodeCommand(put("k", value));
     const buffer = new Uint8Array(64 * KIB);
@@ -210,20 +210,20 @@ describe("values of every size", () => {
   });
 });
 
-describe("what is not a snapshot", () => {
+describe("invalid snapshots", () => {
   const feedAll = (pieces: readonly Uint8Array[]) => isMalformed(() => restored(pieces));
   const some = fc.nat({ max: chunks.length - 1 });
   const without = (at: number) => chunks.toSpliced(at, 1);
 
-  test("a chunk that is missing, or there twice, is noticed", () => {
+  test("a missing or duplicated chunk is rejected", () => {
     for (const [at, chunk] of chunks.entries()) {
-      if (chunk.length === 1) continue; // The end of its kind; it says nothing.
+      if (chunk.length === 1) continue; // An empty final chunk carries no data.
       expect(feedAll(without(at)), `without chunk ${at}`).toBe(true);
       expect(feedAll(chunks.toSpliced(at, 0, chunk)), `chunk ${at} twice`).toBe(true);
     }
   });
 
-  test("so is one of keys that nobody has touched since", () => {
+  test("a missing chunk of base keys is rejected", () => {
     const store = new KvStore();
     for (let i = 0; i < 2000; i++) apply(store, put(`k${i}`, "v".repeat(100)));
     apply(store, compact(store.revision));
@@ -232,13 +232,13 @@ describe("what is not a snapshot", () => {
     for (const at of still.keys()) expect(feedAll(still.toSpliced(at, 1))).toBe(true);
   });
 
-  test("a snapshot that is cut off is noticed", () => {
+  test("a truncated snapshot is rejected", () => {
     for (const at of chunks.keys()) expect(feedAll(chunks.slice(0, at))).toBe(true);
     const last = chunks.length - 1;
     expect(feedAll([...chunks.slice(0, last), new Uint8Array([END])])).toBe(true);
   });
 
-  test("something more is noticed", () => {
+  test("an extra chunk is rejected", () => {
     for (const kind of [0, 1, 2, 3, 4, 5, 6, 7, 8, 255]) {
       const more = new Uint8Array([kind]);
       expect(feedAll([...chunks, more]), `kind ${kind} at the end`).toBe(true);
@@ -247,7 +247,7 @@ describe("what is not a snapshot", () => {
     expect(feedAll([...chunks, new Uint8Array()])).toBe(true);
   });
 
-  test("chunks in another order are refused, or tell as many changes", () => {
+  test("swapped base chunks, or chunks of different kinds, are rejected", () => {
     fc.assert(
       fc.property(some, some, (one, other) => {
         const swapped = [...chunks];
@@ -263,7 +263,7 @@ describe("what is not a snapshot", () => {
 
   const damage = fc.record({ chunk: some, at: fc.nat(), byte: fc.nat({ max: 255 }) });
 
-  test("damaged bytes never do worse than to be refused", () => {
+  test("corrupted bytes cause no error other than MalformedError", () => {
     fc.assert(
       fc.property(fc.array(damage, { minLength: 1, maxLength: 3 }), fc.boolean(), (all, isNear) => {
         const damaged = [...chunks];
@@ -286,7 +286,7 @@ describe("what is not a snapshot", () => {
       return new Uint8Array([kind, ...rest]);
     });
 
-  test("made-up chunks never do worse than to be refused", () => {
+  test("random chunks cause no error other than MalformedError", () => {
     const any = fc.constantFrom(0, BASES, CHANGES, LEASES, REPLIES, PART, 8).chain(chunkOf);
     fc.assert(
       fc.property(fc.array(any, { maxLength: 4 }), (made) => {
@@ -296,7 +296,7 @@ describe("what is not a snapshot", () => {
     );
   });
 
-  test("the smallest one with a key, byte for byte: nodes of other versions read it", () => {
+  test("the encoding of a one-key snapshot is stable across versions", () => {
     const store = new KvStore();
     store.apply(encodeCommand(put("k", "v")), 300);
     const chain = [...Buffer.from(store.digest, "hex")];
@@ -307,21 +307,24 @@ describe("what is not a snapshot", () => {
   test.each<[string, number[][]]>([
     ["an empty chunk", [[]]],
     ["the format before", [[1, 2, 1, 0, 0, 1, ...noCommands]]],
-    ["a format of the future", [[1, 4, 1, 0, 0, 1, ...noCommands]]],
+    ["an unknown format", [[1, 4, 1, 0, 0, 1, ...noCommands]]],
     ["revision 0", [[1, 3, 0, 0, 0, 1, ...noCommands]]],
     ["a compaction in the future", [[1, 3, 1, 2, 0, 1, ...noCommands]]],
-    ["a lease 0 to come", [[1, 3, 1, 0, 0, 0, ...noCommands]]],
+    ["a next lease id of 0", [[1, 3, 1, 0, 0, 0, ...noCommands]]],
     ["a header that is too long", [[1, 3, 1, 0, 0, 1, ...noCommands, 0]]],
-    ["a base where there was no past", [[...header], [BASES, 1, 0x6b, 1, 2, 2, 0, 0]]],
+    ["a base key without a compaction", [[...header], [BASES, 1, 0x6b, 1, 2, 2, 0, 0]]],
     ["a delete of a missing key", [[...header], [CHANGES, 3, 1, 0x6b]]],
     ["an unknown change", [[...header], [CHANGES, 8, 1, 0x6b, 0]]],
     ["a change at no revision", [[...header], [CHANGES, 0, 1, 0x6b, 0]]],
     ["a change with lease 0", [[...header], [CHANGES, 6, 1, 0x6b, 0, 0]]],
     ["a lease 0", [[...header], [LEASES, 0, 1, 1, 0]]],
     ["leases out of order", [[...header], [LEASES, 2, 1, 1, 0, 1, 1, 1, 0]]],
-    ["a lease that is neither own nor not", [[...header], [LEASES, 1, 1, 1, 2]]],
-    ["a reply under no key", [[...header], [REPLIES, 0, 0, 0, 0, 0, 0, 6, 0, 1, 0, 0, 0, 0]]],
-    ["a reply that is no result", [[...header], [REPLIES, 1, 0x6b, 0, 0, 0, 0, 0, 1, 99]]],
+    ["an invalid TTL lease flag", [[...header], [LEASES, 1, 1, 1, 2]]],
+    [
+      "a response with an empty key",
+      [[...header], [REPLIES, 0, 0, 0, 0, 0, 0, 6, 0, 1, 0, 0, 0, 0]],
+    ],
+    ["a response with an invalid result", [[...header], [REPLIES, 1, 0x6b, 0, 0, 0, 0, 0, 1, 99]]],
     ["an empty key", [[...header], [CHANGES, 2, 0, 0]]],
     ["a large value without parts", [[...header], [CHANGES, 2, 1, 0x6b, 0x81, 0x80, 2]]],
     ["parts of no value", [[...header], [PART, 1], [CHANGES, 2, 1, 0x6b, 1, 1]]],
@@ -342,7 +345,7 @@ describe("what is not a snapshot", () => {
   test.each<[string, boolean, number[][]]>([
     ["a key and its lease", true, [header2, key1, [LEASES, 1, 1, 1, 1], [END, 0, 1, 1, 0]]],
     ["a key without its lease", false, [header2, key1, [END, 0, 1, 0, 0]]],
-    ["a key's own lease without it", false, [[...header], [LEASES, 1, 1, 1, 1], [END, 0, 0, 1, 0]]],
+    ["a TTL lease without its key", false, [[...header], [LEASES, 1, 1, 1, 1], [END, 0, 0, 1, 0]]],
     ["a reply", true, [[...header], [REPLIES, ...reply], [END, 0, 0, 0, 1]]],
     ["a reply twice", false, [[...header], [REPLIES, ...reply, ...reply], [END, 0, 0, 0, 2]]],
     [
@@ -350,11 +353,11 @@ describe("what is not a snapshot", () => {
       false,
       [[...header], [REPLIES, 1, 0x6b, 0, 0, 0, 0, 0, 0xe8, 0xf7, 0x36, ...deepResult]],
     ],
-  ])("%s: %s", (_, isFine, pieces) => {
+  ])("%s; valid: %s", (_, isFine, pieces) => {
     expect(isMalformed(() => restored(pieces.map((piece) => new Uint8Array(piece))))).toBe(!isFine);
   });
 
-  test("the present state stays until a whole one is handed over", () => {
+  test("a failed restore leaves the current state unchanged", () => {
     const store = new KvStore();
     apply(store, put("present", "1"));
     const before = chunksOf(store);
@@ -368,7 +371,7 @@ describe("what is not a snapshot", () => {
     expect(sums(chunksOf(store))).toEqual(sums(chunks));
   });
 
-  test("a view that is open when the state is replaced still tells the old one", () => {
+  test("a view opened before a restore still encodes the old state", () => {
     const store = new KvStore();
     apply(store, put("old", "1"));
     const before = chunksOf(store);
