@@ -10,7 +10,7 @@ import { assert } from "../src/lib/assert.ts";
 import { Waiters } from "../src/node/waiters.ts";
 import { asIndex, asTerm } from "../src/raft/types.ts";
 import { LockQueues } from "../src/service/locks/queues.ts";
-import { apply, ask, key, run, pageQuery } from "../test/kv/fixtures.ts";
+import { apply, runQuery, key, run, pageQuery } from "../test/kv/fixtures.ts";
 import { watchLimits } from "../src/watch/limits.ts";
 import { FakeWatchClient, WatchFixture } from "../test/watch/fixtures.ts";
 
@@ -237,7 +237,7 @@ export const CASES: readonly ScalingCase[] = [
   {
     name: "keys, read in the past",
     count: 5_000,
-    run: onStore(putEach, putEach, (store, at) => ask(store, at + 2, { key: nameOf(at) })),
+    run: onStore(putEach, putEach, (store, at) => runQuery(store, at + 2, { key: nameOf(at) })),
   },
   {
     name: "keys, recent changes",
@@ -249,7 +249,7 @@ export const CASES: readonly ScalingCase[] = [
     count: 5_000,
     run: onStore(
       (store) => putEach(store, 0),
-      (store, at) => ask(store, at + 2, { key: nameOf(0) }),
+      (store, at) => runQuery(store, at + 2, { key: nameOf(0) }),
     ),
   },
   {
@@ -293,7 +293,7 @@ export const CASES: readonly ScalingCase[] = [
     run: onStore((store, at) => {
       if (at === 0) change(store, { type: "enable", passwordHash: "hash" });
       change(store, { type: "addToken", user: "root", hash: `${at}`, purpose: null, ttlMs: 1e8 });
-      store.users.tokens.nextEnd(store.clusterTime);
+      store.users.tokens.nextExpiry(store.clusterTime);
     }),
   },
   { name: "permissions", count: 1_000, run: permissions },

@@ -36,7 +36,7 @@ export function isRaisedByNode(kind: Alarm["kind"]): boolean {
 }
 
 /** Returns the alarms after a change. A new alarm is ignored if the list is full. */
-export function changedAlarms(
+export function applyAlarmChange(
   alarms: readonly RaisedAlarm[],
   { isOn, kind, member, neededBytes }: AlarmChange,
   time: number,
@@ -52,7 +52,7 @@ export function changedAlarms(
  * The cluster time before which a `refused` alarm does not clear. With `keepsHistory`, operators
  * follow etcd's procedure (compact, then disarm), and scripts expect the alarm to still exist.
  */
-export function lingersUntil({ raisedAt }: RaisedAlarm, quota: Quota): number {
+export function minAlarmEnd({ raisedAt }: RaisedAlarm, quota: Quota): number {
   return raisedAt + (quota.keepsHistory ? FIXED.alarmLingerMs : 0);
 }
 
@@ -65,7 +65,7 @@ export function activeAlarms(
   return alarms.filter((each) => {
     if (each.kind === "import") return time < each.raisedAt + FIXED.importLockMs;
     const isShort = quota.isDiskLow || usedBytes + each.neededBytes > quota.bytes;
-    const lingers = quota.keepsHistory === true && time < lingersUntil(each, quota);
+    const lingers = quota.keepsHistory === true && time < minAlarmEnd(each, quota);
     return each.kind !== "refused" || isShort || lingers;
   });
 }
@@ -73,7 +73,7 @@ export function activeAlarms(
 const INVALID_MEMBER = "an alarm has an invalid member";
 
 /** Returns an error message if the alarm's member id is invalid, otherwise null. */
-export function problemOfAlarm({ kind, member }: Alarm): string | null {
+export function validateAlarm({ kind, member }: Alarm): string | null {
   const isValid = (isRaisedByNode(kind) ? /^[!-~]{1,256}$/ : /^\d{1,20}$/).test(member);
   return isValid ? null : INVALID_MEMBER;
 }
@@ -82,7 +82,7 @@ const { fields, number, oneOf, text } = byteCodecs();
 const isOn = oneOf<boolean>([false, true], "a change of alarms with flags");
 const alarm = checked(
   fields({ kind: oneOf(KINDS, "an alarm of kind"), member: text, neededBytes: number }),
-  (each) => problemOfAlarm(each) === null,
+  (each) => validateAlarm(each) === null,
   INVALID_MEMBER,
 );
 

@@ -24,12 +24,12 @@ export class CommandWriter extends ByteWriter {
   format = 1;
 
   /** Raises the command's format. Call it for each part that format 1 does not support. */
-  isNew(format = 2): void {
+  requireFormat(format = 2): void {
     this.format = Math.max(this.format, format);
   }
 
   lease(id: LeaseId): void {
-    if (typeof id === "bigint") this.isNew();
+    if (typeof id === "bigint") this.requireFormat();
     this.varint64(id);
   }
 }

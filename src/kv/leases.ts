@@ -79,7 +79,7 @@ export class Leases {
 
   freeTtlLeaseId(): number {
     // The id may belong to a deleted key that has not been detached yet.
-    if (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.settle();
+    if (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.detachPending();
     while (this.tree.has(TTL_LEASE_ID_MIN + this.nextId)) this.nextId += 1;
     return TTL_LEASE_ID_MIN + this.nextId++;
   }
@@ -164,12 +164,12 @@ export class Leases {
   }
 
   /** Whether no keys are waiting to be detached. */
-  get isSettled(): boolean {
+  get isFullyDetached(): boolean {
     return this.gone.length === 0;
   }
 
   /** Detaches up to `count` queued keys. Returns true if none remain. */
-  settle(count = Number.POSITIVE_INFINITY): boolean {
+  detachPending(count = Number.POSITIVE_INFINITY): boolean {
     for (let detached = 0; detached < count; detached++) {
       const [first] = this.gone;
       if (first === undefined) return true;
@@ -177,7 +177,7 @@ export class Leases {
       if (next.done === true) this.gone.shift();
       else this.detach(next.value.lease ?? 0, next.value.key);
     }
-    return this.isSettled;
+    return this.isFullyDetached;
   }
 
   /** Removes a lease. Its keys must be detached already, or queued by `detachLater`. */
@@ -222,7 +222,7 @@ interface LeasedKey {
 }
 
 /** Sorts after every key, because key characters are at most 0xff. */
-const BEHIND_ALL = "\u0100" as Key;
+const AFTER_ALL_KEYS = "\u0100" as Key;
 
 export interface KeyPageLimits {
   /** List the keys after this one, or from the start if null. */
@@ -249,7 +249,7 @@ export class LeasedKeys {
 
   /** The last key of a lease, or null if it has none. */
   last(lease: LeaseId): Key | null {
-    const found = this.tree.nextLowerKey({ lease, key: BEHIND_ALL });
+    const found = this.tree.nextLowerKey({ lease, key: AFTER_ALL_KEYS });
     return found?.lease === lease ? found.key : null;
   }
 

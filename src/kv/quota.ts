@@ -70,7 +70,7 @@ export function inEtcdUnits(
 }
 
 /** Whether the free space exceeds what any single command can add. */
-export function hasPlenty(state: State): boolean {
+export function hasAmpleSpace(state: State): boolean {
   return mayGrow(state) && state.quota.bytes - usedBytes(state) >= FIXED.plentyBytes;
 }
 
@@ -80,7 +80,7 @@ function mayGrow({ quota, alarms }: State): boolean {
 
 /** Whether a command adds no data, or its data fits within the quota. */
 export function hasRoom(state: State, command: Command): boolean {
-  if (hasPlenty(state)) return true;
+  if (hasAmpleSpace(state)) return true;
   const { quota } = state;
   const added = addedBy(state, command);
   return added === 0 || (mayGrow(state) && usedBytes(state) + added <= quota.bytes);
@@ -88,7 +88,7 @@ export function hasRoom(state: State, command: Command): boolean {
 
 /** The size limit of the response cache. */
 export function responsesMax(state: State): number {
-  return Math.min(TABLE_BYTES_MAX, besideKeys(state, FIXED.responsesShare));
+  return Math.min(TABLE_BYTES_MAX, spareBytes(state, FIXED.responsesShare));
 }
 
 /** The session limit, or null if a new session evicts the oldest one (before format 3). */
@@ -98,7 +98,7 @@ export function sessionsMax(state: State): number | null {
   return Math.min(FIXED.sessionsMax, Math.max(FIXED.sessionsMin, fitting));
 }
 
-function besideKeys(state: State, leastShare: number): number {
+function spareBytes(state: State, leastShare: number): number {
   const { bytes } = state.quota;
   return Math.max((bytes - usedBytes(state)) * FIXED.freeShare, bytes * leastShare);
 }
@@ -107,7 +107,7 @@ function besideKeys(state: State, leastShare: number): number {
 export function trimHistory(state: State): void {
   const { keyspace, quota } = state;
   if (quota.keepsHistory && usedBytes(state) <= quota.bytes * FIXED.keptQuotasMax) return;
-  const most = besideKeys(state, FIXED.historyShare);
+  const most = spareBytes(state, FIXED.historyShare);
   if (keyspace.historyBytes <= most) return;
   const revision = keyspace.revisionLeaving(most * FIXED.trimmedShare);
   if (revision !== null && revision > keyspace.compactRevision) keyspace.compact(revision);

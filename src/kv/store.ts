@@ -3,16 +3,16 @@ import { AssertionError, assert } from "../lib/assert.ts";
 import { MalformedError } from "../lib/bytes.ts";
 import { type Guard, UNGUARDED } from "../lib/guard.ts";
 import { activeAlarms } from "./alarms.ts";
-import { answer, type RangeResult, select, type Selection } from "./mvcc/answer.ts";
+import { rangeResultOf, type RangeResult, select, type Selection } from "./mvcc/selection.ts";
 import { recordsOf } from "./auth/codec.ts";
-import { refusalOfCommand } from "./auth/needs.ts";
+import { authorizeCommand } from "./auth/authorize.ts";
 import { type Author, Users } from "./auth/users.ts";
 import { applyCommand } from "./commands/apply.ts";
 import { StateHash } from "./state-hash.ts";
 import { type Command, decodeCommand, decodeType, type Quota } from "./commands/command.ts";
 import type { Change } from "./mvcc/deleted-range.ts";
 import { Digest } from "./digest.ts";
-import { keptResult } from "./commands/kept-result.ts";
+import { withOwnedValues } from "./commands/owned-values.ts";
 import type { Key } from "./mvcc/key.ts";
 import { Keyspace, type RevisionProblem } from "./mvcc/keyspace.ts";
 import { Leases } from "./leases.ts";
@@ -28,7 +28,7 @@ import {
   unchangedUntil,
 } from "./mvcc/range.ts";
 import {
-  hasPlenty,
+  hasAmpleSpace,
   hasRoom,
   NO_QUOTA,
   rulesOf,
@@ -52,7 +52,7 @@ export type { KvRefusal, KvResult } from "./commands/result.ts";
 export type StoreChange = "applied" | "restored" | "users";
 
 /** The number of deleted keys to detach from their leases per slice of about a millisecond. */
-const SETTLED_AT_ONCE = 64;
+const DETACH_BATCH = 64;
 /** Each command purges this many changes, so that memory is freed even under constant load. */
 const PURGE_PER_COMMAND = 32;
 
@@ -70,10 +70,10 @@ export class KvStore {
   private readonly listeners = new Set<(change: StoreChange) => void>();
 
   /** Tests can override the threshold for bulk deletions: see Keyspace. */
-  constructor(deletedSinglyMax?: number, guard = UNGUARDED) {
+  constructor(bulkDeleteThreshold?: number, guard = UNGUARDED) {
     this.guard = guard;
     this.state = {
-      keyspace: new Keyspace(1, deletedSinglyMax),
+      keyspace: new Keyspace(1, bulkDeleteThreshold),
       leases: new Leases(),
       responses: new IdempotencyTable(),
       users: new Users(),
@@ -196,13 +196,13 @@ export class KvStore {
   /** Whether the command would currently pass the quota check. Idempotent replays always do. */
   hasRoom(bytes: Uint8Array): boolean {
     // Leases of deleted keys still count now, but are removed before the next command.
-    if (!this.state.leases.isSettled || hasPlenty(this.state)) return true;
+    if (!this.state.leases.isFullyDetached || hasAmpleSpace(this.state)) return true;
     const given = decode(bytes);
     const isAuthored = given.type === "as";
     const command = isAuthored ? given.command : given;
     // Authorize first, because a quota error could reveal a key's size to an unauthorized client.
     const author = isAuthored ? given.author : null;
-    if (refusalOfCommand(this.state, command, author) !== null) return true;
+    if (authorizeCommand(this.state, command, author) !== null) return true;
     if (command.type === "once" && this.state.responses.has(command.key)) return true;
     return hasRoom(this.state, command);
   }
@@ -241,7 +241,7 @@ export class KvStore {
    */
   read(query: Query, keysMax: number): RangeResult | null {
     if (this.sumsOf(query).count > keysMax) return null;
-    return answer(this.keyspace.liveIn(query), query);
+    return rangeResultOf(this.keyspace.liveIn(query), query);
   }
 
   /** Runs a single-key query on the current state. */
@@ -272,7 +272,7 @@ export class KvStore {
   *readTxn(txn: Txn, author: Author | null, bytesMax: number): IncrementalRead<KvResult> {
     const { keyspace, revision } = this;
     const result =
-      refusalOfCommand(this.state, { type: "txn", ...txn }, author) ??
+      authorizeCommand(this.state, { type: "txn", ...txn }, author) ??
       (yield* keyspace.pinned(revision, new TxnReader(keyspace, bytesMax).read(txn)));
     if (typeof result === "string") return { ok: false, code: result, revision, current: null };
     return { ok: true, revision, current: null, previous: null, deleted: 0, txn: result };
@@ -282,7 +282,7 @@ export class KvStore {
    * Runs a query in slices, at a readable revision. The result is null if its keys and values
    * exceed `bytesMax`.
    */
-  answer(query: Query, revision: number, bytesMax: number): IncrementalRead<Selection | null> {
+  readQuery(query: Query, revision: number, bytesMax: number): IncrementalRead<Selection | null> {
     const { keyspace } = this;
     return keyspace.pinned(revision, readQuery(keyspace.index, { query, revision, bytesMax }));
   }
@@ -304,8 +304,8 @@ export class KvStore {
   }
 
   /** Calls `onPage` with each page of all keys, in order, at a readable revision. */
-  readAll(revision: number, tell: (page: Page) => void): IncrementalRead<void> {
-    return this.keyspace.pinned(revision, readAll(this.keyspace.index, revision, tell));
+  readAll(revision: number, onPage: (page: Page) => void): IncrementalRead<void> {
+    return this.keyspace.pinned(revision, readAll(this.keyspace.index, revision, onPage));
   }
 
   /**
@@ -332,8 +332,8 @@ export class KvStore {
     this.time = time;
     const { revision, compactRevision, users } = this;
     const authRevision = users.revision;
-    this.state.leases.settle();
-    if (rulesOf(this.state).keepsSessions) users.tokens.dropEnded(time, FIXED.tokensDroppedMax);
+    this.state.leases.detachPending();
+    if (rulesOf(this.state).keepsSessions) users.tokens.dropExpired(time, FIXED.tokensDroppedMax);
     trimHistory(this.state);
     if (this.alarms.length > 0) this.state.alarms = activeAlarms(this.alarms, this, time);
     const result = applyCommand(this.state, decode(bytes), time);
@@ -343,9 +343,9 @@ export class KvStore {
     const { liveKeys, liveBytes } = this;
     this.hash.add({ command: bytes, time, result, liveKeys, liveBytes });
     const isBumped = this.compactRevision > revision;
-    if (this.revision !== revision) this.tell(isBumped ? "restored" : "applied");
-    if (users.revision !== authRevision) this.tell("users");
-    return keptResult(result);
+    if (this.revision !== revision) this.notify(isBumped ? "restored" : "applied");
+    if (users.revision !== authRevision) this.notify("users");
+    return withOwnedValues(result);
   }
 
   /**
@@ -353,7 +353,7 @@ export class KvStore {
    * true if none remain. The next `apply` detaches any remainder.
    */
   settle(): boolean {
-    return this.guard.critical(() => this.state.leases.settle(SETTLED_AT_ONCE));
+    return this.guard.critical(() => this.state.leases.detachPending(DETACH_BATCH));
   }
 
   /**
@@ -383,7 +383,7 @@ export class KvStore {
   freeze(): FrozenStore {
     const { keyspace, leases, responses, users, quota, format, clusterIds } = this.state;
     const view = this.guard.critical(() => {
-      leases.settle();
+      leases.detachPending();
       return keyspace.freeze();
     });
     const fields = {
@@ -408,7 +408,7 @@ export class KvStore {
 
   /** Drops the keys and leases. Nothing may use the store until a snapshot is committed. */
   clear(): void {
-    const keyspace = new Keyspace(1, this.keyspace.deletedSinglyMax);
+    const keyspace = new Keyspace(1, this.keyspace.bulkDeleteThreshold);
     const responses = new IdempotencyTable();
     this.state = { ...this.state, keyspace, leases: new Leases(), responses };
   }
@@ -417,22 +417,22 @@ export class KvStore {
    * Returns a reader that builds a state from a snapshot. Its `commit` replaces the current state.
    */
   restorer(): SnapshotReader {
-    const { deletedSinglyMax } = this.keyspace;
+    const { bulkDeleteThreshold } = this.keyspace;
     return new SnapshotReader((state, { time, commands, hash }) => {
       this.state = state;
       this.time = time;
       this.hash = new StateHash({ commands, hash });
       this.timeline.clear();
       this.timeline.note(time, state.keyspace.revision);
-      this.tell("restored");
-    }, deletedSinglyMax);
+      this.notify("restored");
+    }, bulkDeleteThreshold);
   }
 
   private get keyspace(): Keyspace {
     return this.state.keyspace;
   }
 
-  private tell(change: StoreChange): void {
+  private notify(change: StoreChange): void {
     for (const listener of this.listeners)
       this.guard.contained("a listener", () => listener(change));
   }

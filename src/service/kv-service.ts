@@ -1,6 +1,6 @@
 /** One node's service layer, shared by the HTTP and etcd APIs. */
 import type { Clock } from "../lib/clock.ts";
-import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
+import { rangeRequirement, leaseKeyRequirements } from "../kv/auth/authorize.ts";
 import { hasAlarm } from "../kv/alarms.ts";
 import type { PlainCommand, Quota } from "../kv/commands/command.ts";
 import type { ClusterIds } from "../kv/format.ts";
@@ -289,7 +289,7 @@ export class KvService {
   async renew(id: LeaseId, call: Call): Promise<Lease | null> {
     // Renewals from many clients share one command, which is not authorized at apply time.
     await this.#freshness.catchUp(call);
-    this.permissions.authorize(call, "user", ...needsOfKeys(this.#deps.store, id));
+    this.permissions.authorize(call, "user", ...leaseKeyRequirements(this.#deps.store, id));
     return this.#renewals.renew(id, call.deadline);
   }
 
@@ -307,7 +307,7 @@ export class KvService {
   /** Like `watch`, but returns a rejection instead of throwing, except for a denied permission. */
   openWatch(options: WatchOptions, call: Call): Watch | WatchRefusal {
     const { permissions } = this;
-    const need = needFor(options.selection, "read");
+    const need = rangeRequirement(options.selection, "read");
     permissions.authorize(call, need);
     const { key, end } = options.selection;
     const release = call.scope?.keep(WATCH_BYTES + 2 * (key.length + (end?.length ?? 0)));

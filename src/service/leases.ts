@@ -1,6 +1,6 @@
 /** Renews leases in batches, and expires overdue leases and tokens. */
 import { must } from "../lib/assert.ts";
-import { hasAlarm, lingersUntil } from "../kv/alarms.ts";
+import { hasAlarm, minAlarmEnd } from "../kv/alarms.ts";
 import { encodeCommand, LEASES_MAX } from "../kv/commands/command.ts";
 import type { Lease } from "../kv/leases.ts";
 import type { KvStore } from "../kv/store.ts";
@@ -118,8 +118,8 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
 function nextTick({ clusterTime, leases, users, alarms, quota }: KvStore): number {
   if (leases.size > 0) return clusterTime + TICK_MS;
   const alarm = alarms.find(({ kind }) => kind === "refused");
-  const alarmEnd = alarm === undefined ? 0 : lingersUntil(alarm, quota);
+  const alarmEnd = alarm === undefined ? 0 : minAlarmEnd(alarm, quota);
   const latest = alarmEnd > clusterTime ? alarmEnd : Number.POSITIVE_INFINITY;
-  const end = users.tokens.nextEnd(clusterTime);
+  const end = users.tokens.nextExpiry(clusterTime);
   return end === null ? latest : Math.min(latest, end, clusterTime + TOKEN_TICK_MS);
 }

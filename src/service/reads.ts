@@ -1,9 +1,9 @@
 /** Reads of this node's state. Each read sees the state at one revision. */
 import { uint64Of } from "../lib/bytes.ts";
-import type { Selection } from "../kv/mvcc/answer.ts";
+import type { Selection } from "../kv/mvcc/selection.ts";
 import { FIRST_KEY, type Key } from "../kv/mvcc/key.ts";
-import { needFor, needsOfKeys } from "../kv/auth/needs.ts";
-import type { Need } from "../kv/auth/users.ts";
+import { rangeRequirement, leaseKeyRequirements } from "../kv/auth/authorize.ts";
+import type { AccessRequirement } from "../kv/auth/users.ts";
 import type { KeyPage, KeyPageLimits, Lease } from "../kv/leases.ts";
 import type { Txn } from "../kv/commands/operation.ts";
 import type { PageQuery, Query } from "../kv/mvcc/query.ts";
@@ -85,7 +85,7 @@ export class Reads {
   }
 
   /** Waits at the read barrier, and then checks the permissions. */
-  async reached(call: ReadCall, ...needs: readonly Need[]): Promise<Reading<null>> {
+  async reached(call: ReadCall, ...needs: readonly AccessRequirement[]): Promise<Reading<null>> {
     const { freshness, store, permissions } = this.#deps;
     const how = await freshness.reach(call);
     permissions.authorize(call, "user", ...needs);
@@ -99,7 +99,7 @@ export class Reads {
     call: ReadCall,
   ): Promise<Reading<WithExpiry<KeyValue> | null>> {
     const how = await this.#deps.freshness.reach(call);
-    this.#deps.permissions.authorize(call, needFor({ key }, "read"));
+    this.#deps.permissions.authorize(call, rangeRequirement({ key }, "read"));
     const { store } = this.#deps;
     if (revision !== null) mustHave(store, revision);
     const found = revision === null ? store.get(key) : store.getAt(key, revision);
@@ -112,7 +112,7 @@ export class Reads {
     const { revision = null } = query;
     const memory = () => workBytes(Math.min(rangeBytes(store, query), bytesMax));
     const { found: page, ...listing } = await this.#read(
-      { call, revision, needs: [needFor(query, "read")], memory },
+      { call, revision, needs: [rangeRequirement(query, "read")], memory },
       (at) => store.readPage(query, at, bytesMax),
     );
     checkEstimate(
@@ -126,7 +126,7 @@ export class Reads {
   /** Counts the entries on all pages of a query. */
   count(query: PageQuery, call: ReadCall): Promise<Listing<number>> {
     const { revision = null } = query;
-    return this.#read({ call, revision, needs: [needFor(query, "read")] }, (at) =>
+    return this.#read({ call, revision, needs: [rangeRequirement(query, "read")] }, (at) =>
       this.#deps.store.countRange(query, at),
     );
   }
@@ -138,7 +138,7 @@ export class Reads {
     if (query.end === undefined && at === null) {
       // Fast path: the current version of one key needs no slices, and is never too large.
       const { consistency, lastContactMs } = await this.#deps.freshness.reach(call);
-      this.#deps.permissions.authorize(call, "user", needFor(query, "read"));
+      this.#deps.permissions.authorize(call, "user", rangeRequirement(query, "read"));
       const { revision } = store;
       const found = store.selectOne(query);
       return { found, revision, storeRevision: revision, consistency, lastContactMs };
@@ -149,8 +149,8 @@ export class Reads {
     const past = mustCount ? await this.query({ ...query, countOnly: true }, 0, call) : null;
     const memory = () => listBytes(Math.min(most, (past?.found ?? store.sumsOf(query)).count));
     const { found, ...listing } = await this.#read(
-      { call, revision: at, needs: [needFor(query, "read")], memory },
-      (revision) => store.answer(query, revision, bytesMax),
+      { call, revision: at, needs: [rangeRequirement(query, "read")], memory },
+      (revision) => store.readQuery(query, revision, bytesMax),
     );
     if (found === null) throw tooLarge(bytesMax);
     checkEstimate(call, listBytes(found.versions.length));
@@ -168,7 +168,7 @@ export class Reads {
     wanted: KeysAt,
     call: ReadCall,
   ): Promise<Listing<readonly (WithExpiry<KeyValue> | null)[]>> {
-    const needs = wanted.keys.map((key) => needFor({ key }, "read"));
+    const needs = wanted.keys.map((key) => rangeRequirement({ key }, "read"));
     const { store } = this.#deps;
     const { keys, revision } = wanted;
     const memory = () => {
@@ -218,7 +218,7 @@ export class Reads {
     const lease = store.leases.get(id);
     if (lease === null) return null;
     if (keys === null) return { lease, keys: [], more: false };
-    permissions.authorize(call, ...needsOfKeys(store, id, "read"));
+    permissions.authorize(call, ...leaseKeyRequirements(store, id, "read"));
     return { lease, ...store.leases.keysIn(id, keys) };
   }
 
@@ -233,14 +233,14 @@ export class Reads {
 
   *#leasesFrom(from: LeaseId, limit: number, call: Call): IncrementalRead<readonly Lease[]> {
     const { store, permissions } = this.#deps;
-    const all = needFor({ key: FIRST_KEY, end: null }, "read");
+    const all = rangeRequirement({ key: FIRST_KEY, end: null }, "read");
     const found: Lease[] = [];
     for (let next = from; ; ) {
       const slice = store.leases.from(next, Math.min(LEASES_AT_ONCE, limit - found.length));
       // A user who may read all keys may see all leases.
       const unchecked = permissions.refusalOf(call, all) === null ? [] : slice;
       for (const { id } of unchecked)
-        permissions.authorize(call, ...needsOfKeys(store, id, "read"));
+        permissions.authorize(call, ...leaseKeyRequirements(store, id, "read"));
       for (const lease of slice) found.push(lease);
       const last = slice.at(-1);
       if (last === undefined || found.length >= limit) return found;
@@ -288,7 +288,7 @@ interface AnyRead {
   readonly call: ReadCall;
   /** Null means the current revision. */
   readonly revision: number | null;
-  readonly needs: readonly Need[];
+  readonly needs: readonly AccessRequirement[];
   /** Estimates the memory for the result and its response. Omitted for small results. */
   readonly memory?: () => number;
 }

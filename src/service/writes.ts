@@ -7,7 +7,7 @@ import { hasAlarm } from "../kv/alarms.ts";
 import {
   decodeCommand,
   encodeValid,
-  type Once,
+  type IdempotentCommand,
   type PlainCommand,
 } from "../kv/commands/command.ts";
 import { formatOf } from "../kv/format.ts";
@@ -87,7 +87,11 @@ export class Writer {
    * Writes a command on behalf of its author, whose permissions are checked at apply time. Rejects
    * like `write`, and also if the command is invalid or forbidden.
    */
-  async propose(command: PlainCommand | Once, actor: Actor, deadline: Millis): Promise<KvResult> {
+  async propose(
+    command: PlainCommand | IdempotentCommand,
+    actor: Actor,
+    deadline: Millis,
+  ): Promise<KvResult> {
     const { permissions } = this.#deps;
     permissions.authorize(actor, "user");
     if (hasAlarm(this.#deps.store.alarms, "corrupt") && command.type !== "auth") throw corrupt();

@@ -3,7 +3,7 @@
  * reported outcome of every write against the recovered history.
  */
 import { unreachable } from "../../src/lib/assert.ts";
-import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
 import { keyOf } from "../../src/kv/mvcc/key.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { bytesOfStored, type Stored, type Version } from "../../src/kv/mvcc/version.ts";
@@ -80,7 +80,7 @@ export function readStoredHistory(store: KvStore, keys: readonly string[]): Stor
     const first = store.getAt(keyOf(new TextEncoder().encode(key)), since);
     changes.set(key, first === null ? [] : [changeOf({ ...first, stored: first.value })]);
   }
-  for (const version of singly(store.changesFrom(since + 1))) {
+  for (const version of expandChanges(store.changesFrom(since + 1))) {
     changes.get(textOf(version.key))?.push(changeOf(version));
   }
   return { since, changes };

@@ -1,5 +1,5 @@
 /** Extracts from a store the changes that watches should report. */
-import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
 import type { KvStore } from "../../src/kv/store.ts";
 import { changeOf } from "../watch/change-of.ts";
 import type { Change } from "../watch/validate.ts";
@@ -14,6 +14,6 @@ export interface OnDisk {
 /** Reads the store's uncompacted history. Keys and values must be ASCII. */
 export function changesOf(store: KvStore): OnDisk {
   const since = store.compactRevision;
-  const changes = [...singly(store.changesFrom(since))].map(changeOf);
+  const changes = [...expandChanges(store.changesFrom(since))].map(changeOf);
   return { since, changes: changes.filter(({ revision }) => revision > since) };
 }

@@ -6,7 +6,7 @@ import type { ByteSource } from "../../src/etcd-data/bolt-reader.ts";
 import { readSnapshot } from "../../src/etcd-data/files.ts";
 import type { Steps } from "../../src/etcd-data/key-scan.ts";
 import { etcdSnapshot } from "../../src/etcd-data/snapshot-writer.ts";
-import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
 import { KvStore } from "../../src/kv/store.ts";
 import { isLive, valueOf } from "../../src/kv/mvcc/version.ts";
 import { byteString } from "../../src/lib/bytes.ts";
@@ -92,7 +92,7 @@ export function historyIn(store: KvStore) {
     while (!read.next().done);
     return lines;
   };
-  const events = Array.from(singly(store.changesFrom(from)), (change) => {
+  const events = Array.from(expandChanges(store.changesFrom(from)), (change) => {
     return lineOf({ ...change, value: isLive(change) ? byteString(valueOf(change)) : null });
   });
   return { revision, from, past: keysAt(Math.max(1, from)), now: keysAt(revision), events };

@@ -1,9 +1,9 @@
 /** Runs the encoding of a response to its end. */
 import type { Encoding } from "../../src/etcd/encoding.ts";
-import { complete } from "../../src/kv/mvcc/range.ts";
+import { runToCompletion } from "../../src/kv/mvcc/range.ts";
 
 export function piecesOfEncoding(encoding: Encoding): Uint8Array[] {
-  const body = complete(encoding);
+  const body = runToCompletion(encoding);
   if (body instanceof Uint8Array) return [body];
   const pieces = [...body.pieces()] as Uint8Array[];
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);

@@ -90,7 +90,7 @@ test("a login flood evicts no session, blocks no other user, and is freed on exp
   expect(change(store, token("bob", "bob-0"))).toBe("ok");
   expect(store.users.tokens.find("ann-0", store.clusterTime)).not.toBeNull();
   const end = store.users.tokens.any("ann-0")?.endsAt ?? 0;
-  expect([end - 1, end].map((time) => store.users.tokens.nextEnd(time))).toEqual([end, end + 1]);
+  expect([end - 1, end].map((time) => store.users.tokens.nextExpiry(time))).toEqual([end, end + 1]);
   const clock = Uint8Array.of(1, 9);
   for (let at = 0; at < 3; at++) store.apply(clock, 1e6);
   expect(store.usedBytes).toBe(usedBytes);

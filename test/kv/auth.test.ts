@@ -7,7 +7,7 @@ import type { Author, Permission } from "../../src/kv/auth/users.ts";
 import {
   type Command,
   encodeCommand,
-  type Once,
+  type IdempotentCommand,
   type PlainCommand,
 } from "../../src/kv/commands/command.ts";
 import type { Operation, Txn } from "../../src/kv/commands/operation.ts";
@@ -33,12 +33,12 @@ function now(user: string): Author {
   return { user, authRevision: store.users.revision };
 }
 
-function by(user: string | Author, command: PlainCommand | Once): Command {
+function by(user: string | Author, command: PlainCommand | IdempotentCommand): Command {
   return { type: "as", author: typeof user === "string" ? now(user) : user, command };
 }
 
 /** Applies a command as this user, and returns "ok" or the error code. */
-function says(user: string | Author, command: PlainCommand | Once): string {
+function statusOf(user: string | Author, command: PlainCommand | IdempotentCommand): string {
   const result = apply(store, by(user, command));
   return result.ok ? "ok" : result.code;
 }
@@ -106,42 +106,44 @@ describe("rights", () => {
     const txn = places[place]?.(wanted) ?? expect.unreachable();
     const isPermitted = needs.every((need) => right.includes(need));
     const before = chunksOf(store).length;
-    expect(says("ann", { type: "txn", ...txn })).toBe(isPermitted ? "ok" : "PERMISSION_DENIED");
-    expect(says("root", { type: "txn", ...txn })).toBe("ok");
+    expect(statusOf("ann", { type: "txn", ...txn })).toBe(isPermitted ? "ok" : "PERMISSION_DENIED");
+    expect(statusOf("root", { type: "txn", ...txn })).toBe("ok");
     expect(chunksOf(store)).toHaveLength(before);
   });
 
   test("conditions, compares, leases and replays also require key permissions", () => {
     withAnn({ key: key("a"), right: "write" }, { key: key("c"), right: "readwrite" });
-    expect(says("ann", putNow)).toBe("ok");
+    expect(statusOf("ann", putNow)).toBe("ok");
     const isNew = { target: "createRevision", relation: "=", number: 0 } as const;
-    expect(says("ann", { ...putNow, conditions: [isNew] })).toBe("PERMISSION_DENIED");
+    expect(statusOf("ann", { ...putNow, conditions: [isNew] })).toBe("PERMISSION_DENIED");
     const compares = [{ key: key("a"), ...isNew }];
-    expect(says("ann", { type: "txn", ...EMPTY, compares })).toBe("PERMISSION_DENIED");
+    expect(statusOf("ann", { type: "txn", ...EMPTY, compares })).toBe("PERMISSION_DENIED");
     const secret = { ...putNow, key: key("b"), returnPrevious: true };
-    expect(says("root", { type: "once", key: "x", command: secret })).toBe("ok");
-    expect(says("ann", { type: "once", key: "x", command: secret })).toBe("PERMISSION_DENIED");
+    expect(statusOf("root", { type: "once", key: "x", command: secret })).toBe("ok");
+    expect(statusOf("ann", { type: "once", key: "x", command: secret })).toBe("PERMISSION_DENIED");
     const lease = { kind: "lease", id: 7 } as const;
-    expect(says("ann", { type: "grant", id: 7, ttlMs: 60_000 })).toBe("ok");
-    expect(says("ann", { ...putNow, key: key("c"), lease })).toBe("ok");
-    expect(says("root", { ...putNow, key: key("b"), lease })).toBe("ok");
-    expect(says("ann", { ...putNow, key: key("c"), lease })).toBe("PERMISSION_DENIED");
-    expect(says("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
+    expect(statusOf("ann", { type: "grant", id: 7, ttlMs: 60_000 })).toBe("ok");
+    expect(statusOf("ann", { ...putNow, key: key("c"), lease })).toBe("ok");
+    expect(statusOf("root", { ...putNow, key: key("b"), lease })).toBe("ok");
+    expect(statusOf("ann", { ...putNow, key: key("c"), lease })).toBe("PERMISSION_DENIED");
+    expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
   });
 
   test("compaction needs an operator, and auth changes need root except for own tokens", () => {
     withAnn({ key: key("a"), right: "readwrite" });
     const permissions = [{ key: key("a"), right: "readwrite" }] as const;
     const role = { type: "putRole", role: "r", permissions, isOperator: true } as const;
-    expect(says("root", { type: "txn", ...EMPTY, success: [putA] })).toBe("ok");
-    expect(says("ann", { type: "compact", revision: 2 })).toBe("PERMISSION_DENIED");
-    expect(says("ann", { type: "auth", change: role })).toBe("PERMISSION_DENIED");
+    expect(statusOf("root", { type: "txn", ...EMPTY, success: [putA] })).toBe("ok");
+    expect(statusOf("ann", { type: "compact", revision: 2 })).toBe("PERMISSION_DENIED");
+    expect(statusOf("ann", { type: "auth", change: role })).toBe("PERMISSION_DENIED");
     change(role);
-    expect(says("ann", { type: "compact", revision: 2 })).toBe("ok");
-    expect(says("ann", { type: "auth", change: { type: "disable" } })).toBe("PERMISSION_DENIED");
+    expect(statusOf("ann", { type: "compact", revision: 2 })).toBe("ok");
+    expect(statusOf("ann", { type: "auth", change: { type: "disable" } })).toBe(
+      "PERMISSION_DENIED",
+    );
     const token = { type: "addToken", hash: "t", purpose: "ci", ttlMs: 1_000 } as const;
-    expect(says("ann", { type: "auth", change: { ...token, user: "ann" } })).toBe("ok");
-    expect(says("ann", { type: "auth", change: { ...token, user: "root" } })).toBe(
+    expect(statusOf("ann", { type: "auth", change: { ...token, user: "ann" } })).toBe("ok");
+    expect(statusOf("ann", { type: "auth", change: { ...token, user: "root" } })).toBe(
       "PERMISSION_DENIED",
     );
   });
@@ -164,18 +166,18 @@ describe("rights", () => {
     withAnn({ key: key("a"), right: "write" });
     const before = now("ann");
     const put = { type: "txn", ...EMPTY, success: [putA] } as const;
-    expect(says(before, put)).toBe("ok");
+    expect(statusOf(before, put)).toBe("ok");
     change({ type: "setPassword", user: "ann", passwordHash: "new" });
-    expect(says(before, put)).toBe("AUTH_OUTDATED");
+    expect(statusOf(before, put)).toBe("AUTH_OUTDATED");
     const after = now("ann");
-    expect(says(after, put)).toBe("ok");
+    expect(statusOf(after, put)).toBe("ok");
     change({ type: "deleteUser", user: "ann" });
-    expect(says(after, put)).toBe("PERMISSION_DENIED");
+    expect(statusOf(after, put)).toBe("PERMISSION_DENIED");
     change(
       { type: "addUser", user: "ann", passwordHash: "h" },
       { type: "grantRole", user: "ann", role: "r" },
     );
-    expect(says(after, put)).toBe("AUTH_OUTDATED");
+    expect(statusOf(after, put)).toBe("AUTH_OUTDATED");
   });
 
   test("enabling auth creates root, which is protected while auth is on", () => {
@@ -190,7 +192,7 @@ describe("rights", () => {
       { type: "revokeRole", user: "root", role },
       { type: "deleteRole", role },
     ] as const) {
-      expect(says("root", { type: "auth", change: each })).toBe("ROOT_PROTECTED");
+      expect(statusOf("root", { type: "auth", change: each })).toBe("ROOT_PROTECTED");
     }
   });
 
@@ -205,7 +207,7 @@ describe("rights", () => {
     change({ type: "deleteToken", hash: "t" });
     expect(store.users.refusalOf({ ...author, authRevision: 99 }, "user")).toBe("AUTH_OUTDATED");
     // A node that had not yet applied the revocation forwarded this command.
-    expect(says({ ...author, authRevision: 99 }, putNow)).toBe("AUTH_OUTDATED");
+    expect(statusOf({ ...author, authRevision: 99 }, putNow)).toBe("AUTH_OUTDATED");
   });
 });
 
@@ -213,7 +215,7 @@ test("in format 2, one user cannot exhaust the token limit", () => {
   withAnn();
   const add = (user: string, at: number, purpose: string | null) => {
     const about = { type: "addToken", user, hash: `${user}-${at}`, purpose, ttlMs: 1e9 } as const;
-    return says(user, { type: "auth", change: about });
+    return statusOf(user, { type: "auth", change: about });
   };
   expect(add("root", 0, null)).toBe("ok");
   expect(add("ann", 0, null)).toBe("ok");
@@ -236,7 +238,7 @@ test("a cached response is replayed only to its user, unless it was anonymous", 
   withAnn();
   expect(apply(store, by("ann", early))).toMatchObject({ isReplay: true, leases: [{ id: 1 }] });
   expect(apply(store, by("root", grant))).toMatchObject({ ok: true, leases: [{ id: 2 }] });
-  expect(says("ann", grant)).toBe("IDEMPOTENCY_CONFLICT");
+  expect(statusOf("ann", grant)).toBe("IDEMPOTENCY_CONFLICT");
   const copy = restored(chunksOf(store));
   expect(apply(copy, by("root", grant))).toMatchObject({ isReplay: true, leases: [{ id: 2 }] });
 });
@@ -247,8 +249,8 @@ test("a token cannot create other tokens", () => {
   change({ ...token, hash: "t" });
   const author = { ...now("ann"), token: "t" };
   const more = { type: "auth", change: { ...token, hash: "u" } } as const;
-  expect(says(author, more)).toBe("PERMISSION_DENIED");
-  expect(says("ann", more)).toBe("ok");
+  expect(statusOf(author, more)).toBe("PERMISSION_DENIED");
+  expect(statusOf("ann", more)).toBe("ok");
 });
 
 test("the quota check does not reveal a value's size to unauthorized users", () => {
@@ -257,7 +259,7 @@ test("the quota check does not reveal a value's size to unauthorized users", () 
     const change = { key: key("a"), value: bytesOf(value), conditions: [], returnPrevious: false };
     return { type: "put", ...change, lease: { kind: "ttl", ttlMs: 9_000 } } as const;
   };
-  expect(says("root", put("secret"))).toBe("ok");
+  expect(statusOf("root", put("secret"))).toBe("ok");
   apply(store, { type: "quota", bytes: 1, isDiskLow: false });
   const hasRoom = (user: string, value: string) => {
     return store.hasRoom(encodeCommand(by(user, put(value))));
@@ -270,7 +272,7 @@ test("the quota check does not reveal a value's size to unauthorized users", () 
     true,
     true,
   ]);
-  expect(says("ann", put("longer than that"))).toBe("PERMISSION_DENIED");
+  expect(statusOf("ann", put("longer than that"))).toBe("PERMISSION_DENIED");
 });
 
 const someKey = fc.constantFrom("", "\0", "a", "aa", "b", "c", "\xff").map(key);
@@ -319,17 +321,17 @@ test("a lease requires permissions for its keys, but not for keys between them",
     { key: key("a"), end: key("b"), right: "readwrite" },
     { key: key("c"), end: key("d"), right: "readwrite" },
   );
-  expect(says("ann", { type: "grant", id: 7, ttlMs: 60_000 })).toBe("ok");
+  expect(statusOf("ann", { type: "grant", id: 7, ttlMs: 60_000 })).toBe("ok");
   const lease = { kind: "lease", id: 7 } as const;
-  const put = (user: string, name: string) => says(user, { ...putNow, key: key(name), lease });
+  const put = (user: string, name: string) => statusOf(user, { ...putNow, key: key(name), lease });
   for (let at = 0; at < 150; at++) {
     expect([put("ann", `a${at}`), put("ann", `c${at}`)], `${at}`).toEqual(["ok", "ok"]);
   }
   expect(put("root", "b")).toBe("ok");
   expect(put("ann", "a")).toBe("PERMISSION_DENIED");
-  expect(says("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
-  expect(says("root", { ...putNow, key: key("b") })).toBe("ok");
-  expect(says("ann", { type: "revoke", id: 7 })).toBe("ok");
+  expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("PERMISSION_DENIED");
+  expect(statusOf("root", { ...putNow, key: key("b") })).toBe("ok");
+  expect(statusOf("ann", { type: "revoke", id: 7 })).toBe("ok");
 });
 
 test("a union of ranges covers a key set exactly if it contains each key", () => {

@@ -17,7 +17,7 @@ function digestOf(...parts: readonly Uint8Array[]): string {
 }
 
 /** Two stores with the same keys, a compaction, and a deleted key. */
-function twins(): readonly [KvStore, KvStore] {
+function identicalStores(): readonly [KvStore, KvStore] {
   const make = () => {
     const store = new KvStore();
     for (let i = 0; i < 40; i++) apply(store, put(`key/${i % 20}`, `value ${i}`));
@@ -82,7 +82,7 @@ describe("a digest", () => {
 
 describe("the state hash", () => {
   test("is equal after equal commands, and known for recent commands (D4)", () => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     expect(one.commands).toBe(43);
     expect(other.digest).toBe(one.digest);
     const places = Array.from({ length: one.commands + 1 }, (_, place) => place);
@@ -97,7 +97,7 @@ describe("the state hash", () => {
     ["the create revision", { createRevision: 3 }],
     ["a value that is longer", { stored: "value 13 and more" }],
   ])("diverges at the next write to a corrupted key: %s (D4)", (_what, change) => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     patch(other, "key/13", change);
     expect(other.digest).toBe(one.digest);
     for (const store of [one, other]) apply(store, put("key/13", "next"));
@@ -107,7 +107,7 @@ describe("the state hash", () => {
   });
 
   test("diverges at the next command after a key is lost (D4)", () => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     const live = other["keyspace"]["index"]["live"];
     expect(live.delete(key("key/13"))).toBe(true);
     for (const store of [one, other]) apply(store, put("elsewhere", "more"));
@@ -115,7 +115,7 @@ describe("the state hash", () => {
   });
 
   test("is unaffected by a snapshot and restore (D5)", () => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     const again = restored(chunksOf(other));
     expect([again.commands, again.digest]).toEqual([one.commands, one.digest]);
     expect(again.digestAt(one.commands)).toBe(one.digest);
@@ -125,7 +125,7 @@ describe("the state hash", () => {
   });
 
   test("in a snapshot ignores writes after the freeze (D5)", () => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     const frozen = other.freeze();
     apply(other, put("key/1", "later"));
     const chunks = [...{ [Symbol.iterator]: () => frozen.chunks() }].filter((c) => c.length > 0);
@@ -176,7 +176,7 @@ describe("the digest of a page", () => {
   };
 
   test("is equal on all nodes, and unaffected by later writes (D4)", () => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     const { revision } = one;
     const before = walk(one, revision);
     expect(before.length).toBeGreaterThan(2);
@@ -187,7 +187,7 @@ describe("the digest of a page", () => {
   });
 
   test("does not depend on where the next page begins, which differs between versions", () => {
-    const [store] = twins();
+    const [store] = identicalStores();
     const page = pageAt(store, "", store.revision);
     expect(digestOfPage({ ...page, next: key("elsewhere") })).toBe(digestOfPage(page));
   });
@@ -198,7 +198,7 @@ describe("the digest of a page", () => {
     ["the create revision", { createRevision: 3 }],
     ["the lease", { lease: 12 }],
   ])("detects memory corruption without a write: %s (D4)", (_what, change) => {
-    const [one, other] = twins();
+    const [one, other] = identicalStores();
     patch(other, "key/13", change);
     expect(walk(other, other.revision)).not.toEqual(walk(one, one.revision));
   });

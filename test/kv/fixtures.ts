@@ -2,7 +2,7 @@
 import { must } from "../../src/lib/assert.ts";
 import { bytesOf, byteString, MalformedError } from "../../src/lib/bytes.ts";
 import { crc32c } from "../../src/lib/crc32c.ts";
-import { itemOf, type RangeResult } from "../../src/kv/mvcc/answer.ts";
+import { itemOf, type RangeResult } from "../../src/kv/mvcc/selection.ts";
 import { type Command, encodeCommand } from "../../src/kv/commands/command.ts";
 import type { Condition } from "../../src/kv/commands/compare.ts";
 import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
@@ -39,24 +39,24 @@ function applyOne(store: KvStore, command: Command): KvResult {
 }
 
 /** Converts a key's value to text, for comparisons. */
-export function shown(found: KeyValue | null): unknown {
+export function withTextValue(found: KeyValue | null): unknown {
   return found === null ? null : { ...found, value: byteString(found.value) };
 }
 
 /** All keys at a revision. */
 export function allAt(store: KvStore, revision: number): readonly unknown[] {
-  return ask(store, revision).items.map(shown);
+  return runQuery(store, revision).items.map(withTextValue);
 }
 
 /** Runs a query, over all keys by default. */
-export function ask(
+export function runQuery(
   store: KvStore,
   revision: number,
   { key: start, ...given }: Partial<Query> = {},
 ): RangeResult {
   const range = start === undefined ? prefixRange(key("")) : { key: start };
   const query = { limit: 0, keysOnly: false, countOnly: false, ...range, ...given };
-  const found = must(run(store.answer(query, revision, 1e9)), "it is not too large");
+  const found = must(run(store.readQuery(query, revision, 1e9)), "it is not too large");
   const items = found.versions.map((version) => itemOf(version, query));
   return { items, count: found.count, more: found.more };
 }

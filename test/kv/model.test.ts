@@ -6,7 +6,17 @@ import { bytesOf } from "../../src/lib/bytes.ts";
 import { Prng } from "../support/prng.ts";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { type KvResult, KvStore } from "../../src/kv/store.ts";
-import { allAt, chunksOf, del, drain, key, put, restored, shown, sums } from "./fixtures.ts";
+import {
+  allAt,
+  chunksOf,
+  del,
+  drain,
+  key,
+  put,
+  restored,
+  withTextValue,
+  sums,
+} from "./fixtures.ts";
 import { Model, type ModelCommand } from "./model.ts";
 
 /** A command, or a snapshot or restore step that must not affect any result. */
@@ -81,7 +91,7 @@ function expectEqual(store: KvStore, model: Model): void {
     expect(allAt(store, at)).toEqual(model.allAt(at));
   }
   const now = model.allAt(revision);
-  for (const live of now) expect(shown(store.get(key(live.key)))).toEqual(live);
+  for (const live of now) expect(withTextValue(store.get(key(live.key)))).toEqual(live);
   expect(store.liveKeys).toBe(now.length);
   expect(store.liveBytes).toBe(model.liveBytes());
   expect(store.historyBytes).toBe(model.historyBytes(compactRevision));
@@ -100,7 +110,7 @@ function revisionLeaving(model: Model, bytesMax: number): number | null {
 }
 
 function shownResult(result: KvResult): unknown {
-  return result.ok ? { ...result, previous: shown(result.previous) } : result;
+  return result.ok ? { ...result, previous: withTextValue(result.previous) } : result;
 }
 
 /** A store that is frozen and restored all the time, and one that only applies commands. */

@@ -4,7 +4,17 @@ import { AssertionError } from "../../src/lib/assert.ts";
 import type { Command } from "../../src/kv/commands/command.ts";
 import { ABSENT, type Condition, EXISTS } from "../../src/kv/commands/compare.ts";
 import { type KvRefusal, KvStore } from "../../src/kv/store.ts";
-import { allAt, apply, ask, chunksOf, compact, del, key, put, shown } from "./fixtures.ts";
+import {
+  allAt,
+  apply,
+  runQuery,
+  chunksOf,
+  compact,
+  del,
+  key,
+  put,
+  withTextValue,
+} from "./fixtures.ts";
 import { patch } from "./patch.ts";
 
 const missing = null;
@@ -111,7 +121,7 @@ test("the previous version is returned only on request", () => {
   const store = new KvStore();
   const previousOf = (command: Command) => {
     const result = apply(store, command);
-    return result.ok ? shown(result.previous) : "refused";
+    return result.ok ? withTextValue(result.previous) : "refused";
   };
   const first = { key: "k", value: "a", version: 1, createRevision: 2, modRevision: 2 };
   expect(previousOf(put("k", "a"))).toBeNull();
@@ -188,7 +198,7 @@ describe("ranges", () => {
     ["an end that is the start", { start: "c", end: "c", at: 7, limit: 9 }, ""],
   ])("%s", (_, { start, end, at, limit }, expected) => {
     const query = { key: key(start), end: end === null ? null : key(end), limit };
-    const { items, more } = ask(store, at, query);
+    const { items, more } = runQuery(store, at, query);
     expect([...items.map((item) => item.key), ...(more ? ["…"] : [])].join(" ")).toBe(expected);
   });
 
@@ -200,8 +210,8 @@ describe("ranges", () => {
     const found: unknown[] = [];
     let start = key("");
     for (let more = true; more; ) {
-      const page = ask(paged, revision, { key: start, end: null, limit: 3 });
-      found.push(...page.items.map(shown));
+      const page = runQuery(paged, revision, { key: start, end: null, limit: 3 });
+      found.push(...page.items.map(withTextValue));
       start = key(`${page.items.at(-1)?.key}\0`);
       apply(paged, put("k05", "new"), del("k10"), put("k10a", "new"), compact(revision));
       more = page.more;

@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { byteString } from "../../src/lib/bytes.ts";
 import { type Command, encodeCommand, type PlainCommand } from "../../src/kv/commands/command.ts";
-import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
 import type { Key } from "../../src/kv/mvcc/key.ts";
 import { RESPONSE_TTL_MS } from "../../src/kv/idempotency.ts";
 import { KvStore } from "../../src/kv/store.ts";
@@ -16,7 +16,7 @@ import { commandOf, someLeases, someName, someQuery } from "./commands.ts";
 import {
   allAt,
   apply,
-  ask,
+  runQuery,
   chunksOf,
   compact,
   key,
@@ -60,16 +60,18 @@ const step: fc.Arbitrary<Step> = fc.record({
 });
 
 /** Values as text, everywhere in a result. */
-function plainly(value: unknown): unknown {
+function valuesAsText(value: unknown): unknown {
   if (value instanceof Uint8Array) return byteString(value);
-  if (Array.isArray(value)) return value.map(plainly);
+  if (Array.isArray(value)) return value.map(valuesAsText);
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, plainly(each)]));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, each]) => [name, valuesAsText(each)]),
+  );
 }
 
 function eventsOf(store: KvStore): unknown[] {
   const from = Math.max(2, store.compactRevision);
-  return [...singly(store.changesFrom(from))].map(
+  return [...expandChanges(store.changesFrom(from))].map(
     ({ modRevision: revision, key: name, stored, expired }) => {
       const type = stored !== null ? "put" : expired === true ? "expire" : "delete";
       return { revision, key: name, type };
@@ -129,8 +131,8 @@ test("all commands match the model, with or without restores", () => {
           time += waitMs;
           const bytes = encodeCommand(command);
           const expected = model.apply(command, time);
-          expect(plainly(plain.apply(bytes, time))).toEqual(expected);
-          expect(plainly(store.apply(bytes, time))).toEqual(expected);
+          expect(valuesAsText(plain.apply(bytes, time))).toEqual(expected);
+          expect(valuesAsText(store.apply(bytes, time))).toEqual(expected);
           expect(store.digest).toBe(plain.digest);
           // Nodes purge at different times, which must not affect results.
           if (purges) store.purge(1e9);
@@ -139,7 +141,9 @@ test("all commands match the model, with or without restores", () => {
         for (const each of [plain, store]) expectEqual(each, model, time);
         for (const { revision, ...query } of queries) {
           const at = Math.min(Math.max(revision ?? store.revision, model.oldest), store.revision);
-          expect(plainly(ask(store, at, query))).toEqual(model.query({ ...query, revision: at }));
+          expect(valuesAsText(runQuery(store, at, query))).toEqual(
+            model.query({ ...query, revision: at }),
+          );
         }
         expect(store.historyBytes).toBe(plain.historyBytes);
         for (

@@ -89,7 +89,7 @@ test("a lock waiter releases its reservation, and leaves the queue on disconnect
 test("an exception while a backup settles the store stops the node", () => {
   const failStop = vi.fn();
   const store = new KvStore(undefined, new Guard({ failStop, report() {} }));
-  const settle = vi.spyOn(Leases.prototype, "settle").mockImplementationOnce(() => {
+  const settle = vi.spyOn(Leases.prototype, "detachPending").mockImplementationOnce(() => {
     throw new Error("planted");
   });
   try {

@@ -4,7 +4,7 @@
  */
 import { assert, must } from "../../src/lib/assert.ts";
 import type { Prng } from "../support/prng.ts";
-import { singly } from "../../src/kv/mvcc/deleted-range.ts";
+import { expandChanges } from "../../src/kv/mvcc/deleted-range.ts";
 import { type Key, keyOf } from "../../src/kv/mvcc/key.ts";
 import { isIn, prefixRange } from "../../src/kv/mvcc/query.ts";
 import { EVENT_KINDS, type Selection } from "../../src/watch/selection.ts";
@@ -83,7 +83,7 @@ export class Watchers {
   private note(store: Life["store"]): void {
     this.compacted = Math.max(this.compacted, store.compactRevision);
     if (store.revision <= this.newest) return;
-    for (const version of singly(store.changesFrom(this.newest + 1)))
+    for (const version of expandChanges(store.changesFrom(this.newest + 1)))
       this.history.push(changeOf(version));
     this.newest = store.revision;
   }

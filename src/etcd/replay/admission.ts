@@ -5,7 +5,7 @@
  * is evaluated as the strictest and the most lenient release would, and the results must agree.
  */
 import { UnsupportedError } from "../../etcd-data/obstacles.ts";
-import { refusalOfCommand } from "../../kv/auth/needs.ts";
+import { authorizeCommand } from "../../kv/auth/authorize.ts";
 import type { Author } from "../../kv/auth/users.ts";
 import { NO_LEASE, type Operation, type Txn, txnsIn } from "../../kv/commands/operation.ts";
 import type { State } from "../../kv/quota.ts";
@@ -36,12 +36,12 @@ function verdictsOf(request: LoggedRequest, given: Circumstances): readonly [boo
       const admits = (txn: Txn) =>
         !(hasNoSpace && hasPut(txn)) &&
         (isEmpty(txn) ||
-          (isCurrent && refusalOfCommand(state, { ...txn, type: "txn" }, user) === null));
+          (isCurrent && authorizeCommand(state, { ...txn, type: "txn" }, user) === null));
       return [admits(request), admits(request.isSingle ? request : alwaysChecked(request))];
     }
     case "revoke": {
       if (leases.spanOf(request.id) === null) return [true, true];
-      const strict = isCurrent && refusalOfCommand(state, request, user) === null;
+      const strict = isCurrent && authorizeCommand(state, request, user) === null;
       return [strict, strict || isRoot];
     }
     case "auth":

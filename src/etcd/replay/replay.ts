@@ -97,7 +97,7 @@ class Machine {
       return;
     }
     this.#run(request);
-    state.leases.settle();
+    state.leases.detachPending();
   }
 
   finish(): Generator<Uint8Array> {

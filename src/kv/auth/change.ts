@@ -113,7 +113,7 @@ export function changeUsers(
   options: ChangeOptions,
 ): AuthRefusal | null {
   if ("hash" in change) return changeToken(users, change, options);
-  const refusal = make(users, change);
+  const refusal = applyChange(users, change);
   if (refusal === null) users.changed();
   return refusal === "NO_CHANGE" ? null : refusal;
 }
@@ -139,7 +139,7 @@ function changeToken(
   }
 }
 
-function make(users: Users, change: Exclude<AuthChange, TokenChange>): Outcome {
+function applyChange(users: Users, change: Exclude<AuthChange, TokenChange>): Outcome {
   if (change.type === "addBcrypt") {
     const user = users.users.get(change.user);
     if (user?.passwordHash === change.passwordHash && lacksBcrypt(change.passwordHash)) {
@@ -240,11 +240,11 @@ function changeRole(users: Users, change: RoleChange): Outcome {
       return null;
     case "grantPermission": {
       // A new permission replaces an existing one for the same range.
-      const others = permissionsBut(role, change.permission);
+      const others = permissionsExcept(role, change.permission);
       return putRole(users, { ...role, permissions: [...others, change.permission] });
     }
     case "revokePermission": {
-      const permissions = permissionsBut(role, change.range);
+      const permissions = permissionsExcept(role, change.range);
       if (permissions.length === role.permissions.length) return "PERMISSION_NOT_GRANTED";
       return putRole(users, { ...role, permissions });
     }
@@ -260,7 +260,7 @@ function putRole(users: Users, { name, permissions, isOperator }: Role): Outcome
 }
 
 /** The role's permissions, except the one for exactly this range. */
-function permissionsBut({ permissions }: Role, range: KeyRange): readonly Permission[] {
+function permissionsExcept({ permissions }: Role, range: KeyRange): readonly Permission[] {
   return permissions.filter((each) => !isSameRange(each, range));
 }
 

@@ -39,7 +39,7 @@ export class KeyRanges {
 
   private coversFrom(first: Key | null, firstFrom: (start: Key) => Key | null): boolean {
     for (let key = first; key !== null; ) {
-      const end = this.reach(key);
+      const end = this.coveredUntil(key);
       if (end === key) return false;
       key = end === null ? null : firstFrom(end);
     }
@@ -47,7 +47,7 @@ export class KeyRanges {
   }
 
   /** The greatest end of the spans that contain `key`, or `key` itself if there are none. */
-  private reach(key: Key): Key | null {
+  private coveredUntil(key: Key): Key | null {
     this.searchesLeft -= this.lists.length;
     if (this.searchesLeft < 0 && this.lists.length > 1) this.lists = [merged(this.lists.flat())];
     let end: Key | null = key;

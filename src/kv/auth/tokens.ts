@@ -30,7 +30,7 @@ export class Tokens {
   /** The memory that the tokens count against the quota. */
   bytes = 0;
   private readonly all = new Map<string, Token>();
-  private readonly ofPrograms = new Set<Token>();
+  private readonly apiTokenSet = new Set<Token>();
   private readonly byUser = new Map<string, { readonly all: Set<Token>; sessions: number }>();
   private readonly byEnd = new BTree<End, true>(undefined, compareEnds);
 
@@ -46,7 +46,7 @@ export class Tokens {
   }
 
   /** The next expiry after `time`, or null if there is none. */
-  nextEnd(time: number): number | null {
+  nextExpiry(time: number): number | null {
     return this.byEnd.nextHigherKey({ endsAt: time, hash: "\uffff" })?.endsAt ?? null;
   }
 
@@ -55,15 +55,15 @@ export class Tokens {
   }
 
   /** The API tokens, which excludes sessions. */
-  forPrograms(): readonly Token[] {
-    return [...this.ofPrograms];
+  apiTokens(): readonly Token[] {
+    return [...this.apiTokenSet];
   }
 
   /** Adds a token without evicting another. Returns false if a limit is reached. */
   add(token: NewToken, time: number, sessionsMax: number): boolean {
     const own = this.byUser.get(token.user);
     const sessions = own?.sessions ?? 0;
-    const programs = this.ofPrograms.size;
+    const programs = this.apiTokenSet.size;
     const hasRoom =
       token.purpose === null
         ? this.all.size - programs < sessionsMax || sessions < FIXED.userSessionsMin
@@ -79,7 +79,7 @@ export class Tokens {
   addOrReplace(token: NewToken, time: number): boolean {
     const own = () => this.byUser.get(token.user)?.all ?? new Set<Token>();
     const hasRoom = () => this.all.size < FIXED.tokensMax && own().size < FIXED.userTokensMax;
-    if (!hasRoom()) this.dropEnded(time, Number.POSITIVE_INFINITY);
+    if (!hasRoom()) this.dropExpired(time, Number.POSITIVE_INFINITY);
     if (!hasRoom()) {
       const candidates = own().size < FIXED.userTokensMax ? this.all.values() : own().values();
       for (const { hash, purpose } of candidates) if (purpose === null && this.delete(hash)) break;
@@ -95,7 +95,7 @@ export class Tokens {
     this.byUser.set(token.user, own);
     own.all.add(token);
     if (token.purpose === null) own.sessions += 1;
-    else this.ofPrograms.add(token);
+    else this.apiTokenSet.add(token);
     this.all.set(token.hash, token);
     this.byEnd.set(token, true);
     this.bytes += bytesOfToken(token);
@@ -115,7 +115,7 @@ export class Tokens {
     own.all.delete(token);
     if (own.all.size === 0) this.byUser.delete(token.user);
     if (token.purpose === null) own.sessions -= 1;
-    else this.ofPrograms.delete(token);
+    else this.apiTokenSet.delete(token);
     this.all.delete(hash);
     this.byEnd.delete(token);
     this.bytes -= bytesOfToken(token);
@@ -127,7 +127,7 @@ export class Tokens {
   }
 
   /** Drops up to `count` expired tokens, in order of expiry. */
-  dropEnded(time: number, count: number): void {
+  dropExpired(time: number, count: number): void {
     for (let dropped = 0; dropped < count; dropped++) {
       const first = this.byEnd.minKey();
       if (first === undefined || first.endsAt > time) return;

@@ -50,7 +50,7 @@ export interface Role {
 }
 
 /** A required permission for a range, or for a subset of its keys. */
-interface KeysNeed extends KeyRange {
+interface KeyRequirement extends KeyRange {
   readonly right: "read" | "write";
   /**
    * Returns the subset's first key at or after `start`, or null if there is none. If omitted, the
@@ -60,7 +60,12 @@ interface KeysNeed extends KeyRange {
 }
 
 /** The access that a request requires. `"user"` means any user, and `{ user }` a specific one. */
-export type Need = "user" | "operator" | "root" | { readonly user: string } | KeysNeed;
+export type AccessRequirement =
+  | "user"
+  | "operator"
+  | "root"
+  | { readonly user: string }
+  | KeyRequirement;
 
 /** AUTH_OUTDATED: the user was recreated, the password changed, or the token was revoked. */
 export type AccessRefusal = "AUTH_REQUIRED" | "AUTH_OUTDATED" | "PERMISSION_DENIED";
@@ -159,7 +164,7 @@ export class Users {
   }
 
   /** Returns an error code if the author lacks the required access, otherwise null. */
-  refusalOf(author: Author | null, need: Need): AccessRefusal | null {
+  refusalOf(author: Author | null, need: AccessRequirement): AccessRefusal | null {
     if (!this.isEnabled) return null;
     if (author === null) return "AUTH_REQUIRED";
     const user = this.users.get(author.user);
@@ -209,7 +214,7 @@ export class Users {
   }
 }
 
-function isGranted(rights: Rights, need: Exclude<Need, "user">): boolean {
+function isGranted(rights: Rights, need: Exclude<AccessRequirement, "user">): boolean {
   if (rights.isRoot) return true;
   if (typeof need === "string") return need === "operator" && rights.isOperator;
   if (!("right" in need)) return false;

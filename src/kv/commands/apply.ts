@@ -3,12 +3,12 @@
  */
 import { unreachable } from "../../lib/assert.ts";
 import { crc32c } from "../../lib/crc32c.ts";
-import { changedAlarms, hasAlarm } from "../alarms.ts";
+import { applyAlarmChange, hasAlarm } from "../alarms.ts";
 import { changeUsers } from "../auth/change.ts";
-import { refusalOfCommand } from "../auth/needs.ts";
-import { endLease, problemOfPut, putKey, removeKey } from "./changes.ts";
+import { authorizeCommand } from "../auth/authorize.ts";
+import { endLease, checkPut, putKey, removeKey } from "./changes.ts";
 import { type Command, encodeValid, type PlainCommand } from "./command.ts";
-import { failure } from "./compare.ts";
+import { failedConditionCode } from "./compare.ts";
 import { labelOf } from "../idempotency.ts";
 import { applyImport } from "./import.ts";
 import { withOldTtl } from "./old-ttl.ts";
@@ -27,24 +27,24 @@ export function applyCommand(state: State, command: Command, time: number): KvRe
   const isAuthored = command.type === "as";
   const whole = isAuthored ? command.command : command;
   const author = isAuthored ? command.author : null;
-  const refused = refusalOfCommand(state, whole, author);
+  const refused = authorizeCommand(state, whole, author);
   if (refused !== null) return refusal(state, refused, null);
   if (whole.type === "once") {
     const label = labelOf(whole.key, author?.user ?? null);
     return once(state, whole.command, { label, time });
   }
-  const obstacle = obstacleOf(state, whole);
+  const obstacle = temporaryRefusal(state, whole);
   return obstacle === null ? plain(state, whole, time) : refusal(state, obstacle, null);
 }
 
 /** Checks for a temporary refusal. These are not cached, so that a retry can succeed. */
-function obstacleOf(state: State, command: PlainCommand): KvRefusal | null {
-  if (hasAlarm(state.alarms, "import") && disturbsImport(command)) return "IMPORT_IN_PROGRESS";
+function temporaryRefusal(state: State, command: PlainCommand): KvRefusal | null {
+  if (hasAlarm(state.alarms, "import") && conflictsWithImport(command)) return "IMPORT_IN_PROGRESS";
   return hasRoom(state, command) ? null : "NO_SPACE";
 }
 
 /** Whether the command may take a revision or a lease id that the import needs. */
-function disturbsImport(command: PlainCommand): boolean {
+function conflictsWithImport(command: PlainCommand): boolean {
   const { type } = command;
   if (type === "txn") return !isReadOnly(command);
   return type === "put" || type === "delete" || type === "grant" || type === "revoke";
@@ -68,7 +68,7 @@ function once(
   }
   if (known === "conflict") return refusal(state, "IDEMPOTENCY_CONFLICT", null);
   if (known !== null) return known;
-  const obstacle = obstacleOf(state, command);
+  const obstacle = temporaryRefusal(state, command);
   if (obstacle !== null) return refusal(state, obstacle, null);
   const hasPlace = responses.makeRoom(time, rules, responsesMax(state));
   if (!hasPlace) return refusal(state, "TOO_MANY_REPLIES", null);
@@ -109,7 +109,7 @@ function plain(state: State, command: PlainCommand, time: number): KvResult {
       state.clusterIds ??= command.clusterIds ?? null;
       return done(state, {});
     case "alarm":
-      state.alarms = changedAlarms(state.alarms, command, time);
+      state.alarms = applyAlarmChange(state.alarms, command, time);
       return done(state, {});
     case "auth": {
       const options = { time, sessionsMax: sessionsMax(state) };
@@ -129,7 +129,7 @@ function put(state: State, command: Of<"put">, time: number): KvResult {
   const { key, value, conditions, returnPrevious, lease = NO_LEASE } = command;
   const live = state.keyspace.get(key);
   const write = { key, value, lease };
-  const code = failure(conditions, live) ?? problemOfPut(state, write);
+  const code = failedConditionCode(conditions, live) ?? checkPut(state, write);
   if (code !== null) return refusal(state, code, live);
   const previous = returnPrevious && live !== null ? keyValueOf(live) : null;
   const revision = state.keyspace.revision + 1;
@@ -139,7 +139,7 @@ function put(state: State, command: Of<"put">, time: number): KvResult {
 
 function del(state: State, { key, conditions, returnPrevious }: Of<"delete">): KvResult {
   const live = state.keyspace.get(key);
-  const code = failure(conditions, live);
+  const code = failedConditionCode(conditions, live);
   if (code !== null) return refusal(state, code, live);
   if (live === null) return done(state, {});
   removeKey(state, live, { revision: state.keyspace.revision + 1 });

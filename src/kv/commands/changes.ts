@@ -23,7 +23,7 @@ export interface Keys {
  * Returns an error code if a put cannot be applied. A put that keeps the value or lease needs an
  * existing key. A named lease must exist, and must not be another key's TTL lease.
  */
-export function problemOfPut(
+export function checkPut(
   { keyspace, leases }: Keys,
   { key, value, lease }: Write,
 ): "KEY_NOT_FOUND" | "LEASE_NOT_FOUND" | null {
@@ -74,11 +74,11 @@ export function removeKey(
 export function removeRange(
   keys: Keys,
   range: KeyRange,
-  { revision, areMany }: { readonly revision: number; readonly areMany: boolean },
+  { revision, isBulk }: { readonly revision: number; readonly isBulk: boolean },
 ): number {
   const { keyspace, leases } = keys;
   const { key, end } = range;
-  if (!areMany || end === undefined) {
+  if (!isBulk || end === undefined) {
     const found = keyspace.liveIn(range);
     for (const live of found) removeKey(keys, live, { revision });
     return found.length;
@@ -102,7 +102,7 @@ export function endLease(
   const { keyspace, leases } = keys;
   const { isTtlLease } = leases.of(id);
   const span = isTtlLease ? null : leases.spanOf(id);
-  if (span !== null && span.count > keyspace.deletedSinglyMax) {
+  if (span !== null && span.count > keyspace.bulkDeleteThreshold) {
     const range = { start: span.first, end: keyAfter(span.last) };
     // Usually all keys in the span have this lease, so they need not be filtered.
     const isAlone = keyspace.sumsOf({ key: range.start, end: range.end }).count === span.count;

@@ -81,7 +81,7 @@ export type PlainCommand =
   | (Import & { readonly type: "import" });
 
 /** A command with an idempotency key. Retries with the same key are applied only once. */
-export type Once = {
+export type IdempotentCommand = {
   readonly type: "once";
   /** 1 to IDEMPOTENCY_KEY_MAX characters of ASCII. */
   readonly key: string;
@@ -90,11 +90,11 @@ export type Once = {
 };
 
 /** A command with its author. */
-export type As = {
+export type AuthoredCommand = {
   readonly type: "as";
   readonly author: Author;
   /** An `auth` or `once` command, or any command that `once` may wrap. */
-  readonly command: PlainCommand | Once;
+  readonly command: PlainCommand | IdempotentCommand;
 };
 
-export type Command = PlainCommand | Once | As;
+export type Command = PlainCommand | IdempotentCommand | AuthoredCommand;

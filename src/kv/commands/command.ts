@@ -41,7 +41,15 @@ import {
 import { alarmChangeCodec } from "../alarms.ts";
 import { changeCodec } from "../auth/codec.ts";
 import { isOnlyBcrypt } from "../auth/password-hash.ts";
-import type { As, Change, Command, Once, PlainCommand, Put, Quota } from "./command-types.ts";
+import type {
+  AuthoredCommand,
+  Change,
+  Command,
+  IdempotentCommand,
+  PlainCommand,
+  Put,
+  Quota,
+} from "./command-types.ts";
 import { type Compare, decodeConditions, encodeConditions } from "./compare.ts";
 import {
   CommandWriter,
@@ -52,7 +60,7 @@ import {
   FORMAT_4,
   formatOf,
 } from "../format.ts";
-import { importCodec, problemOfImport } from "./import.ts";
+import { importCodec, validateImport } from "./import.ts";
 import {
   decodeLease,
   decodeTxn,
@@ -70,15 +78,23 @@ import { FIXED } from "../rules.ts";
 import { isLargeTxn } from "./txn-shape.ts";
 import {
   type CommandProblem,
-  mayBeOnce,
+  allowsIdempotencyKey,
   mayHaveAuthor,
-  ofAuthor,
-  ofOnce,
+  validateAuthor,
+  validateIdempotent,
   validateCommand,
 } from "./validate.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 
-export type { As, Command, Delete, Once, PlainCommand, Put, Quota } from "./command-types.ts";
+export type {
+  AuthoredCommand,
+  Command,
+  Delete,
+  IdempotentCommand,
+  PlainCommand,
+  Put,
+  Quota,
+} from "./command-types.ts";
 
 export const IDEMPOTENCY_KEY_MAX = FIXED.idempotencyKeyMax;
 /** The maximum number of lease ids in one command. */
@@ -110,9 +126,9 @@ const SMALL_BYTES = 48;
 const pool = new BytePool(256 * 1024);
 
 /** Estimates the encoded size, so that the writer rarely has to grow. */
-function usualLength(command: Command): number {
+function estimateLength(command: Command): number {
   if (command.type === "as" || command.type === "once") {
-    return SMALL_BYTES + usualLength(command.command);
+    return SMALL_BYTES + estimateLength(command.command);
   }
   return command.type === "put" || command.type === "txn" ? lengthOf(command) : SMALL_BYTES;
 }
@@ -137,7 +153,7 @@ export function encodeCommand(command: Command): Uint8Array {
 
 /** Encodes a command that has already passed `validateCommand`. */
 export function encodeValid(command: Command): Uint8Array {
-  const out = new CommandWriter(pool.take(usualLength(command)));
+  const out = new CommandWriter(pool.take(estimateLength(command)));
   out.u8(0); // Replaced by the format, which is known at the end.
   out.u8(OPS.indexOf(command.type) + 1);
   encodeFields(out, command);
@@ -157,7 +173,7 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "bump":
       return out.varint(command.revision);
     case "txn":
-      if (isLargeTxn(command)) out.isNew(FORMAT_3);
+      if (isLargeTxn(command)) out.requireFormat(FORMAT_3);
       return encodeTxn(out, command);
     case "grant":
       out.lease(command.id);
@@ -172,32 +188,32 @@ function encodeFields(out: CommandWriter, command: Command): void {
     case "clock":
       return;
     case "quota":
-      if (command.keepsHistory) out.isNew();
-      if (command.isInherited) out.isNew(FORMAT_3);
-      if (command.countsLikeEtcd) out.isNew(FORMAT_4);
+      if (command.keepsHistory) out.requireFormat();
+      if (command.isInherited) out.requireFormat(FORMAT_3);
+      if (command.countsLikeEtcd) out.requireFormat(FORMAT_4);
       return encodeQuota(out, command);
     case "once":
       out.sizedString(command.key);
       return encodeInner(out, command.command);
     case "format":
       // A node that lacks the new format's rules must fail here instead of applying its old ones.
-      out.isNew(Math.max(2, command.format));
+      out.requireFormat(Math.max(2, command.format));
       out.varint(command.format);
       return encodeClusterIds(out, command.clusterIds ?? null);
     case "auth": {
       const { change } = command;
       const isFromEtcd = "passwordHash" in change && isOnlyBcrypt(change.passwordHash);
-      out.isNew(isFromEtcd || change.type === "addBcrypt" ? FORMAT_3 : 2);
+      out.requireFormat(isFromEtcd || change.type === "addBcrypt" ? FORMAT_3 : 2);
       return changeCodec.encode(out, change);
     }
     case "import":
-      out.isNew(FORMAT_3);
+      out.requireFormat(FORMAT_3);
       return importCodec.encode(out, command);
     case "alarm":
-      out.isNew(command.kind === "import" ? FORMAT_4 : FORMAT_3);
+      out.requireFormat(command.kind === "import" ? FORMAT_4 : FORMAT_3);
       return alarmChangeCodec.encode(out, command);
     case "as":
-      out.isNew();
+      out.requireFormat();
       out.sizedString(command.author.user);
       out.varint(command.author.authRevision);
       out.sizedString(command.author.token ?? "");
@@ -208,9 +224,9 @@ function encodeFields(out: CommandWriter, command: Command): void {
 }
 
 /** Encodes a wrapped command, and raises the outer command's format to match. */
-function encodeInner(out: CommandWriter, command: PlainCommand | Once): void {
+function encodeInner(out: CommandWriter, command: PlainCommand | IdempotentCommand): void {
   const bytes = encodeValid(command);
-  out.isNew(formatOf(bytes));
+  out.requireFormat(formatOf(bytes));
   out.bytes(bytes);
 }
 
@@ -263,9 +279,9 @@ export function decodeType(bytes: Uint8Array): Command["type"] {
 }
 
 function decodePlainOrOnce(
-  type: (PlainCommand | Once)["type"],
+  type: (PlainCommand | IdempotentCommand)["type"],
   source: ByteReader,
-): PlainCommand | Once {
+): PlainCommand | IdempotentCommand {
   return type === "once" ? { type, ...decodeOnce(source) } : decodePlain(type, source);
 }
 
@@ -319,7 +335,7 @@ function decodePlain(type: PlainCommand["type"], source: ByteReader): PlainComma
 
 function decodeImport(source: ByteReader): PlainCommand {
   const command = importCodec.decode(source);
-  const problem = problemOfImport(command);
+  const problem = validateImport(command);
   if (problem !== null) throw new MalformedError(problem);
   return { type: "import", ...command };
 }
@@ -357,23 +373,23 @@ function decodeIds(source: ByteReader): LeaseId[] {
   return Array.from({ length: count }, () => source.varint64());
 }
 
-function decodeOnce(source: ByteReader): Omit<Once, "type"> {
+function decodeOnce(source: ByteReader): Omit<IdempotentCommand, "type"> {
   const key = source.sizedString();
   const type = decodeOp(source);
   // Check before decoding, because unbounded nesting would overflow the stack.
-  if (!mayBeOnce(type)) throw new MalformedError(`once of ${type}`);
+  if (!allowsIdempotencyKey(type)) throw new MalformedError(`once of ${type}`);
   const once = { key, command: decodePlain(type, source) };
-  mustPass(ofOnce(once));
+  mustPass(validateIdempotent(once));
   return once;
 }
 
-function decodeAuthor(source: ByteReader): As["author"] {
+function decodeAuthor(source: ByteReader): AuthoredCommand["author"] {
   const [user, authRevision, token] = [source.sizedString(), source.varint(), source.sizedString()];
-  mustPass(ofAuthor({ user, authRevision }));
+  mustPass(validateAuthor({ user, authRevision }));
   return { user, authRevision, ...(token !== "" && { token }) };
 }
 
-function decodeAs(source: ByteReader): Omit<As, "type"> {
+function decodeAs(source: ByteReader): Omit<AuthoredCommand, "type"> {
   const author = decodeAuthor(source);
   const type = decodeOp(source);
   if (!mayHaveAuthor(type)) throw new MalformedError(`${type} with an author`);

@@ -107,7 +107,7 @@ export function numberCompare(
 }
 
 /** The error code of the first condition that fails, or null if all hold. */
-export function failure(
+export function failedConditionCode(
   conditions: readonly Condition[],
   live: LiveVersion | null,
 ): "VERSION_MISMATCH" | "KEY_NOT_FOUND" | "PRECONDITION_FAILED" | null {

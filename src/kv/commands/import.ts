@@ -65,7 +65,7 @@ export const importCodec: Bytes<Import> = fields({
 });
 
 /** Returns an error message if a part of the import is out of range, otherwise null. */
-export function problemOfImport({ leases, revisions }: Import): string | null {
+export function validateImport({ leases, revisions }: Import): string | null {
   const changeCount = revisions.reduce((sum, { changes }) => sum + changes.length, 0);
   if (Math.max(leases.length, revisions.length, changeCount) > IMPORT_PARTS_MAX) {
     return `an import has at most ${IMPORT_PARTS_MAX} each of leases, revisions and changes`;
@@ -161,6 +161,6 @@ function applyChange(
     );
     return;
   }
-  const areMany = keyspace.sumsOf(each.range).count > keyspace.deletedSinglyMax;
-  removeRange(keys, each.range, { revision, areMany });
+  const isBulk = keyspace.sumsOf(each.range).count > keyspace.bulkDeleteThreshold;
+  removeRange(keys, each.range, { revision, isBulk });
 }

@@ -114,7 +114,7 @@ export function longestListOf({ compares, success, failure }: Txn): number {
 
 export function encodeTxn(out: CommandWriter, txn: Txn): void {
   const { compares, success, failure } = txn;
-  if (longestListOf(txn) > TXN_LENGTH_MAX) out.isNew(FORMAT_4);
+  if (longestListOf(txn) > TXN_LENGTH_MAX) out.requireFormat(FORMAT_4);
   out.varint(compares.length);
   for (const compare of compares) encodeCompare(out, compare);
   for (const list of [success, failure]) {
@@ -152,15 +152,15 @@ function encodeOperation(out: CommandWriter, operation: Operation): void {
 
 export function encodeLease(out: CommandWriter, lease: LeaseChoice): void {
   out.u8(LEASES.indexOf(lease.kind));
-  if (lease.kind === "mustKeep") out.isNew();
+  if (lease.kind === "mustKeep") out.requireFormat();
   if (lease.kind === "lease") out.lease(lease.id);
   if (lease.kind === "ttl" || lease.kind === "oldTtl") out.varint(lease.ttlMs);
 }
 
 /** Writes nothing for `keep`, which the flags already encode. */
 export function encodeValue(out: CommandWriter, value: ValueChoice): void {
-  if (value === "keep") return out.isNew();
-  if (value.length > FIXED.format1ValueBytesMax) out.isNew();
+  if (value === "keep") return out.requireFormat();
+  if (value.length > FIXED.format1ValueBytesMax) out.requireFormat();
   out.sized(value);
 }
 

@@ -6,7 +6,7 @@
  * Range deletes without `returnPrevious` are unlimited, because a client cannot delete a prefix in
  * parts. Each key is deleted only once, so they cost no more than the writes that created the keys.
  */
-import { sizeOfItem } from "../mvcc/answer.ts";
+import { sizeOfItem } from "../mvcc/selection.ts";
 import type { Compare } from "./compare.ts";
 import type { Key } from "../mvcc/key.ts";
 import type { Keyspace } from "../mvcc/keyspace.ts";
@@ -14,7 +14,7 @@ import type { Operation } from "./operation.ts";
 import { isIn, type KeyRange, spanOf } from "../mvcc/query.ts";
 import { FIXED, type Rules } from "../rules.ts";
 import { compareKeys } from "../mvcc/tree.ts";
-import { placeOf } from "../mvcc/tree-node.ts";
+import { lowerBound } from "../mvcc/tree-node.ts";
 import type { LiveVersion } from "../mvcc/version.ts";
 
 /** Any operation except a nested transaction. */
@@ -128,7 +128,7 @@ export class ReadBudget {
   }
 
   private takeWritten(get: Get): void {
-    for (let at = placeOf(this.written, get.key); ; at++) {
+    for (let at = lowerBound(this.written, get.key); ; at++) {
       const write = this.writes[at];
       if (write === undefined || !isIn(write.key, get)) return;
       this.keys--;

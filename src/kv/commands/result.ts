@@ -17,7 +17,7 @@
 import { unreachable } from "../../lib/assert.ts";
 import { type ByteReader, type ByteWriter, MalformedError } from "../../lib/bytes.ts";
 import { byteCodecs, type Codec, merged, recursive } from "../../lib/codec.ts";
-import type { RangeResult } from "../mvcc/answer.ts";
+import type { RangeResult } from "../mvcc/selection.ts";
 import type { Key } from "../mvcc/key.ts";
 import type { Lease } from "../leases.ts";
 import { decodeSigned, DEPTH_MAX, encodeSigned } from "./operation.ts";

@@ -3,7 +3,7 @@
  * slices at one revision, like any other read.
  */
 import { AssertionError } from "../../lib/assert.ts";
-import { itemOf, type RangeResult } from "../mvcc/answer.ts";
+import { itemOf, type RangeResult } from "../mvcc/selection.ts";
 import { type Compare, holds } from "./compare.ts";
 import type { Keyspace } from "../mvcc/keyspace.ts";
 import type { Txn } from "./operation.ts";

@@ -10,7 +10,7 @@ import {
   txnsIn,
 } from "./operation.ts";
 import { FIXED } from "../rules.ts";
-import { placeOf } from "../mvcc/tree-node.ts";
+import { lowerBound } from "../mvcc/tree-node.ts";
 
 type List = readonly Operation[];
 type Write = Extract<Operation, { readonly type: "put" | "increment" | "delete" }>;
@@ -150,8 +150,8 @@ class Writes {
       const from = this.places.get(write.key);
       return from === undefined ? null : { from, to: from + 1 };
     }
-    const from = placeOf(this.keys, write.key);
-    const to = write.end === null ? this.keys.length : placeOf(this.keys, write.end);
+    const from = lowerBound(this.keys, write.key);
+    const to = write.end === null ? this.keys.length : lowerBound(this.keys, write.end);
     return from < to ? { from, to } : null;
   }
 }

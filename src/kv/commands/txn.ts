@@ -4,13 +4,13 @@
  */
 import { must, unreachable } from "../../lib/assert.ts";
 import { bytesOf, byteString } from "../../lib/bytes.ts";
-import { answer, itemOf, type RangeResult } from "../mvcc/answer.ts";
-import { type Keys, problemOfPut, putKey, removeRange } from "./changes.ts";
+import { rangeResultOf, itemOf, type RangeResult } from "../mvcc/selection.ts";
+import { type Keys, checkPut, putKey, removeRange } from "./changes.ts";
 import { holds } from "./compare.ts";
 import type { RevisionProblem } from "../mvcc/keyspace.ts";
 import type { Operation, Txn } from "./operation.ts";
 import type { Query } from "../mvcc/query.ts";
-import { complete, readQuery } from "../mvcc/range.ts";
+import { runToCompletion, readQuery } from "../mvcc/range.ts";
 import { type Leaf, ReadBudget } from "./read-budget.ts";
 import type { OperationResult, TxnResult } from "./result.ts";
 import type { Rules } from "../rules.ts";
@@ -32,31 +32,31 @@ interface Plan {
 
 type Step = Leaf | { readonly type: "txn"; readonly plan: Plan };
 
-export interface Moment {
+export interface WritePoint {
   /** The revision that any writes get. */
   readonly revision: number;
   /** Cluster time. */
   readonly time: number;
 }
 
-interface Manner extends Moment {
+interface WriteContext extends WritePoint {
   /** Whether the deleted ranges have too many keys to delete them individually. */
-  readonly areMany: boolean;
+  readonly isBulk: boolean;
 }
 
 /** Applies a transaction, or returns an error code. */
 export function runTxn(
   keys: Keys,
   txn: Txn,
-  { rules, revision, time }: Moment & { readonly rules: Rules },
+  { rules, revision, time }: WritePoint & { readonly rules: Rules },
 ): TxnResult | TxnProblem {
   const budget = new ReadBudget(keys.keyspace, rules);
-  const plan = judge(txn, budget);
+  const plan = planTxn(txn, budget);
   const leaves = leavesOf(plan);
   budget.take(leaves);
   if (budget.isSpent) return "TXN_TOO_LARGE";
-  const areMany = deletesIn(keys, leaves) > keys.keyspace.deletedSinglyMax;
-  return problemIn(keys, plan) ?? carryOut(keys, plan, { revision, time, areMany });
+  const isBulk = deletesIn(keys, leaves) > keys.keyspace.bulkDeleteThreshold;
+  return problemIn(keys, plan) ?? executePlan(keys, plan, { revision, time, isBulk });
 }
 
 /** The number of keys in all deleted ranges. Overlapping ranges count a key more than once. */
@@ -69,13 +69,13 @@ function deletesIn({ keyspace }: Keys, leaves: readonly Leaf[]): number {
   return count;
 }
 
-function judge({ compares, success, failure }: Txn, budget: ReadBudget): Plan {
+function planTxn({ compares, success, failure }: Txn, budget: ReadBudget): Plan {
   const succeeded = compares.every((compare) => {
     const found = budget.compared(compare);
     return found.length === 0 ? holds(compare, null) : found.every((live) => holds(compare, live));
   });
   const steps = (succeeded ? success : failure).map((operation): Step => {
-    return operation.type === "txn" ? { type: "txn", plan: judge(operation, budget) } : operation;
+    return operation.type === "txn" ? { type: "txn", plan: planTxn(operation, budget) } : operation;
   });
   return { succeeded, steps };
 }
@@ -100,7 +100,7 @@ function problemIn(keys: Keys, { steps }: Plan): TxnProblem | null {
 function problemOf(keys: Keys, step: Step): TxnProblem | null {
   switch (step.type) {
     case "put":
-      return problemOfPut(keys, step);
+      return checkPut(keys, step);
     case "increment":
       return incremented(keys, step) === null ? "NOT_A_NUMBER" : null;
     case "txn":
@@ -114,20 +114,20 @@ function problemOf(keys: Keys, step: Step): TxnProblem | null {
   }
 }
 
-function carryOut(keys: Keys, { succeeded, steps }: Plan, manner: Manner): TxnResult {
-  return { succeeded, results: steps.map((step) => carryOutStep(keys, step, manner)) };
+function executePlan(keys: Keys, { succeeded, steps }: Plan, context: WriteContext): TxnResult {
+  return { succeeded, results: steps.map((step) => executeStep(keys, step, context)) };
 }
 
-function carryOutStep(keys: Keys, step: Step, manner: Manner): OperationResult {
+function executeStep(keys: Keys, step: Step, context: WriteContext): OperationResult {
   switch (step.type) {
     case "put": {
       const before = step.returnPrevious ? keys.keyspace.get(step.key) : null;
-      const current = metadataOf(putKey(keys, step, manner));
+      const current = metadataOf(putKey(keys, step, context));
       return { type: "put", current, previous: before === null ? null : keyValueOf(before) };
     }
     case "delete": {
       const previous = step.returnPrevious ? keys.keyspace.liveIn(step).map(keyValueOf) : [];
-      return { type: "delete", deleted: removeRange(keys, step, manner), previous };
+      return { type: "delete", deleted: removeRange(keys, step, context), previous };
     }
     case "get":
       return { type: "get", ...read(keys, step) };
@@ -135,10 +135,10 @@ function carryOutStep(keys: Keys, step: Step, manner: Manner): OperationResult {
       const value = incremented(keys, step) ?? 0;
       const lease = { kind: "keep" } as const;
       const write = { key: step.key, value: bytesOf(String(value)), lease };
-      return { type: "increment", value, current: metadataOf(putKey(keys, write, manner)) };
+      return { type: "increment", value, current: metadataOf(putKey(keys, write, context)) };
     }
     case "txn":
-      return { type: "txn", ...carryOut(keys, step.plan, manner) };
+      return { type: "txn", ...executePlan(keys, step.plan, context) };
     default:
       return unreachable(step);
   }
@@ -147,10 +147,10 @@ function carryOutStep(keys: Keys, step: Step, manner: Manner): OperationResult {
 /** The read budget has bounded the work. */
 function read({ keyspace }: Keys, query: Query): RangeResult {
   const isPlain = query.end === undefined && query.revision === undefined;
-  if (isPlain) return answer(keyspace.liveIn(query), query);
+  if (isPlain) return rangeResultOf(keyspace.liveIn(query), query);
   const { revision = keyspace.revision } = query;
   const slices = readQuery(keyspace.index, { query, revision, bytesMax: Number.POSITIVE_INFINITY });
-  const { versions, count, more } = must(complete(slices), "no result is too large");
+  const { versions, count, more } = must(runToCompletion(slices), "no result is too large");
   return { items: versions.map((version) => itemOf(version, query)), count, more };
 }
 

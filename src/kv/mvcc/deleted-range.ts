@@ -89,7 +89,7 @@ export class DeletedRange {
 export type Change = Version | DeletedRange;
 
 /** Expands each bulk deletion into the tombstones of its keys. */
-export function* singly(changes: Iterable<Change>): Generator<Version, void> {
+export function* expandChanges(changes: Iterable<Change>): Generator<Version, void> {
   for (const change of changes) {
     if (change instanceof DeletedRange) yield* change.from(FIRST_KEY);
     else yield change;

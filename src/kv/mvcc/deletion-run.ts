@@ -46,7 +46,7 @@ export class DeletionRun {
     if (run === null) return;
     this.run = null;
     const end = keyAfter(run.last);
-    if (run.count > keyspace.deletedSinglyMax) {
+    if (run.count > keyspace.bulkDeleteThreshold) {
       keyspace.deleteRange({ start: run.start, end, lease: null }, run);
     } else for (const live of keyspace.liveIn({ key: run.start, end })) keyspace.delete(live, run);
   }

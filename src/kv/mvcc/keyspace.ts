@@ -1,6 +1,6 @@
 /** The multi-version key-value map, which follows etcd's revision rules. */
 import { assert } from "../../lib/assert.ts";
-import { type Change, DeletedRange, type DeleteOptions, singly } from "./deleted-range.ts";
+import { type Change, DeletedRange, type DeleteOptions, expandChanges } from "./deleted-range.ts";
 import { History } from "./history.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import { KeyIndex } from "./key-index.ts";
@@ -37,7 +37,7 @@ export type RevisionProblem = "REVISION_COMPACTED" | "REVISION_IN_FUTURE";
  * Deleting this many keys individually takes a few milliseconds. The threshold also limits the
  * number of bulk deletions that a historical read must search.
  */
-const DELETED_SINGLY_MAX = 4_096;
+const BULK_DELETE_THRESHOLD = 4_096;
 
 /**
  * Keys and their history from `compactRevision` on.
@@ -64,11 +64,11 @@ export class Keyspace {
   private readonly pins = new Set<{ readonly revision: number }>();
 
   /** Above this many keys, a delete is recorded as one range. Clients see no difference. */
-  readonly deletedSinglyMax: number;
+  readonly bulkDeleteThreshold: number;
 
-  constructor(revision = 1, deletedSinglyMax = DELETED_SINGLY_MAX) {
+  constructor(revision = 1, bulkDeleteThreshold = BULK_DELETE_THRESHOLD) {
     this.revision = revision;
-    this.deletedSinglyMax = deletedSinglyMax;
+    this.bulkDeleteThreshold = bulkDeleteThreshold;
   }
 
   get liveKeys(): number {
@@ -320,7 +320,7 @@ export class View {
 
   /** The changes from the compaction revision on, in order. */
   *changes(): Generator<Version> {
-    for (const change of singly(this.history)) {
+    for (const change of expandChanges(this.history)) {
       assert(this.open, "the view was released");
       yield change;
     }

@@ -101,7 +101,7 @@ const KEYS_ONLY = 2;
 const COUNT_ONLY = 4;
 const ORDERED = 8;
 const BOUNDED = 16;
-const OF_THE_PAST = 32;
+const AT_REVISION = 32;
 const REVERSE = 8;
 export const BOUNDS = [
   "minModRevision",
@@ -115,13 +115,13 @@ const UP_TO = 2;
 
 export function encodeQuery(out: CommandWriter, query: Query): void {
   const { limit, keysOnly, countOnly, order, bounds, revision } = query;
-  if ((order ?? bounds ?? revision) !== undefined) out.isNew();
+  if ((order ?? bounds ?? revision) !== undefined) out.requireFormat();
   out.u8(
     (keysOnly ? KEYS_ONLY : 0) |
       (countOnly ? COUNT_ONLY : 0) |
       (order === undefined ? 0 : ORDERED) |
       (bounds === undefined ? 0 : BOUNDED) |
-      (revision === undefined ? 0 : OF_THE_PAST),
+      (revision === undefined ? 0 : AT_REVISION),
   );
   encodeRange(out, query);
   out.varint(limit);
@@ -135,13 +135,13 @@ export function encodeRange(out: CommandWriter, { key, end }: KeyRange): void {
   if (end === undefined) return out.u8(SINGLE);
   if (end === null) return out.u8(FROM);
   // Version 0.1 mistakes this end key for its marker of a single key.
-  if (end === "single") out.isNew();
+  if (end === "single") out.requireFormat();
   out.u8(UP_TO);
   out.sizedString(end);
 }
 
 export function decodeQuery(source: ByteReader): Query {
-  const known = KEYS_ONLY | COUNT_ONLY | ORDERED | BOUNDED | OF_THE_PAST;
+  const known = KEYS_ONLY | COUNT_ONLY | ORDERED | BOUNDED | AT_REVISION;
   const flags = decodeFlags(source, known);
   const has = (flag: number) => (flags & flag) !== 0;
   const query = queryOver(decodeRange(source));
@@ -150,7 +150,7 @@ export function decodeQuery(source: ByteReader): Query {
   query.countOnly = has(COUNT_ONLY);
   if (has(ORDERED)) query.order = decodeOrder(source);
   if (has(BOUNDED)) query.bounds = decodeBounds(source);
-  if (has(OF_THE_PAST)) query.revision = source.varint();
+  if (has(AT_REVISION)) query.revision = source.varint();
   return query;
 }
 

@@ -1,5 +1,5 @@
 /** Incremental reads of many keys at one revision. */
-import { isWithin, itemOf, Selected, sizeOfItem, type Selection } from "./answer.ts";
+import { isWithin, itemOf, Selector, sizeOfItem, type Selection } from "./selection.ts";
 import { FIRST_KEY, type Key, keyAfter, prefixEnd } from "./key.ts";
 import type { KeyIndex, Scan } from "./key-index.ts";
 import { type Grouping, type PageQuery, type Query, type Span, spanOf } from "./query.ts";
@@ -58,7 +58,7 @@ export class SliceBudget {
 }
 
 /** Runs an incremental read to completion without yielding. */
-export function complete<Result>(slices: IncrementalRead<Result>): Result {
+export function runToCompletion<Result>(slices: IncrementalRead<Result>): Result {
   for (;;) {
     const step = slices.next();
     if (step.done === true) return step.value;
@@ -92,13 +92,13 @@ const PAGE = { limit: 256, bytesMax: 256 * 1024 };
 export function* readAll(
   index: KeyIndex,
   revision: number,
-  tell: (page: Page) => void,
+  onPage: (page: Page) => void,
 ): IncrementalRead<void> {
   const { limit, bytesMax } = PAGE;
   for (let key: Key | null = FIRST_KEY; key !== null; ) {
     const query = { key, end: null, limit, keysOnly: false, countOnly: false };
     const page: Page = yield* readPage(index, { query, revision, bytesMax });
-    tell(page);
+    onPage(page);
     key = page.next;
     yield;
   }
@@ -185,7 +185,7 @@ export function* readQuery(
 ): IncrementalRead<Selection | null> {
   const count = yield* countKeys(index, spanOf(query), revision);
   if (query.countOnly) return { versions: [], bytes: 0, count, more: false };
-  const selected = new Selected(query);
+  const selected = new Selector(query);
   const comparesValues = query.order?.by === "value";
   yield* scan(index, { query, revision }, (version) => {
     if (!selected.take(version) || selected.bytes > bytesMax) return null;

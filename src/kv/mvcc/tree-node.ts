@@ -59,7 +59,7 @@ export class Node<V extends Version> extends Sums {
 
   /** The index of the child whose range contains the key. */
   childWith(key: Key): number {
-    const at = placeOf(this.keys, key);
+    const at = lowerBound(this.keys, key);
     return this.keys[at] === key ? at : Math.max(0, at - 1);
   }
 
@@ -98,7 +98,7 @@ export function emptyNode<V extends Version>(owner: object): Node<V> {
 }
 
 /** Binary search: the number of sorted `keys` that are less than `key`. */
-export function placeOf(keys: readonly Key[], key: Key): number {
+export function lowerBound(keys: readonly Key[], key: Key): number {
   let from = 0;
   let to = keys.length;
   while (from < to) {
@@ -111,5 +111,5 @@ export function placeOf(keys: readonly Key[], key: Key): number {
 
 /** The number of the node's keys that are less than `end`. A null `end` counts all. */
 export function countBefore<V extends Version>({ keys }: Node<V>, end: Key | null): number {
-  return end === null ? keys.length : placeOf(keys, end);
+  return end === null ? keys.length : lowerBound(keys, end);
 }

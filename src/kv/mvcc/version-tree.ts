@@ -6,7 +6,7 @@
 import { must } from "../../lib/assert.ts";
 import { FIRST_KEY, type Key } from "./key.ts";
 import type { Span } from "./query.ts";
-import { countBefore, emptyNode, type Node, placeOf, Sums } from "./tree-node.ts";
+import { countBefore, emptyNode, type Node, lowerBound, Sums } from "./tree-node.ts";
 import type { LeaseId, Version } from "./version.ts";
 
 /** A node with more entries is split. */
@@ -50,7 +50,7 @@ export class VersionTree<V extends Version> {
       this.lastPath[depth] = child;
       node = node.child(child);
     }
-    const at = placeOf(node.keys, key);
+    const at = lowerBound(node.keys, key);
     this.lastPath[depth] = at;
     this.lastKey = key;
     this.lastFound = node.keys[at] === key ? (node.versions[at] ?? null) : null;
@@ -100,7 +100,7 @@ export class VersionTree<V extends Version> {
   delete(key: Key): boolean {
     if (this.get(key) === null) return false;
     this.deleteIn(this.ownedRoot(), key);
-    this.root = withoutIdle(this.root);
+    this.root = collapseRoot(this.root);
     return true;
   }
 
@@ -116,8 +116,8 @@ export class VersionTree<V extends Version> {
     if (this.sumsOf(cut.start, cut.end).count === 0) return new VersionTree<V>();
     const root = this.ownedRoot();
     const taken = this.cutIn(root, cut);
-    this.root = withoutIdle(root);
-    return new VersionTree(withoutIdle(taken));
+    this.root = collapseRoot(root);
+    return new VersionTree(collapseRoot(taken));
   }
 
   /** The versions that have a lease, in key order. */
@@ -138,7 +138,7 @@ export class VersionTree<V extends Version> {
         node = node.child(at);
       }
       if (node.newest <= since) continue;
-      for (let at = placeOf(node.keys, first), to = countBefore(node, end); at < to; at++) {
+      for (let at = lowerBound(node.keys, first), to = countBefore(node, end); at < to; at++) {
         const version = must(node.versions[at], "a leaf has a version for each key");
         if (version.modRevision > since) yield version;
       }
@@ -157,7 +157,7 @@ export class VersionTree<V extends Version> {
         node = node.child(at);
       }
       const to = node.newest > since ? countBefore(node, last) : 0;
-      for (let at = to - 1, from = placeOf(node.keys, start); at >= from; at--) {
+      for (let at = to - 1, from = lowerBound(node.keys, start); at >= from; at--) {
         const version = must(node.versions[at], "a leaf has a version for each key");
         if (version.modRevision > since) yield version;
       }
@@ -235,7 +235,7 @@ export class VersionTree<V extends Version> {
   private split(node: Node<V>, at: number, key: Key): void {
     const child = node.child(at);
     const { length } = child.keys;
-    const place = Math.min(placeOf(child.keys, key), length - 1);
+    const place = Math.min(lowerBound(child.keys, key), length - 1);
     const isNearEnd = place >= length - ENTRIES_FEW / 2;
     const right = child.moveOut(isNearEnd ? place : length >>> 1, length);
     // The first child's unused separator may exceed its keys, so reset it to keep `keys` sorted.
@@ -249,7 +249,7 @@ export class VersionTree<V extends Version> {
   private deleteIn(node: Node<V>, key: Key): V {
     let gone: V;
     if (node.isLeaf) {
-      const at = placeOf(node.keys, key);
+      const at = lowerBound(node.keys, key);
       gone = must(node.versions[at], "the key is there");
       node.keys.splice(at, 1);
       node.versions.splice(at, 1);
@@ -297,7 +297,7 @@ export class VersionTree<V extends Version> {
   private cutIn(node: Node<V>, cut: Cut): Node<V> {
     const { start, end, lease } = cut;
     if (node.isLeaf) {
-      const [from, to] = [placeOf(node.keys, start), countBefore(node, end)];
+      const [from, to] = [lowerBound(node.keys, start), countBefore(node, end)];
       return lease === null ? node.moveOut(from, to) : this.cutLeaf(node, { from, to, lease });
     }
     const taken = emptyNode<V>(this.owner);
@@ -342,7 +342,7 @@ export class VersionTree<V extends Version> {
 }
 
 /** Skips root nodes that have only one child. */
-function withoutIdle<V extends Version>(root: Node<V>): Node<V> {
+function collapseRoot<V extends Version>(root: Node<V>): Node<V> {
   let node = root;
   while (node.children.length === 1) node = node.child(0);
   return node;
@@ -352,7 +352,7 @@ function addUp<V extends Version>(node: Node<V>, about: Span & { readonly sums: 
   const { start, end, sums } = about;
   if (node.isLeaf) {
     const to = countBefore(node, end);
-    for (let at = placeOf(node.keys, start); at < to; at++) {
+    for (let at = lowerBound(node.keys, start); at < to; at++) {
       sums.change(must(node.versions[at], "a leaf has a version for each key"), 1);
     }
     return;

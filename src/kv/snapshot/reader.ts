@@ -54,7 +54,7 @@ interface Header extends StateFields {
 /** Decodes a snapshot chunk by chunk. Any invalid chunk throws MalformedError. */
 export class SnapshotReader {
   private readonly done: (state: State, fields: StateFields) => void;
-  private readonly deletedSinglyMax: number | undefined;
+  private readonly bulkDeleteThreshold: number | undefined;
   private keyspace = new Keyspace();
   private deletions = new DeletionRun(this.keyspace);
   /** The revision of the last change read. */
@@ -81,8 +81,8 @@ export class SnapshotReader {
   private lastKey = "" as Key;
 
   /** `commit` calls `done` with the complete state. See Keyspace for the threshold. */
-  constructor(done: (state: State, fields: StateFields) => void, deletedSinglyMax?: number) {
-    this.deletedSinglyMax = deletedSinglyMax;
+  constructor(done: (state: State, fields: StateFields) => void, bulkDeleteThreshold?: number) {
+    this.bulkDeleteThreshold = bulkDeleteThreshold;
     this.done = done;
   }
 
@@ -159,7 +159,7 @@ export class SnapshotReader {
     if (nextLease < 1) throw new MalformedError("leases begin at 1");
     this.header = { revision, compactRevision, time, nextLease, commands, hash };
     const begin = revisionBefore({ compactRevision, bumpRevision });
-    this.keyspace = new Keyspace(begin, this.deletedSinglyMax);
+    this.keyspace = new Keyspace(begin, this.bulkDeleteThreshold);
     this.deletions = new DeletionRun(this.keyspace);
     this.revision = begin;
     this.keyspace.bumpRevision = bumpRevision;

@@ -2,7 +2,7 @@
  * Authorizes client requests and records them in the audit log, for both APIs. Commands that go
  * through the Raft log are authorized again when they are applied.
  */
-import type { Need } from "../../kv/auth/users.ts";
+import type { AccessRequirement } from "../../kv/auth/users.ts";
 import type { PlainCommand } from "../../kv/commands/command.ts";
 import type { KvResult, KvStore } from "../../kv/store.ts";
 import { type AuditLog, type Action, actionsOf } from "../audit.ts";
@@ -27,13 +27,13 @@ export class Permissions {
   }
 
   /** Returns the error for a denied permission, or null if this node's state grants it. */
-  refusalOf({ author }: Pick<Actor, "author">, need: Need): ServiceError | null {
+  refusalOf({ author }: Pick<Actor, "author">, need: AccessRequirement): ServiceError | null {
     const refusal = author === "node" ? null : this.#deps.store.users.refusalOf(author, need);
     return refusal === null ? null : accessRefused(refusal, userOf({ author })?.user);
   }
 
   /** Throws a ServiceError unless this node's state grants all of the permissions. */
-  authorize(actor: Actor, ...needs: readonly Need[]): void {
+  authorize(actor: Actor, ...needs: readonly AccessRequirement[]): void {
     const { audit, store } = this.#deps;
     if (audit === null && !store.users.isEnabled) return;
     for (const need of needs) {
@@ -102,7 +102,7 @@ export class Permissions {
   }
 
   /** Checks one permission. Only a denial is recorded. */
-  #judge(actor: Actor, need: Need): void {
+  #judge(actor: Actor, need: AccessRequirement): void {
     this.#deps.audit?.mustWork();
     const refusal = this.refusalOf(actor, need);
     if (refusal === null) return;
@@ -120,7 +120,7 @@ export class Permissions {
 }
 
 /** The audit action for a permission check; null if the operation is recorded separately. */
-function actionFor(need: Need): Action | null {
+function actionFor(need: AccessRequirement): Action | null {
   if (need === "user" || need === "root") return null;
   if (need === "operator") return { action: "operate" };
   if ("user" in need) return { action: "read user", about: need.user };

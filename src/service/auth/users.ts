@@ -1,7 +1,7 @@
 /** Manages users, roles and tokens. Only root may do so, but users manage their own tokens. */
 import type { AuthChange } from "../../kv/auth/change.ts";
 import type { Token } from "../../kv/auth/tokens.ts";
-import type { Need, Role, User } from "../../kv/auth/users.ts";
+import type { AccessRequirement, Role, User } from "../../kv/auth/users.ts";
 import type { KvStore } from "../../kv/store.ts";
 import { type Call, userOf } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
@@ -140,7 +140,7 @@ export class UserAdmin {
   /** Lists API tokens: the client's own, or all of them for root. */
   async tokens(call: Call): Promise<readonly TokenView[]> {
     const { node, permissions } = this.#deps;
-    const all = await this.#readAll("user", call, ({ tokens }) => tokens.forPrograms());
+    const all = await this.#readAll("user", call, ({ tokens }) => tokens.apiTokens());
     return all.flatMap(({ hash, user, purpose, endsAt }) => {
       const isHidden = purpose === null || permissions.refusalOf(call, { user }) !== null;
       const leftMs = endsAt - node.clusterTime();
@@ -150,7 +150,7 @@ export class UserAdmin {
   }
 
   async revokeToken(id: string, call: Call): Promise<void> {
-    const all = await this.#readAll("user", call, ({ tokens }) => tokens.forPrograms());
+    const all = await this.#readAll("user", call, ({ tokens }) => tokens.apiTokens());
     const found = all.find(({ hash }) => tokenId(hash) === id);
     if (found === undefined) throw accessRefused("TOKEN_NOT_FOUND");
     await this.change({ type: "deleteToken", hash: found.hash }, call);
@@ -208,7 +208,7 @@ export class UserAdmin {
 
   /** Performs a linearizable read of the auth state, after checking the permission. */
   async #read<Found>(
-    need: Need,
+    need: AccessRequirement,
     call: Call,
     read: (users: KvStore["users"]) => Found,
   ): Promise<Found> {
@@ -220,7 +220,7 @@ export class UserAdmin {
 
   /** Like `#read`, but goes through the scheduler, because the result may be a long list. */
   async #readAll<Found>(
-    need: Need,
+    need: AccessRequirement,
     call: Call,
     read: (users: KvStore["users"]) => Found,
   ): Promise<Found> {

@@ -10,7 +10,7 @@ import { SLICE_STEPS } from "../../kv/mvcc/range.ts";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import type { KvStore } from "../../kv/store.ts";
 
-export type HolderStore = Pick<KvStore, "revision" | "compactRevision" | "answer">;
+export type HolderStore = Pick<KvStore, "revision" | "compactRevision" | "readQuery">;
 
 export interface HolderResult {
   /** Null if the queue is empty, or its first waiter has not claimed the lock. */
@@ -30,7 +30,7 @@ export function findHolder(store: HolderStore, prefix: Key, oldest: KeyValue | n
   if (revision === store.revision) return { holder: oldest, keysRead: 0 };
   const order = { by: "createRevision", isReverse: false } as const;
   const query = { ...prefixRange(prefix), order, limit: 1, keysOnly: true, countOnly: false };
-  const read = store.answer(query, revision, Number.POSITIVE_INFINITY);
+  const read = store.readQuery(query, revision, Number.POSITIVE_INFINITY);
   for (let slices = 0; slices < SLICES_MAX; slices++) {
     const step = read.next();
     if (step.done !== true) continue;

@@ -1,5 +1,5 @@
 /** Performs the writes and permission checks of one lock request, on behalf of its client. */
-import type { Once, PlainCommand } from "../../kv/commands/command.ts";
+import type { IdempotentCommand, PlainCommand } from "../../kv/commands/command.ts";
 import type { Compare } from "../../kv/commands/compare.ts";
 import type { Operation } from "../../kv/commands/operation.ts";
 import type { Done, KvResult } from "../../kv/commands/result.ts";
@@ -35,7 +35,7 @@ export class LockWriter {
     return (this.#deps.clock.now() + this.#timeoutMs) as Millis;
   }
 
-  write(command: PlainCommand | Once): Promise<KvResult> {
+  write(command: PlainCommand | IdempotentCommand): Promise<KvResult> {
     return this.#deps.writer.propose(command, this.#actor, this.deadline());
   }
 

@@ -156,8 +156,8 @@ describe("historical reads", () => {
   });
 
   test("are charged for keys deleted since, individually or in bulk", () => {
-    for (const deletedSinglyMax of [0, 1e9]) {
-      const store = new KvStore(deletedSinglyMax);
+    for (const bulkDeleteThreshold of [0, 1e9]) {
+      const store = new KvStore(bulkDeleteThreshold);
       for (const [prefix, count] of [
         ["j/", TXN_KEYS_MAX],
         ["k/", TXN_KEYS_MAX + 1],

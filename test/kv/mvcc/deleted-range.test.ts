@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { bytesOf } from "../../../src/lib/bytes.ts";
 import type { Command, Put } from "../../../src/kv/commands/command.ts";
-import { DeletedRange, singly } from "../../../src/kv/mvcc/deleted-range.ts";
+import { DeletedRange, expandChanges } from "../../../src/kv/mvcc/deleted-range.ts";
 import { KvStore } from "../../../src/kv/store.ts";
 import type { LiveVersion } from "../../../src/kv/mvcc/version.ts";
 import { VersionTree } from "../../../src/kv/mvcc/version-tree.ts";
@@ -90,8 +90,8 @@ test("a bulk deletion is one history change, and equivalent to individual deleti
     expect([store.digest, store.historyBytes]).toEqual([single.digest, single.historyBytes]);
     expect(allAt(store, revision)).toEqual(allAt(single, revision));
     expect(allAt(store, revision - 2)).toEqual(allAt(single, revision - 2));
-    expect([...singly(store.changesFrom(revision - 1))]).toEqual([
-      ...singly(single.changesFrom(revision - 1)),
+    expect([...expandChanges(store.changesFrom(revision - 1))]).toEqual([
+      ...expandChanges(single.changesFrom(revision - 1)),
     ]);
     apply(store, compact(revision));
     expect(store.purge(1e9)).toBeLessThan(length + 3);

@@ -9,9 +9,9 @@ import { NO_QUOTA } from "../../../src/kv/quota.ts";
 import { IdempotencyTable } from "../../../src/kv/idempotency.ts";
 import { encodeSnapshot } from "../../../src/kv/snapshot/writer.ts";
 import { SnapshotReader } from "../../../src/kv/snapshot/reader.ts";
-import { complete, readQuery } from "../../../src/kv/mvcc/range.ts";
+import { runToCompletion, readQuery } from "../../../src/kv/mvcc/range.ts";
 import { keyValueOf, type Version } from "../../../src/kv/mvcc/version.ts";
-import { drain, key, shown, sums } from "../fixtures.ts";
+import { drain, key, withTextValue, sums } from "../fixtures.ts";
 import { Model } from "../model.ts";
 
 type Op = readonly [name: string, value: string | null];
@@ -32,9 +32,9 @@ function transact(keyspace: Keyspace, model: Model, ops: readonly Op[]): void {
 
 function allAt(keyspace: Keyspace, revision: number): unknown[] {
   const query = { key: key(""), end: null, limit: 0, keysOnly: false, countOnly: false };
-  const found = complete(readQuery(keyspace.index, { query, revision, bytesMax: 1e9 }));
+  const found = runToCompletion(readQuery(keyspace.index, { query, revision, bytesMax: 1e9 }));
   expect(found?.count).toBe(found?.versions.length);
-  return must(found, "it is small").versions.map(keyValueOf).map(shown);
+  return must(found, "it is small").versions.map(keyValueOf).map(withTextValue);
 }
 
 function changesOf(keyspace: Keyspace): unknown[] {

@@ -43,13 +43,13 @@ function write(store: KvStore, past: Past, [name, value]: readonly [string, stri
 /** The expected listing: `key=value` for keys, and `prefix*` for groups. */
 function expected(live: readonly Live[], range: List): string[] {
   const { key: start, end, since, grouping = null, isReverse } = range;
-  const told: string[] = [];
+  const entriesOf: string[] = [];
   for (const { key: name, value, modRevision } of live) {
     if (name < start || (end !== null && name >= end) || modRevision <= since) continue;
     const entry = groupOf(name, grouping) ?? `${name}=${value}`;
-    if (told.at(-1) !== entry) told.push(entry);
+    if (entriesOf.at(-1) !== entry) entriesOf.push(entry);
   }
-  return isReverse ? told.reverse() : told;
+  return isReverse ? entriesOf.reverse() : entriesOf;
 }
 
 function groupOf(name: string, grouping: Grouping | null): string | null {
@@ -60,7 +60,7 @@ function groupOf(name: string, grouping: Grouping | null): string | null {
 }
 
 /** Items and prefixes of a page, each in their order. */
-function told({ items, prefixes }: Page): { items: string[]; prefixes: string[] } {
+function entriesOf({ items, prefixes }: Page): { items: string[]; prefixes: string[] } {
   return {
     items: items.map(({ key: name, value }) => {
       return `${name}=${byteString(value)}`;
@@ -79,7 +79,7 @@ function readAll(
   let query = first;
   for (;;) {
     const page = run(store.readPage(query, revision, 1e9));
-    const { items, prefixes } = told(page);
+    const { items, prefixes } = entriesOf(page);
     all.items.push(...items);
     all.prefixes.push(...prefixes);
     if (page.next === null) return all;
@@ -195,7 +195,7 @@ describe("a page", () => {
     const query = { key: key("b"), end: null, limit: 0, keysOnly: false, countOnly: false };
     const sizeOf = (given: Partial<Query>) => {
       const fits = (bytes: number) =>
-        run(store.answer({ ...query, ...given }, revision, bytes)) !== null;
+        run(store.readQuery({ ...query, ...given }, revision, bytes)) !== null;
       return Array.from({ length: 30 }, (_, bytes) => bytes).find(fits);
     };
     expect(sizeOf({})).toBe(18);
@@ -262,11 +262,11 @@ describe("between slices", () => {
     for (const [name, value] of Object.entries(values)) apply(store, put(name, value));
     const order = { by: "value", isReverse: false } as const;
     const query = { key: key("a"), end: null, limit: 0, keysOnly: true, countOnly: false, order };
-    const found = run(store.answer(query, store.revision, 1e9));
+    const found = run(store.readQuery(query, store.revision, 1e9));
     expect(found?.versions.map((item) => item.key)).toEqual(["e", "a", "b", "c", "d", "f"]);
     for (let at = 0; at < 40; at++) apply(store, put(`g/${at}`, long));
     let slices = 0;
-    run(store.answer({ ...query, limit: 1 }, store.revision, 1e9), () => slices++);
+    run(store.readQuery({ ...query, limit: 1 }, store.revision, 1e9), () => slices++);
     expect(slices).toBeGreaterThan(2);
   });
 

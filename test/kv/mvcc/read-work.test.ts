@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { rulesOfFormat } from "../../../src/kv/rules.ts";
 import { KvStore } from "../../../src/kv/store.ts";
 import { workOf } from "../../support/work-done.ts";
-import { allAt, apply, ask, compact, del, key, pageQuery, put, run } from "../fixtures.ts";
+import { allAt, apply, runQuery, compact, del, key, pageQuery, put, run } from "../fixtures.ts";
 import { DELETE_ALL, filled, readsOfAll } from "../large-stores.ts";
 
 const READS = 127;
@@ -34,7 +34,7 @@ test.each<[string, (store: KvStore, at: number) => void, (store: KvStore) => unk
   [
     "a historical read after many changes to other keys",
     (store, at) => apply(store, put(`other/${at}`, "")),
-    (store) => expect(ask(store, 2, { key: key("a") }).count).toBe(1),
+    (store) => expect(runQuery(store, 2, { key: key("a") }).count).toBe(1),
   ],
   [
     "a historical read of a key with many later versions",

@@ -94,8 +94,8 @@ export const etcd: readonly Mutation[] = [
     edits: [
       {
         file: "src/kv/commands/validate.ts",
-        from: "first(compares, (each) => ofKey(each) ?? (",
-        to: "first(compares, (each) => (",
+        from: "(each) => checkKey(each) ?? (",
+        to: "(each) => (",
       },
     ],
     tests: ["test/integration/hostile-users.e2e.test.ts"],

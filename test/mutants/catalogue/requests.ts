@@ -20,8 +20,8 @@ export const requests: readonly Mutation[] = [
     edits: [
       {
         file: "src/kv/store.ts",
-        from: "this.guard.critical(() => this.state.leases.settle(SETTLED_AT_ONCE))",
-        to: "this.state.leases.settle(SETTLED_AT_ONCE)",
+        from: "this.guard.critical(() => this.state.leases.detachPending(DETACH_BATCH))",
+        to: "this.state.leases.detachPending(DETACH_BATCH)",
       },
     ],
     tests: ["test/request/reservations.test.ts"],

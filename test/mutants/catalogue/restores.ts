@@ -48,8 +48,8 @@ export const restores: readonly Mutation[] = [
     edits: [
       {
         file: "src/kv/store.ts",
-        from: 'this.tell(isBumped ? "restored" : "applied")',
-        to: 'this.tell(isBumped ? "applied" : "applied")',
+        from: 'this.notify(isBumped ? "restored" : "applied")',
+        to: 'this.notify(isBumped ? "applied" : "applied")',
       },
     ],
     tests,

@@ -101,8 +101,8 @@ export const room: readonly Mutation[] = [
     edits: [
       {
         file: "src/kv/store.ts",
-        from: "!this.state.leases.isSettled || hasPlenty",
-        to: "hasPlenty",
+        from: "!this.state.leases.isFullyDetached || hasAmpleSpace",
+        to: "hasAmpleSpace",
       },
     ],
     tests: ["test/kv/quota.test.ts"],

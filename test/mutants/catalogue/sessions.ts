@@ -94,8 +94,8 @@ export const sessions: readonly Mutation[] = [
     edits: [
       {
         file: txn,
-        from: "return problemIn(keys, plan) ?? carryOut(keys, plan, { revision, time, areMany });",
-        to: "return carryOut(keys, plan, { revision, time, areMany }) ?? problemIn(keys, plan);",
+        from: "problemIn(keys, plan) ?? executePlan(keys, plan, { revision, time, isBulk });",
+        to: "executePlan(keys, plan, { revision, time, isBulk }) ?? problemIn(keys, plan);",
       },
     ],
     tests: ["test/kv"],

@@ -1,7 +1,7 @@
 /** Planted bugs in who may do what. */
 import type { Mutation } from "../mutation.ts";
 
-const needs = "src/kv/auth/needs.ts";
+const needs = "src/kv/auth/authorize.ts";
 const users = "src/kv/auth/users.ts";
 const locks = "src/service/locks/locks.ts";
 const judged = ["test/kv/auth.test.ts"];
@@ -14,8 +14,8 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: needs,
-        from: "[...success, ...failure]) yield* needsOf",
-        to: "success) yield* needsOf",
+        from: "[...success, ...failure])",
+        to: "success)",
       },
     ],
     tests: judged,
@@ -36,7 +36,11 @@ export const userRights: readonly Mutation[] = [
     id: "X12-anonymous-after-the-switch",
     breaks: "What was sent before users were needed is carried out afterwards.",
     edits: [
-      { file: needs, from: "author === null && !isOfClient(command.type)", to: "author === null" },
+      {
+        file: needs,
+        from: "author === null && !isClientCommand(command.type)",
+        to: "author === null",
+      },
     ],
     tests: judged,
   },
@@ -77,7 +81,7 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: "src/kv/store.ts",
-        from: "if (refusalOfCommand(this.state, command, author) !== null) return true;",
+        from: "if (authorizeCommand(this.state, command, author) !== null) return true;",
         to: "",
       },
     ],

@@ -6,7 +6,7 @@ import type { KvResult, OperationResult, TxnResult } from "./result.ts";
 import { STRING_BYTES_MAX } from "../mvcc/value-store.ts";
 import type { KeyValue } from "../mvcc/version.ts";
 
-export function keptResult(result: KvResult): KvResult {
+export function withOwnedValues(result: KvResult): KvResult {
   if (!result.ok) return result;
   const { previous, txn } = result;
   if (previous !== null) return { ...result, previous: keptValue(previous) };

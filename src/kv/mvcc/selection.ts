@@ -33,7 +33,7 @@ const NO_VALUE = new Uint8Array();
 const BY_KEY: Order = { by: "key", isReverse: false };
 
 /** Receives the keys of a range one at a time, and keeps those that the query returns. */
-export class Selected {
+export class Selector {
   /** There are more keys than the limit allows. */
   more = false;
   /** The size of the selected keys and values. */
@@ -82,7 +82,7 @@ export class Selected {
 
 /** Selects what a query returns from `found`, which holds all keys of its range in key order. */
 export function select(found: readonly LiveVersion[], query: Query): Selection {
-  const selected = new Selected(query);
+  const selected = new Selector(query);
   const { by, isReverse } = query.order ?? BY_KEY;
   const ordered = by === "key" && isReverse ? found.toReversed() : found;
   for (const version of query.countOnly ? [] : ordered) {
@@ -93,7 +93,7 @@ export function select(found: readonly LiveVersion[], query: Query): Selection {
 }
 
 /** Like `select`, but returns items instead of stored versions. */
-export function answer(found: readonly LiveVersion[], query: Query): RangeResult {
+export function rangeResultOf(found: readonly LiveVersion[], query: Query): RangeResult {
   const { versions, count, more } = select(found, query);
   return { items: versions.map((version) => itemOf(version, query)), count, more };
 }

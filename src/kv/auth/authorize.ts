@@ -1,32 +1,41 @@
 /** Authorizes commands. All required permissions are checked before any part of a command runs. */
 import { unreachable } from "../../lib/assert.ts";
-import type { Once, PlainCommand } from "../commands/command.ts";
+import type { IdempotentCommand, PlainCommand } from "../commands/command.ts";
 import { type Key, keyAfter } from "../mvcc/key.ts";
 import { type Operation, type Txn, txnsIn } from "../commands/operation.ts";
 import type { State } from "../quota.ts";
 import type { LeaseId } from "../mvcc/version.ts";
 import type { KeyRange } from "../mvcc/query.ts";
 import type { AuthChange } from "./change.ts";
-import { type AccessRefusal, type Author, type Need, ROOT, type Users } from "./users.ts";
+import {
+  type AccessRefusal,
+  type Author,
+  type AccessRequirement,
+  ROOT,
+  type Users,
+} from "./users.ts";
 
 /** Requires the permission for every key in the range. */
-export function needFor({ key, end }: KeyRange, right: "read" | "write"): Need {
+export function rangeRequirement(
+  { key, end }: KeyRange,
+  right: "read" | "write",
+): AccessRequirement {
   return end === undefined ? { key, right } : { key, end, right };
 }
 
 /** Returns an error code if the author may not run the command, otherwise null. */
-export function refusalOfCommand(
+export function authorizeCommand(
   state: State,
-  command: PlainCommand | Once,
+  command: PlainCommand | IdempotentCommand,
   author: Author | null,
 ): AccessRefusal | null {
   const { users } = state;
-  const isOfNode = author === null && !isOfClient(command.type);
+  const isOfNode = author === null && !isClientCommand(command.type);
   if (!users.isEnabled || isOfNode) return null;
   // A token cannot create tokens, because they could outlive it.
   const makesToken = command.type === "auth" && command.change.type === "addToken";
   if (makesToken && author?.token !== undefined) return "PERMISSION_DENIED";
-  for (const need of needsOf(state, command)) {
+  for (const need of requirementsOf(state, command)) {
     const refusal = users.refusalOf(author, need);
     if (refusal !== null) return refusal;
   }
@@ -34,17 +43,20 @@ export function refusalOfCommand(
 }
 
 /** Nodes propose the other types themselves, after authorizing any client request behind them. */
-function isOfClient(type: (PlainCommand | Once)["type"]): boolean {
+function isClientCommand(type: (PlainCommand | IdempotentCommand)["type"]): boolean {
   return !["compact", "renew", "expire", "clock", "bump", "quota", "format", "alarm"].includes(
     type,
   );
 }
 
-function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
+function* requirementsOf(
+  state: State,
+  command: PlainCommand | IdempotentCommand,
+): Generator<AccessRequirement> {
   yield "user";
   switch (command.type) {
     case "once":
-      return yield* needsOf(state, command.command);
+      return yield* requirementsOf(state, command.command);
     case "put":
     case "delete":
       yield { key: command.key, right: "write" };
@@ -53,19 +65,19 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
         yield { key: command.key, right: "read" };
       }
       if (command.type === "put" && command.lease?.kind === "lease") {
-        yield* needsOfKeys(state, command.lease.id);
+        yield* leaseKeyRequirements(state, command.lease.id);
       }
       return;
     case "txn":
-      return yield* needsOfTxn(state, command);
+      return yield* txnRequirements(state, command);
     case "revoke":
-      return yield* needsOfKeys(state, command.id);
+      return yield* leaseKeyRequirements(state, command.id);
     case "compact":
       return yield "operator";
     case "import":
       return yield "root";
     case "auth":
-      return yield needOfChange(state.users, command.change);
+      return yield authChangeRequirement(state.users, command.change);
     case "grant":
     case "renew":
     case "expire":
@@ -81,7 +93,7 @@ function* needsOf(state: State, command: PlainCommand | Once): Generator<Need> {
 }
 
 /** Users may manage their own tokens. All other changes require root. */
-function needOfChange({ tokens }: Users, change: AuthChange): Need {
+function authChangeRequirement({ tokens }: Users, change: AuthChange): AccessRequirement {
   if (change.type === "addBcrypt") return { user: change.user };
   if (!("hash" in change)) return "root";
   return {
@@ -90,22 +102,26 @@ function needOfChange({ tokens }: Users, change: AuthChange): Need {
 }
 
 /** Checks both branches, because otherwise an error would reveal the result of the compares. */
-function* needsOfTxn(state: State, txn: Txn): Generator<Need> {
+function* txnRequirements(state: State, txn: Txn): Generator<AccessRequirement> {
   const leases = new Set<LeaseId>();
   for (const { compares, success, failure } of txnsIn(txn)) {
-    for (const compare of compares) yield needFor(compare, "read");
-    for (const operation of [...success, ...failure]) yield* needsOfOperation(operation, leases);
+    for (const compare of compares) yield rangeRequirement(compare, "read");
+    for (const operation of [...success, ...failure])
+      yield* operationRequirements(operation, leases);
   }
-  for (const id of leases) yield* needsOfKeys(state, id);
+  for (const id of leases) yield* leaseKeyRequirements(state, id);
 }
 
 /** Adds the lease of a put to `leases`, so that the keys of each lease are checked once. */
-function* needsOfOperation(operation: Operation, leases: Set<LeaseId>): Generator<Need> {
+function* operationRequirements(
+  operation: Operation,
+  leases: Set<LeaseId>,
+): Generator<AccessRequirement> {
   if (operation.type === "txn") return;
   const { type } = operation;
   const isRead = type === "get" || type === "increment" || operation.returnPrevious;
-  if (type !== "get") yield needFor(operation, "write");
-  if (isRead) yield needFor(operation, "read");
+  if (type !== "get") yield rangeRequirement(operation, "write");
+  if (isRead) yield rangeRequirement(operation, "read");
   if (type === "put" && operation.lease.kind === "lease") leases.add(operation.lease.id);
 }
 
@@ -113,11 +129,11 @@ function* needsOfOperation(operation: Operation, leases: Set<LeaseId>): Generato
  * Requires the permission for every key of a lease. Clients need it to revoke or renew the lease or
  * to attach a key, because they then control the lifetime of those keys.
  */
-export function* needsOfKeys(
+export function* leaseKeyRequirements(
   { leases }: { readonly leases: Pick<State["leases"], "keyFrom" | "spanOf"> },
   id: LeaseId,
   right: "read" | "write" = "write",
-): Generator<Need> {
+): Generator<AccessRequirement> {
   const span = leases.spanOf(id);
   if (span === null) return;
   const { first: key, last } = span;
