@@ -58,8 +58,8 @@ function damageLog({ disk }: SimNode): void {
   disk.corrupt(name, bytes);
 }
 
-describe.each(["one node has %s damage while another is stopped", "bit"] as const)(
-  "one lost its %s, another is stopped",
+describe.each(["disk", "bit"] as const)(
+  "one node has %s damage while another is stopped",
   (how) => {
     test.each(parts)(
       "%o: the cluster is unavailable until the stopped node returns, and loses nothing",
@@ -84,8 +84,8 @@ describe.each(["one node has %s damage while another is stopped", "bit"] as cons
 );
 
 describe("two of three nodes lose data", () => {
-  test.each(["with %s damage, the cluster elects no leader and accepts no writes", "bit"] as const)(
-    "(%s): nobody is certain, so nothing goes on",
+  test.each(["disk", "bit"] as const)(
+    "with %s damage, the cluster elects no leader and accepts no writes",
     (how) => {
       const cluster = healthyCluster(`two/${how}`);
       for (const node of cluster.nodes) node.stop("power");
