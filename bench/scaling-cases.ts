@@ -158,7 +158,7 @@ function lockWaiters(count: number): LockQueues {
   let woken = 0;
   times(count, (at) => {
     must(store, putOf(keyOf(at)));
-    queues.whenTurn(prefixOf(at), keyOf(at), () => woken++);
+    queues.whenFirstInQueue(prefixOf(at), keyOf(at), () => woken++);
   });
   times(count / 2, (at) => {
     must(store, { type: "delete", key: keyOf(at), conditions: [], returnPrevious: false });

@@ -3,7 +3,7 @@
  * normally begins again. But other members may have agreed on that conversion and be running.
  */
 import { join } from "node:path";
-import { clusterKeeping } from "../cluster/node-member-ids.ts";
+import { clusterIdEmbedding } from "../cluster/node-member-ids.ts";
 import { inSlices } from "../etcd-data/files.ts";
 import { IDENTITY_FILE, type NodeIdentity, readIdentity } from "../node/identity.ts";
 import { ReadOnlyNodeDisk } from "../storage/node-disk.ts";
@@ -32,7 +32,7 @@ export async function earlierConversionIn(
   const digest = await inSlices(oldDigest(source.database), source.progressOf("hashing the data"));
   const { members, voters } = identity.bootstrap;
   const list = members.map(({ id, peerUrl }) => `${id}=${peerUrl}=${voters.includes(id)}`);
-  const cluster = clusterKeeping(source.cluster.clusterId, `${digest} ${list.join()}`);
+  const cluster = clusterIdEmbedding(source.cluster.clusterId, `${digest} ${list.join()}`);
   if (identity.cluster !== cluster) return null;
   const reinstate = () => {
     for (const name of [...folder.list().filter((each) => each !== IDENTITY_FILE), IDENTITY_FILE]) {

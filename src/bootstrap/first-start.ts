@@ -2,10 +2,10 @@
 import { createHash, randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  clusterKeeping,
+  clusterIdEmbedding,
   hexId,
-  idsOfLoneFounder,
-  keepsEtcdId,
+  idsOfSingleMemberCluster,
+  embedsEtcdId,
 } from "../cluster/node-member-ids.ts";
 import { truncatedProfile } from "../raft/profile.ts";
 import { peerUrlsOf } from "../raft/change.ts";
@@ -63,7 +63,7 @@ export function newClusterId(): string {
 /** The ids for a new cluster that this node may come to lead: see cluster-id.ts. */
 export function newClusterIds({ cluster, bootstrap }: NodeIdentity): ClusterIds {
   // The founding id of a single founder is random already.
-  const isKept = bootstrap.members.length === 1 || keepsEtcdId(cluster);
+  const isKept = bootstrap.members.length === 1 || embedsEtcdId(cluster);
   return { founding: cluster, drawn: isKept ? cluster : newClusterId() };
 }
 
@@ -105,12 +105,12 @@ export async function identityFor(
 /** Clients of etcd see the ids that etcd would have. The HTTP API's cluster id stays random. */
 function withEtcdIds(identity: NodeIdentity, config: Config): NodeIdentity {
   const token = config.initialClusterToken || ETCD_DEFAULT_TOKEN;
-  const { memberId, clusterId } = idsOfLoneFounder(config.peerUrls, token);
+  const { memberId, clusterId } = idsOfSingleMemberCluster(config.peerUrls, token);
   const profile = truncatedProfile({ ...profileOf(config), memberId: hexId(memberId) });
   const members = identity.bootstrap.members.map((member) => ({ ...member, profile }));
   return {
     ...identity,
-    cluster: clusterKeeping(clusterId, identity.cluster),
+    cluster: clusterIdEmbedding(clusterId, identity.cluster),
     bootstrap: { ...identity.bootstrap, members },
   };
 }
@@ -167,7 +167,7 @@ function checkFounders(found: NodeIdentity, config: Config): void {
   const { dataDir, initialCluster } = config;
   if (found.joined || initialCluster === null || isToJoin(config)) return;
   // The members of a converted cluster come from etcd's data.
-  if (keepsEtcdId(found.cluster)) return;
+  if (embedsEtcdId(found.cluster)) return;
   // The node has not started yet, so its token can still be wrong.
   const hasToken =
     initialCluster.size === 1 || found.cluster === clusterIdOf(initialCluster, withToken(config));

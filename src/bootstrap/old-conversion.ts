@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { keepsEtcdId } from "../cluster/node-member-ids.ts";
+import { embedsEtcdId } from "../cluster/node-member-ids.ts";
 import { BoltReader } from "../etcd-data/bolt-reader.ts";
 import type { EtcdPaths } from "../etcd-data/data-dir.ts";
 import { EtcdDatabase } from "../etcd-data/database.ts";
@@ -65,7 +65,7 @@ function mayHaveServed(top: ReadOnlyNodeDisk, origin: Origin | null): boolean {
   try {
     const identity = readIdentity(top);
     const isWaiting = identity?.joined === false && identity.since === 0;
-    return !(isWaiting && keepsEtcdId(identity.cluster));
+    return !(isWaiting && embedsEtcdId(identity.cluster));
   } catch (error) {
     if (error instanceof DamageError) return true;
     throw error;

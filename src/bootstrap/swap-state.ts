@@ -4,7 +4,7 @@
  */
 import { createHash, randomBytes } from "node:crypto";
 import { ETCD_POSITION } from "../backup/backup-content.ts";
-import { clusterKeeping } from "../cluster/node-member-ids.ts";
+import { clusterIdEmbedding } from "../cluster/node-member-ids.ts";
 import { SEGMENT_BYTES_MAX } from "../config/sizing.ts";
 import { replay } from "../etcd/replay/replay.ts";
 import { asTerm, type ClusterTime, type SnapshotMeta } from "../raft/types.ts";
@@ -61,7 +61,7 @@ export async function buildState(
   await beginLog(storage, meta, term);
   return {
     ...draft,
-    cluster: clusterKeeping(cluster.clusterId, randomBytes(16).toString("hex")),
+    cluster: clusterIdEmbedding(cluster.clusterId, randomBytes(16).toString("hex")),
     source: report.memberId,
     file: await describe(disk),
   };

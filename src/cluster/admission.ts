@@ -12,13 +12,13 @@ export interface AdmissionDeps {
   /** Whether the sender's incarnation proves its identity. */
   isProven(sender: Sender): boolean;
   /** Records the sender's address. */
-  meet(sender: Sender): void;
+  recordAddress(sender: Sender): void;
   /** Records that a request from the sender was accepted. */
-  note(sender: Sender): void;
+  recordRequest(sender: Sender): void;
   /** Whether another process with the same name has sent a request recently. */
   isInUse(sender: Sender): boolean;
   /** Whether this node's own state is known to be corrupt, or the sender proves that it is. */
-  isOwnStateWrong(sender: Sender): boolean;
+  isOwnStateCorrupt(sender: Sender): boolean;
   /** Whether the sender is known to be too old for the cluster's format. Defaults to false. */
   isOutdated?(sender: Sender): boolean;
 }
@@ -26,20 +26,20 @@ export interface AdmissionDeps {
 export function admission(deps: AdmissionDeps): Admission {
   return {
     admit(sender) {
-      const isWrong = deps.isOwnStateWrong(sender);
-      const answer = judge(deps, sender);
+      const isCorrupt = deps.isOwnStateCorrupt(sender);
+      const verdict = checkMembership(deps, sender);
       // This node's state is unreliable, and "removed" would make a healthy member stop serving.
-      if (isWrong && answer === "removed") return "later";
-      if (answer !== "yes") return answer;
+      if (isCorrupt && verdict === "removed") return "later";
+      if (verdict !== "yes") return verdict;
       // Nothing from an unproven sender may be recorded, not even its address.
       if (!deps.isProven(sender)) return "later";
       const known = deps.book.admit(sender.from, sender);
-      const hasLost = known === "older" || (known === "yes" && sender.since === null);
-      if (hasLost && deps.isInUse(sender)) return "in use";
+      const hasLostData = known === "older" || (known === "yes" && sender.since === null);
+      if (hasLostData && deps.isInUse(sender)) return "in use";
       if (known === "no" || known === "older") return known;
-      deps.meet(sender);
+      deps.recordAddress(sender);
       if (deps.isOutdated?.(sender)) return "outdated";
-      if (known === "yes") deps.note(sender);
+      if (known === "yes") deps.recordRequest(sender);
       return known;
     },
   };
@@ -50,7 +50,7 @@ export function admission(deps: AdmissionDeps): Admission {
  * get that entry by accepting its requests (section 6 of the Raft paper). So it rejects only nodes
  * that were certainly removed, or never were members.
  */
-function judge({ node }: AdmissionDeps, { from, incarnation, since, epoch }: Sender) {
+function checkMembership({ node }: AdmissionDeps, { from, incarnation, since, epoch }: Sender) {
   const committed = node.committedMembers();
   // A leader that removes itself leads until it knows that its removal is committed.
   const member =

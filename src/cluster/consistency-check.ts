@@ -12,7 +12,7 @@ import type { Scheduler } from "../lib/scheduler.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { Term } from "../raft/types.ts";
 import type {
-  DigestQuestion,
+  DigestRequest,
   DigestReply,
   Capacity,
   MajorityDigests,
@@ -29,28 +29,28 @@ export interface ConsistencyCheckDeps {
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
-export interface Answer extends DigestReply {
+export interface DigestResponse extends DigestReply {
   /** The first key of the next page; null: this page was the last, or was not read. */
   readonly next: Key | null;
 }
 
-interface Answered {
-  readonly question: DigestQuestion;
-  readonly answer: Answer;
+interface LastExchange {
+  readonly request: DigestRequest;
+  readonly respond: DigestResponse;
 }
 
 /** Hashing a page blocks the event loop for a few milliseconds, about once per second. */
 const PAGE_KEYS_MAX = 1_024;
 const PAGE_BYTES_MAX = 256 * 1024;
 
-const NOTHING: Answer = { chain: null, page: null, next: null, capacity: null };
+const NO_DIGESTS: DigestResponse = { chain: null, page: null, next: null, capacity: null };
 
 export class ConsistencyCheck {
   readonly #deps: ConsistencyCheckDeps;
-  #last: Answered | null = null;
+  #last: LastExchange | null = null;
   #agreed: number | null = null;
-  #isWrong = false;
-  #onWrong: (where: string) => void = () => {};
+  #isCorrupt = false;
+  #onCorrupt: (where: string) => void = () => {};
 
   constructor(deps: ConsistencyCheckDeps) {
     this.#deps = deps;
@@ -62,8 +62,8 @@ export class ConsistencyCheck {
   }
 
   /** Whether this node's state is known to be corrupt. */
-  get isWrong(): boolean {
-    return this.#isWrong;
+  get isCorrupt(): boolean {
+    return this.#isCorrupt;
   }
 
   get capacity(): Capacity {
@@ -71,58 +71,62 @@ export class ConsistencyCheck {
   }
 
   /** Calls `run` once if corruption is detected. `where` is a clause such as "in the keys". */
-  whenWrong(run: (where: string) => void): void {
-    this.#onWrong = run;
+  onCorruption(run: (where: string) => void): void {
+    this.#onCorrupt = run;
   }
 
   /** Marks the state as corrupt. This node then sends no more digests. */
-  retire(): void {
-    this.#isWrong = true;
+  markCorrupt(): void {
+    this.#isCorrupt = true;
   }
 
   /** Responds to the leader's request. A leader of an older term gets no digests. */
-  async answer(question: DigestQuestion): Promise<Answer> {
-    if (question.term < this.#deps.term()) return NOTHING;
-    if (question.majority !== null) this.#compare(question, question.majority);
-    if (this.#isWrong) return NOTHING;
-    const chain = this.#deps.store.digestAt(question.commandCount);
-    const page = await this.#page(question);
-    const answer = {
+  async respond(request: DigestRequest): Promise<DigestResponse> {
+    if (request.term < this.#deps.term()) return NO_DIGESTS;
+    if (request.majority !== null) this.#compare(request, request.majority);
+    if (this.#isCorrupt) return NO_DIGESTS;
+    const chain = this.#deps.store.digestAt(request.commandCount);
+    const page = await this.#page(request);
+    const respond = {
       chain,
       page: page === null ? null : digestOfPage(page),
       next: page?.next ?? null,
       capacity: this.capacity,
     };
-    this.#last = { question, answer };
-    return answer;
+    this.#last = { request, respond };
+    return respond;
   }
 
   /** The majority's digests are comparable only if this node responded in the same round. */
-  #compare({ term }: DigestQuestion, majority: MajorityDigests): void {
-    if (this.#last === null || this.#isWrong) return;
-    const { question, answer } = this.#last;
-    if (question.term !== term || question.round !== majority.round) return;
-    if (areOpposed(answer.chain, majority.chain)) {
-      this.#end(`after ${question.commandCount} commands`);
-    } else if (areOpposed(answer.page, majority.page)) {
-      this.#end(`in the keys at revision ${question.revision}`);
-    } else if (answer.chain !== null && majority.chain !== null) {
-      this.#agreed = question.commandCount;
+  #compare({ term }: DigestRequest, majority: MajorityDigests): void {
+    if (this.#last === null || this.#isCorrupt) return;
+    const { request, respond } = this.#last;
+    if (request.term !== term || request.round !== majority.round) return;
+    if (digestsDiffer(respond.chain, majority.chain)) {
+      this.#reportCorruption(`after ${request.commandCount} commands`);
+    } else if (digestsDiffer(respond.page, majority.page)) {
+      this.#reportCorruption(`in the keys at revision ${request.revision}`);
+    } else if (respond.chain !== null && majority.chain !== null) {
+      this.#agreed = request.commandCount;
     }
   }
 
-  #end(where: string): void {
-    this.retire();
-    this.#onWrong(where);
+  #reportCorruption(where: string): void {
+    this.markCorrupt();
+    this.#onCorrupt(where);
   }
 
   /** Null if this node does not have the revision yet, has compacted it, or is overloaded. */
-  async #page({ start, revision }: DigestQuestion): Promise<Page | null> {
+  async #page({ start, revision }: DigestRequest): Promise<Page | null> {
     const { store, scheduler } = this.#deps;
     const call = callWithin(this.#deps.timeouts.peerMs, scheduler.clock);
     try {
       await takeTurn(scheduler, call);
-      return await inSlices(scheduler, call, slicesOf(store, byteString(start) as Key, revision));
+      return await inSlices(
+        scheduler,
+        call,
+        readPageInSlices(store, byteString(start) as Key, revision),
+      );
     } catch (error) {
       if (error instanceof ServiceError) return null;
       throw error;
@@ -131,7 +135,7 @@ export class ConsistencyCheck {
 }
 
 /** Checks the revision in the first slice, because it may be compacted while the read is queued. */
-function* slicesOf(
+function* readPageInSlices(
   store: Pick<KvStore, "problemAt" | "readPage">,
   start: Key,
   revision: number,
@@ -142,6 +146,6 @@ function* slicesOf(
 }
 
 /** A missing digest does not count as a mismatch. */
-function areOpposed(own: string | null, others: string | null): boolean {
+function digestsDiffer(own: string | null, others: string | null): boolean {
   return own !== null && others !== null && own !== others;
 }

@@ -13,7 +13,7 @@ import { tally } from "../raft/quorum.ts";
 import type { Configuration, NodeId, Term } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
 import type {
-  DigestQuestion,
+  DigestRequest,
   DigestReply,
   Digests,
   MajorityDigests,
@@ -24,7 +24,7 @@ import type { Timeouts } from "../lib/timeouts.ts";
 import type { ConsistencyCheck } from "./consistency-check.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
-import type { QuotaKeeper } from "./quota-keeper.ts";
+import type { QuotaManager } from "./quota-manager.ts";
 
 export interface DivergenceDeps {
   readonly node: Pick<RaftNode<unknown>, "status">;
@@ -34,14 +34,14 @@ export interface DivergenceDeps {
   readonly clock: Clock;
   readonly consistencyCheck: ConsistencyCheck;
   /** Receives each member's capacity. */
-  readonly quota: Pick<QuotaKeeper, "update">;
+  readonly quota: Pick<QuotaManager, "update">;
   /** Called in each round in which the digests differ and none has a majority. */
-  onStalemate(answers: readonly Answered[]): void;
+  onStalemate(responses: readonly MemberDigests[]): void;
   readonly timeouts: Pick<Timeouts, "peerMs">;
 }
 
 /** One member's digest response. */
-export interface Answered extends DigestReply {
+export interface MemberDigests extends DigestReply {
   readonly id: NodeId;
 }
 
@@ -83,26 +83,26 @@ export class DivergenceCheck {
 
   /** Returns a function that stops the check. */
   start(): () => void {
-    this.#pause();
+    this.#scheduleRound();
     return () => {
       this.#isStopped = true;
       this.#stopTimer();
     };
   }
 
-  #pause(): void {
-    const pauseMs = isIdle(this.#comparison, this.#deps.store) ? IDLE_ROUND_MS : ROUND_MS;
-    this.#stopTimer = this.#deps.clock.after(pauseMs, () => void this.#round());
+  #scheduleRound(): void {
+    const delayMs = isIdle(this.#comparison, this.#deps.store) ? IDLE_ROUND_MS : ROUND_MS;
+    this.#stopTimer = this.#deps.clock.after(delayMs, () => void this.#round());
   }
 
   async #round(): Promise<void> {
-    const comparison = this.#comparisonNow();
+    const comparison = this.#currentComparison();
     if (comparison !== null) await this.#compare(comparison);
-    if (!this.#isStopped) this.#pause();
+    if (!this.#isStopped) this.#scheduleRound();
   }
 
   /** Null if this node is not the leader, or in the first round of its term. */
-  #comparisonNow(): Comparison | null {
+  #currentComparison(): Comparison | null {
     const { leaders, store } = this.#deps;
     const { term, leader } = leaders.now;
     const { commands, revision } = store;
@@ -130,7 +130,7 @@ export class DivergenceCheck {
     const { round } = comparison;
     const hasPage = isIdle(comparison, store) || round % ROUNDS_PER_PAGE === 0;
     const commandCount = checkpointFor(comparison.commands, store.commands);
-    const question = {
+    const request = {
       term,
       round,
       commandCount,
@@ -141,25 +141,25 @@ export class DivergenceCheck {
     comparison.commands = store.commands;
     comparison.revision = store.revision;
     const [own, ...theirs] = await Promise.all([
-      consistencyCheck.answer(question),
-      ...others.map((id) => ask(this.#deps, id, question)),
+      consistencyCheck.respond(request),
+      ...others.map((id) => requestDigests(this.#deps, id, request)),
     ]);
-    const answers = [{ ...own, id: self }, ...theirs];
-    quota.update(term, answers);
-    const chain = agreed(configuration, answers, "chain");
-    const page = agreed(configuration, answers, "page");
+    const responses = [{ ...own, id: self }, ...theirs];
+    quota.update(term, responses);
+    const chain = majorityDigest(configuration, responses, "chain");
+    const page = majorityDigest(configuration, responses, "page");
     comparison.majority = { round, chain, page };
     // The next page starts where the leader's own page ends. A corrupt leader may pick the wrong
     // key, but it soon detects its corruption and steps down.
     if (own.page !== null) {
-      if (comparison.start === FIRST_KEY) comparison.firstPageAt = question.commandCount;
+      if (comparison.start === FIRST_KEY) comparison.firstPageAt = request.commandCount;
       if (own.next === null) comparison.comparedAt = comparison.firstPageAt;
       comparison.start = own.next ?? FIRST_KEY;
     }
     const isStalemate =
-      (chain === null && isContradicted(answers, "chain")) ||
-      (page === null && isContradicted(answers, "page"));
-    if (isStalemate) this.#deps.onStalemate(answers);
+      (chain === null && hasMismatch(responses, "chain")) ||
+      (page === null && hasMismatch(responses, "page"));
+    if (isStalemate) this.#deps.onStalemate(responses);
   }
 }
 
@@ -169,31 +169,31 @@ function isIdle(comparison: Comparison | null, { commands }: Pick<KvStore, "comm
 }
 
 /** A member that does not respond has null digests. */
-async function ask(
+async function requestDigests(
   { calls, timeouts }: Pick<DivergenceDeps, "calls" | "timeouts">,
   id: NodeId,
-  question: DigestQuestion,
-): Promise<Answered> {
-  const reply = await calls.digest(id, question, timeouts.peerMs).catch(asCallError);
+  request: DigestRequest,
+): Promise<MemberDigests> {
+  const reply = await calls.digest(id, request, timeouts.peerMs).catch(asCallError);
   return reply instanceof PeerCallError
     ? { id, chain: null, page: null, capacity: null }
     : { id, ...reply };
 }
 
 /** The digest that a majority of voters reported, or null if there is none. */
-function agreed(
+function majorityDigest(
   configuration: Configuration,
-  answers: readonly Answered[],
+  responses: readonly MemberDigests[],
   of: keyof Digests,
 ): string | null {
-  for (const { [of]: value } of answers) {
-    const same = answers.filter((other) => other[of] === value);
+  for (const { [of]: value } of responses) {
+    const same = responses.filter((other) => other[of] === value);
     const votes = new Map(same.map(({ id }) => [id, true]));
     if (value !== null && tally(configuration, votes) === "won") return value;
   }
   return null;
 }
 
-function isContradicted(answers: readonly Answered[], of: keyof Digests): boolean {
-  return new Set(answers.map((answer) => answer[of]).filter((value) => value !== null)).size > 1;
+function hasMismatch(responses: readonly MemberDigests[], of: keyof Digests): boolean {
+  return new Set(responses.map((answer) => answer[of]).filter((value) => value !== null)).size > 1;
 }

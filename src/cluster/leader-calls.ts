@@ -21,7 +21,7 @@ export interface LeaderCallsDeps {
 }
 
 /** How requests of one kind are batched into calls. */
-interface Kind<Request, Reply> {
+interface BatchPolicy<Request, Reply> {
   /** The limit on concurrent calls to one leader. Further requests wait for the next call. */
   readonly callsMax: number;
   /** A call that has reached this size takes no more requests. */
@@ -33,7 +33,7 @@ interface Kind<Request, Reply> {
   readonly notLeader: Reply;
 }
 
-interface Waiting<Request, Reply> {
+interface QueuedRequest<Request, Reply> {
   readonly request: Request;
   readonly done: (reply: Reply) => void;
 }
@@ -41,14 +41,14 @@ interface Waiting<Request, Reply> {
 /** A request is forwarded at most one hop: the receiver replies even if it is not the leader. */
 export class LeaderCalls<Request, Reply> {
   readonly #deps: LeaderCallsDeps;
-  readonly #kind: Kind<Request, Reply>;
-  readonly #waiting = new TransientSet<Waiting<Request, Reply>>();
+  readonly #policy: BatchPolicy<Request, Reply>;
+  readonly #waiting = new TransientSet<QueuedRequest<Request, Reply>>();
   readonly #calls = new Map<NodeId, number>();
   #isDeferred = false;
 
-  constructor(deps: LeaderCallsDeps, kind: Kind<Request, Reply>) {
+  constructor(deps: LeaderCallsDeps, kind: BatchPolicy<Request, Reply>) {
     this.#deps = deps;
-    this.#kind = kind;
+    this.#policy = kind;
     deps.leaders.listen(() => this.#send());
   }
 
@@ -57,7 +57,7 @@ export class LeaderCalls<Request, Reply> {
    * request. That function returns true if the request was not sent yet; `done` is then never
    * called.
    */
-  ask(request: Request, done: (reply: Reply) => void): () => boolean {
+  submit(request: Request, done: (reply: Reply) => void): () => boolean {
     const waiting = { request, done };
     this.#waiting.add(waiting);
     this.#defer();
@@ -79,31 +79,33 @@ export class LeaderCalls<Request, Reply> {
     if (leader === null || leader === self) {
       const all = [...this.#waiting];
       this.#waiting.clear();
-      for (const { done } of all) done(this.#kind.notLeader);
+      for (const { done } of all) done(this.#policy.notLeader);
       return;
     }
-    while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#kind.callsMax) {
-      this.#call(leader, this.#take()).catch(this.#deps.guard.reporter("a call to the leader"));
+    while (this.#waiting.size > 0 && this.#callsTo(leader) < this.#policy.callsMax) {
+      this.#call(leader, this.#takeBatch()).catch(
+        this.#deps.guard.reporter("a call to the leader"),
+      );
     }
   }
 
-  #take(): readonly Waiting<Request, Reply>[] {
-    const taken: Waiting<Request, Reply>[] = [];
+  #takeBatch(): readonly QueuedRequest<Request, Reply>[] {
+    const taken: QueuedRequest<Request, Reply>[] = [];
     let size = 0;
     for (const waiting of this.#waiting) {
-      if (taken.length === FORWARD_COUNT_MAX || size >= this.#kind.sizeMax) break;
+      if (taken.length === FORWARD_COUNT_MAX || size >= this.#policy.sizeMax) break;
       taken.push(waiting);
-      size += this.#kind.sizeOf(waiting.request);
+      size += this.#policy.sizeOf(waiting.request);
       this.#waiting.delete(waiting);
     }
     return taken;
   }
 
-  async #call(leader: NodeId, taken: readonly Waiting<Request, Reply>[]): Promise<void> {
+  async #call(leader: NodeId, taken: readonly QueuedRequest<Request, Reply>[]): Promise<void> {
     this.#calls.set(leader, this.#callsTo(leader) + 1);
     const requests = taken.map(({ request }) => request);
     try {
-      const replies = await this.#kind.call(leader, requests);
+      const replies = await this.#policy.call(leader, requests);
       taken.forEach(({ done }, at) => done(must(replies[at], "a reply for each request")));
     } finally {
       // After an exception, requests without a reply fail at their deadlines.

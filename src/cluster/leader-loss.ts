@@ -19,8 +19,8 @@ const CHECKS_PER_ELECTION = 10;
 
 export class LeaderLoss {
   readonly #deps: LeaderLossDeps;
-  readonly #untilCutOff = new Set<() => void>();
-  readonly #untilSilent = new Set<() => void>();
+  readonly #cutOffCallbacks = new Set<() => void>();
+  readonly #silenceCallbacks = new Set<() => void>();
   #isCutOff = false;
   #isChecking = false;
 
@@ -39,7 +39,7 @@ export class LeaderLoss {
     let stopTimer: (() => void) | null = null;
     const cutOff = () => {
       this.#isCutOff = true;
-      this.#notify(this.#untilCutOff);
+      this.#notify(this.#cutOffCallbacks);
     };
     const update = () => {
       if (leaders.leader === null) {
@@ -60,8 +60,8 @@ export class LeaderLoss {
 
   /** Calls `run` once, when `isCutOff` next becomes true. Returns a cancel function. */
   whenCutOff(run: () => void): () => void {
-    this.#untilCutOff.add(run);
-    return () => void this.#untilCutOff.delete(run);
+    this.#cutOffCallbacks.add(run);
+    return () => void this.#cutOffCallbacks.delete(run);
   }
 
   /**
@@ -69,21 +69,21 @@ export class LeaderLoss {
    * earlier than `whenCutOff`, and also before a normal election. Returns a cancel function.
    */
   whenSilent(run: () => void): () => void {
-    this.#untilSilent.add(run);
+    this.#silenceCallbacks.add(run);
     if (!this.#isChecking) this.#checkLater(0);
-    return () => void this.#untilSilent.delete(run);
+    return () => void this.#silenceCallbacks.delete(run);
   }
 
   /** Requires two failed checks in a row: after a pause, timers fire before heartbeats are read. */
   #checkLater(silentChecks: number): void {
     const { node, leaders, clock, electionMs } = this.#deps;
-    this.#isChecking = this.#untilSilent.size > 0;
+    this.#isChecking = this.#silenceCallbacks.size > 0;
     if (!this.#isChecking) return;
     clock.after(electionMs / CHECKS_PER_ELECTION, () => {
       let isSilent = false;
       try {
         isSilent = leaders.leader === null || (node.status().lastContactMs ?? 0) > electionMs;
-        if (isSilent && silentChecks > 0) this.#notify(this.#untilSilent);
+        if (isSilent && silentChecks > 0) this.#notify(this.#silenceCallbacks);
       } finally {
         this.#checkLater(isSilent ? silentChecks + 1 : 0);
       }

@@ -13,7 +13,7 @@ export interface LeaderRequestDeps {
 
 export interface LeaderRequestSteps {
   /** Must send the request to the leader, and later call the request's `retry` or `end`. */
-  ask(leader: NodeId): void;
+  send(leader: NodeId): void;
   /** Called at the deadline, just before the request ends. */
   onDeadline(): void;
   /** Called when this node is removed from the cluster, after which it sees no more commits. */
@@ -28,7 +28,7 @@ export class LeaderRequest {
   readonly #steps: LeaderRequestSteps;
   readonly #stopTimer: () => void;
   readonly #stopListening: () => void;
-  #stopRetry = nothing;
+  #stopRetry = noop;
   #state: "waiting" | "asked" | "ended" = "waiting";
 
   constructor(deps: LeaderRequestDeps, deadline: Millis, steps: LeaderRequestSteps) {
@@ -67,7 +67,7 @@ export class LeaderRequest {
     if (leader === null) return;
     this.#state = "asked";
     try {
-      this.#steps.ask(leader);
+      this.#steps.send(leader);
     } catch (error) {
       this.fail(error);
     }
@@ -95,4 +95,4 @@ export class LeaderRequest {
   }
 }
 
-function nothing(): void {}
+function noop(): void {}

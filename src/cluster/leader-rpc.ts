@@ -8,11 +8,11 @@ import type {
   CallRefused,
   ForwardReply,
   ReadIndexReply,
-  MemberQuestion,
+  MembershipRequest,
   MemberReply,
 } from "../transport/call-schemas.ts";
 
-export type AskedNode = Pick<
+export type LeaderNode = Pick<
   RaftNode<unknown>,
   "submit" | "awaitCommit" | "readIndex" | "status" | "currentMembers" | "change" | "transfer"
 >;
@@ -31,7 +31,7 @@ export interface ForwardedProposals {
  * every node.
  */
 export async function acceptForward(
-  node: AskedNode,
+  node: LeaderNode,
   { from, proposals }: ForwardedProposals,
 ): Promise<ForwardReply> {
   for (const proposal of proposals) checkForwarded(proposal);
@@ -52,7 +52,7 @@ export async function acceptForward(
  * Resolves when this node has confirmed its leadership, or has lost it. `wanted` is the weakest
  * proof that the reader accepts.
  */
-export function acceptRead(node: AskedNode, wanted: ReadProof): Promise<ReadIndexReply> {
+export function acceptRead(node: LeaderNode, wanted: ReadProof): Promise<ReadIndexReply> {
   return new Promise((resolve) => {
     node.readIndex((index, proof) => {
       if (index === null) return resolve(refused(node, "not_leader"));
@@ -63,9 +63,9 @@ export function acceptRead(node: AskedNode, wanted: ReadProof): Promise<ReadInde
 }
 
 /** A membership request forwarded by another node. */
-export interface AskedMembers {
+export interface ForwardedMembershipRequest {
   readonly from: NodeId;
-  readonly question: MemberQuestion;
+  readonly request: MembershipRequest;
 }
 
 /**
@@ -73,22 +73,22 @@ export interface AskedMembers {
  * even if the change removes it.
  */
 export function acceptMembers(
-  node: Pick<AskedNode, "change" | "transfer" | "awaitCommit">,
-  { from, question }: AskedMembers,
+  node: Pick<LeaderNode, "change" | "transfer" | "awaitCommit">,
+  { from, request }: ForwardedMembershipRequest,
 ): Promise<MemberReply> {
   return new Promise((resolve) => {
-    if (question.type === "change") {
-      node.change(question.changes, (result) => {
+    if (request.type === "change") {
+      node.change(request.changes, (result) => {
         if (!("refused" in result)) node.awaitCommit(from, result.index);
         resolve({ type: "changed", result });
       });
     } else {
-      node.transfer(question.target, (result) => resolve({ type: "transferred", result }));
+      node.transfer(request.target, (result) => resolve({ type: "transferred", result }));
     }
   });
 }
 
-function refused(node: AskedNode, reason: ProposalRefusal): CallRefused {
+function refused(node: LeaderNode, reason: ProposalRefusal): CallRefused {
   const { leader, term } = node.status();
   return { type: "refused", reason, leader, term };
 }

@@ -9,7 +9,7 @@ import { ServiceError } from "../request/errors.ts";
 import { newMemberId } from "./node-member-ids.ts";
 
 /** Used in the request schemas of the APIs. */
-export const PATTERNS = { member: NODE_ID, incarnation: PLAIN_NAME } as const;
+export const MEMBER_PATTERNS = { member: NODE_ID, incarnation: PLAIN_NAME } as const;
 /** Describes the member name pattern in error messages. */
 export const MEMBER_RULE = NODE_ID_RULE;
 
@@ -25,12 +25,12 @@ export interface NewMember {
 /** This function and the next three throw INVALID_PARAM for invalid input. */
 export function addChange({ name, peerUrl, role, incarnation }: NewMember): MemberChange {
   if (incarnation !== null && !isPlainName(incarnation)) {
-    throw wrong('"incarnation" must be 1 to 64 characters of A-Z a-z 0-9 . _ -');
+    throw invalidParam('"incarnation" must be 1 to 64 characters of A-Z a-z 0-9 . _ -');
   }
   return {
     type: "add",
     id: memberName(name),
-    peerUrl: peerUrlIn(peerUrl),
+    peerUrl: parsePeerUrl(peerUrl),
     incarnation: incarnation ?? "",
     isJoining: role === "voter",
     profile: truncatedProfile({ memberId: newMemberId(), name }),
@@ -42,22 +42,22 @@ export function namedChange(type: "promote" | "demote" | "remove", name: string)
 }
 
 export function moveChange(name: string, peerUrl: string): MemberChange {
-  return { type: "move", id: memberName(name), peerUrl: peerUrlIn(peerUrl) };
+  return { type: "move", id: memberName(name), peerUrl: parsePeerUrl(peerUrl) };
 }
 
 export function memberName(text: string): NodeId {
   if (isNodeId(text)) return text;
-  throw wrong(`a member name must have ${NODE_ID_RULE}`);
+  throw invalidParam(`a member name must have ${NODE_ID_RULE}`);
 }
 
 /** Normalizes the URL, so that URLs can be compared as strings. */
-function peerUrlIn(text: string): string {
+function parsePeerUrl(text: string): string {
   const url = text.length <= PEER_URL_CHARS_MAX && isPeerUrl(text) ? normalizeOrigin(text) : null;
   if (url !== null) return url;
-  throw wrong('"peer_url" must be a URL without a path, such as http://10.0.0.4:5001');
+  throw invalidParam('"peer_url" must be a URL without a path, such as http://10.0.0.4:5001');
 }
 
-function wrong(text: string): ServiceError {
+function invalidParam(text: string): ServiceError {
   return new ServiceError("INVALID_PARAM", text);
 }
 

@@ -10,14 +10,14 @@ import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId, Position } from "../raft/types.ts";
 import type { PeerCalls } from "../transport/peer-calls.ts";
-import type { MemberQuestion, MemberReply } from "../transport/call-schemas.ts";
+import type { MembershipRequest, MemberReply } from "../transport/call-schemas.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { acceptMembers } from "./leader-rpc.ts";
 import { asCallError } from "./leader-calls.ts";
 import type { Call } from "../request/call.ts";
 import { type Addresses, type ClusterView, clusterView } from "./cluster-view.ts";
 import { ServiceError } from "../request/errors.ts";
-import type { Freshness } from "./read-barrier.ts";
+import type { ReadBarrier } from "./read-barrier.ts";
 import { LeaderRequest } from "./leader-request.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import { asMemberError } from "./member-changes.ts";
@@ -38,7 +38,7 @@ export interface MembersDeps extends Addresses {
     /** Runs `work` if the caller is an operator, and records `what` in the audit log. */
     operate<T>(call: MemberCall, what: readonly string[], work: () => Promise<T>): Promise<T>;
   };
-  readonly freshness: Pick<Freshness, "caughtUp">;
+  readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly leaders: LeaderWatch;
   readonly calls: Pick<PeerCalls, "members" | "catchUp">;
   readonly clock: Clock;
@@ -48,14 +48,14 @@ export interface MembersDeps extends Addresses {
 }
 
 /** Election timeouts per call timeout. A new leader hears from every live member within one. */
-const NEW_LEADER_PARTS = 4;
+const ELECTIONS_PER_CALL_TIMEOUT = 4;
 
 /** Changes that are applied atomically. */
 export type MemberChanges = readonly MemberChange[];
 
 type MemberCall = Pick<Call, "deadline" | "author" | "client">;
 
-type Answered<T> = { readonly done: T } | "retry";
+type Retryable<T> = { readonly done: T } | "retry";
 
 /** The outcome of a change. `removed`: this node was removed before it learned the outcome. */
 type ChangeOutcome = "done" | "removed" | Exclude<EntryStatus, "committed">;
@@ -67,18 +67,19 @@ export class Members {
   #leader: NodeId | null;
   #leaderSince: Millis;
   /** When the last long period without a leader ended. Null if no leader was known yet. */
-  #ledSince: Millis | null;
+  #hasLeaderSince: Millis | null;
 
   constructor(deps: MembersDeps) {
     const { leaders, clock } = deps;
     this.#deps = deps;
     this.#leader = leaders.leader;
     this.#leaderSince = clock.now();
-    this.#ledSince = leaders.leader === null ? null : clock.now();
+    this.#hasLeaderSince = leaders.leader === null ? null : clock.now();
     leaders.listen(() => {
       if (leaders.leader === this.#leader) return;
-      const wasLed = this.#ledSince !== null && (this.#leader !== null || this.#hasNewLeader());
-      if (!wasLed) this.#ledSince = clock.now();
+      const hadLeader =
+        this.#hasLeaderSince !== null && (this.#leader !== null || this.#hasNewLeader());
+      if (!hadLeader) this.#hasLeaderSince = clock.now();
       this.#leaderSince = clock.now();
       this.#leader = leaders.leader;
     });
@@ -86,7 +87,7 @@ export class Members {
 
   /** Must be called when the configuration has changed or was committed. */
   update(): void {
-    for (const look of this.#waiting) look();
+    for (const check of this.#waiting) check();
   }
 
   /** This node's view of the cluster. */
@@ -105,13 +106,13 @@ export class Members {
    * within an election timeout does not reset it. 0 if no leader is known.
    */
   get leaderMs(): number {
-    if (this.#leader === null || this.#ledSince === null) return 0;
-    return this.#deps.clock.now() - this.#ledSince;
+    if (this.#leader === null || this.#hasLeaderSince === null) return 0;
+    return this.#deps.clock.now() - this.#hasLeaderSince;
   }
 
   /** Resolves when `current` has every change that was acknowledged before the call. */
   async catchUp({ deadline }: MemberCall): Promise<void> {
-    await this.#deps.freshness.caughtUp(deadline);
+    await this.#deps.readBarrier.waitForReadIndex(deadline);
   }
 
   /** Whether the member responds now, and is in contact with the leader. */
@@ -163,12 +164,12 @@ export class Members {
 
   /** Resolves to the position of the entry that begins the change. */
   #begin(changes: MemberChanges, deadline: Millis): Promise<Position> {
-    return this.#ask({ type: "change", changes }, deadline, (reply) => {
+    return this.#requestWithRetry({ type: "change", changes }, deadline, (reply) => {
       if (reply.type !== "changed") return "retry";
       const { result } = reply;
-      const isForSilence =
+      const isForUnreachable =
         "refused" in result && (result.refused === "behind" || result.refused === "unsafe");
-      return isForSilence && this.#hasNewLeader() ? "retry" : answeredChange(result);
+      return isForUnreachable && this.#hasNewLeader() ? "retry" : parseChangeResult(result);
     });
   }
 
@@ -179,13 +180,13 @@ export class Members {
   }
 
   async #transfer(target: NodeId | null, { deadline }: MemberCall): Promise<NodeId> {
-    const to = await this.#ask({ type: "transfer", target }, deadline, (reply) => {
+    const to = await this.#requestWithRetry({ type: "transfer", target }, deadline, (reply) => {
       if (reply.type !== "transferred") return "retry";
       if (reply.result === "no_target") {
-        if (target !== null) this.#mustKnow(target);
+        if (target !== null) this.#requireMember(target);
         if (this.#hasNewLeader()) return "retry";
       }
-      return answeredTransfer(reply.result, target);
+      return parseTransferResult(reply.result, target);
     });
     const { leaders } = this.#deps;
     return this.#until(
@@ -200,14 +201,14 @@ export class Members {
    */
   #hasNewLeader(): boolean {
     const { clock, callTimeoutMs } = this.#deps;
-    return clock.now() - this.#leaderSince < callTimeoutMs / NEW_LEADER_PARTS;
+    return clock.now() - this.#leaderSince < callTimeoutMs / ELECTIONS_PER_CALL_TIMEOUT;
   }
 
   /** Sends the request to the leader, and retries until `read` returns a final result. */
-  #ask<T>(
-    question: MemberQuestion,
+  #requestWithRetry<T>(
+    payload: MembershipRequest,
     deadline: Millis,
-    read: (reply: MemberReply) => Answered<T>,
+    read: (reply: MemberReply) => Retryable<T>,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       const fail = (error: unknown) => {
@@ -215,35 +216,35 @@ export class Members {
         reject(error);
       };
       const onReply = (reply: MemberReply | null) => {
-        const answered = reply === null ? "retry" : read(reply);
-        if (answered === "retry") return request.isEnded ? fail(notTaken()) : request.retry();
+        const result = reply === null ? "retry" : read(reply);
+        if (result === "retry") return request.isEnded ? fail(noLeaderError()) : request.retry();
         request.end();
-        resolve(answered.done);
+        resolve(result.done);
       };
       const request = new LeaderRequest(this.#deps, deadline, {
-        ask: (leader) => {
-          this.#askLeader(leader, question, deadline).then(onReply).catch(fail);
+        send: (leader) => {
+          this.#sendToLeader(leader, payload, deadline).then(onReply).catch(fail);
         },
         onError: reject,
         // An in-flight call also ends by the deadline, and gives a more precise error.
-        onDeadline: () => request.isWaiting && fail(notTaken()),
-        onRemoved: () => request.isWaiting && fail(notPassedOn()),
+        onDeadline: () => request.isWaiting && fail(noLeaderError()),
+        onRemoved: () => request.isWaiting && fail(removedError()),
       });
       request.attempt();
     });
   }
 
   /** Resolves to null if the request was certainly not sent. */
-  async #askLeader(
+  async #sendToLeader(
     leader: NodeId,
-    question: MemberQuestion,
+    payload: MembershipRequest,
     deadline: Millis,
   ): Promise<MemberReply | null> {
     const { node, leaders, calls, clock, callTimeoutMs } = this.#deps;
-    if (leader === leaders.self) return acceptMembers(node, { from: leader, question });
+    if (leader === leaders.self) return acceptMembers(node, { from: leader, request: payload });
     try {
       const leftMs = Math.max(1, deadline - clock.now());
-      return await calls.members(leader, question, Math.min(callTimeoutMs, leftMs));
+      return await calls.members(leader, payload, Math.min(callTimeoutMs, leftMs));
     } catch (error) {
       if (!(error instanceof PeerCallError)) throw error;
       if (!error.sent) return null;
@@ -294,60 +295,60 @@ export class Members {
     return { ...current, configuration: withoutOutgoing(current.configuration), isCommitted: true };
   }
 
-  #mustKnow(id: NodeId): void {
+  #requireMember(id: NodeId): void {
     if (memberOf(this.current().configuration, id) !== undefined) return;
     throw new ServiceError("MEMBER_NOT_FOUND", `${id} is not a member`);
   }
 
   /** Resolves when `find` returns a result. `find` runs again after every cluster change. */
-  #until<T>(find: () => T | null, deadline: Millis, otherwise: string): Promise<T> {
+  #until<T>(find: () => T | null, deadline: Millis, timeoutMessage: string): Promise<T> {
     const { clock, leaders } = this.#deps;
     return new Promise((resolve, reject) => {
       const stop = () => {
         stopTimer();
         stopListening();
-        this.#waiting.delete(look);
+        this.#waiting.delete(check);
       };
-      const look = () => {
+      const check = () => {
         const found = find();
         if (found === null) return;
         stop();
         resolve(found);
       };
-      const stopListening = leaders.listen(look);
+      const stopListening = leaders.listen(check);
       const stopTimer = clock.after(Math.max(0, deadline - clock.now()), () => {
         stop();
-        reject(new ServiceError("COMMIT_TIMEOUT", otherwise));
+        reject(new ServiceError("COMMIT_TIMEOUT", timeoutMessage));
       });
-      this.#waiting.add(look);
-      look();
+      this.#waiting.add(check);
+      check();
     });
   }
 }
 
-function notTaken(): ServiceError {
+function noLeaderError(): ServiceError {
   return new ServiceError(
     "NO_LEADER",
     "no leader accepted the request in time: nothing was changed",
   );
 }
 
-function notPassedOn(): ServiceError {
+function removedError(): ServiceError {
   const text =
     "this node was removed from the cluster, and no leader accepted the request: use another node";
   return new ServiceError("MEMBER_REMOVED", text);
 }
 
-function answeredChange(result: ChangeAccepted | ChangeRefusal): Answered<Position> {
+function parseChangeResult(result: ChangeAccepted | ChangeRefusal): Retryable<Position> {
   if (!("refused" in result)) return { done: result };
   if (result.refused === "not_leader" || result.refused === "not_ready") return "retry";
   throw asMemberError(result);
 }
 
-function answeredTransfer(
+function parseTransferResult(
   result: { readonly target: NodeId } | TransferRefusal,
   target: NodeId | null,
-): Answered<NodeId> {
+): Retryable<NodeId> {
   if (typeof result !== "string") return { done: result.target };
   if (result === "not_leader") return "retry";
   if (result === "in_progress") {

@@ -5,7 +5,7 @@ import type { Member } from "../raft/types.ts";
 /**
  * A cluster that was converted from etcd, or bootstrapped like etcd, embeds etcd's id in its own.
  */
-const OF_ETCD = /^etcd-([0-9a-f]{16})-/;
+const ETCD_ID_PREFIX = /^etcd-([0-9a-f]{16})-/;
 
 /** Formats an id the way `Profile` stores it. */
 export function hexId(id: bigint): string {
@@ -22,24 +22,24 @@ export function memberIdOf(cluster: string, { id, profile }: Pick<Member, "id" |
 }
 
 export function etcdClusterId(cluster: string): bigint {
-  const [, kept] = OF_ETCD.exec(cluster) ?? [];
+  const [, kept] = ETCD_ID_PREFIX.exec(cluster) ?? [];
   return kept === undefined ? derivedId(cluster, "") : BigInt(`0x${kept}`);
 }
 
 /** Returns a cluster id for which `etcdClusterId` returns `id`. `origin` identifies the data. */
-export function clusterKeeping(id: bigint, beginning: string): string {
-  return `etcd-${hexId(id)}-${hash("sha256", beginning).slice(0, 16)}`;
+export function clusterIdEmbedding(id: bigint, origin: string): string {
+  return `etcd-${hexId(id)}-${hash("sha256", origin).slice(0, 16)}`;
 }
 
 /** The ids that etcd gives a new single-member cluster. */
-export function idsOfLoneFounder(peerUrls: readonly string[], token: string) {
+export function idsOfSingleMemberCluster(peerUrls: readonly string[], token: string) {
   const member = hash("sha1", peerUrls.toSorted().join("") + token, "buffer").subarray(0, 8);
   const clusterId = hash("sha1", member, "buffer").readBigUInt64BE();
   return { memberId: member.readBigUInt64BE(), clusterId };
 }
 
-export function keepsEtcdId(cluster: string): boolean {
-  return OF_ETCD.test(cluster);
+export function embedsEtcdId(cluster: string): boolean {
+  return ETCD_ID_PREFIX.test(cluster);
 }
 
 /** Must not change: released versions gave this id to all members without a stored one. */

@@ -5,7 +5,7 @@ import type { RaftStatus } from "../raft/status.ts";
  * Either side may have the only copy of acknowledged writes, and neither side can tell. So the
  * advice addresses the side without a quorum, and never suggests deleting data.
  */
-export function otherClusterLine(
+export function otherClusterMessage(
   cluster: string,
   { id, leader, configuration }: Pick<RaftStatus, "id" | "leader" | "configuration">,
 ): string {

@@ -61,42 +61,42 @@ export interface OverviewDeps {
  * How long an overview is cached. Slightly under a second, so that a client that polls every second
  * always gets fresh data.
  */
-const ROUND_MS = 900;
+const CACHE_MS = 900;
 const EVENTS_MAX = 50;
 
-type Answer = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" | "report">;
+type ReportResult = Pick<MemberOverview, "name" | "isReachable" | "roundTripMs" | "report">;
 
 export class Overviews {
   readonly #deps: OverviewDeps;
   /** When each member last responded to this node. */
-  readonly #answeredAt = new Map<NodeId, Millis>();
+  readonly #respondedAt = new Map<NodeId, Millis>();
 
   /** Resolves within a second, even if other nodes do not respond. */
   readonly read: () => Promise<Overview>;
 
   constructor(deps: OverviewDeps) {
     this.#deps = deps;
-    this.read = memoizeFor(ROUND_MS, deps.clock, () => this.#make());
+    this.read = memoizeFor(CACHE_MS, deps.clock, () => this.#build());
   }
 
-  async #make(): Promise<Overview> {
+  async #build(): Promise<Overview> {
     const { service } = this.#deps;
     const { members } = service.members.view();
-    const answers = await Promise.all(members.map(({ name }) => this.#ask(name)));
+    const results = await Promise.all(members.map(({ name }) => this.#fetchReport(name)));
     const view = service.members.view();
     const { id, configuration } = service.raftStatus();
-    const leading = leadingOf(answers);
+    const leading = findLeader(results);
     const leader = leading?.name ?? view.leader;
     const known = new Map(leading?.report?.followers.map((one) => [one.name, one]));
     return {
       answeredBy: id,
-      health: healthOf(configuration, { answers, leader }),
-      term: Math.max(view.term, ...answers.map(({ report }) => report?.term ?? 0)),
+      health: healthOf(configuration, { results, leader }),
+      term: Math.max(view.term, ...results.map(({ report }) => report?.term ?? 0)),
       leader,
       leaderForMs: leading?.report?.leadsForMs ?? null,
       isChanging: view.changing,
       members: members.map(({ name, clientUrl }, at) => {
-        const { isReachable = false, roundTripMs = null, report = null } = answers[at] ?? {};
+        const { isReachable = false, roundTripMs = null, report = null } = results[at] ?? {};
         const { lag = null, heardMs = this.#silentMs(name) } = known.get(name) ?? {};
         return {
           name,
@@ -110,16 +110,16 @@ export class Overviews {
         };
       }),
       store: service.storeStatus(),
-      events: eventsOf(answers),
+      events: eventsOf(results),
     };
   }
 
-  async #ask(name: NodeId): Promise<Answer> {
+  async #fetchReport(name: NodeId): Promise<ReportResult> {
     const { service, self, calls, clock } = this.#deps;
     if (name === service.raftStatus().id) {
-      return { name, isReachable: true, roundTripMs: null, report: self.make() };
+      return { name, isReachable: true, roundTripMs: null, report: self.build() };
     }
-    const askedAt = clock.now();
+    const startedAt = clock.now();
     // Half the usual timeout, so that an unreachable member does not delay a one-second refresh.
     const timeoutMs = Math.ceil(this.#deps.timeouts.peerMs / 2);
     const reply = await calls.report(name, null, timeoutMs).catch(asCallError);
@@ -129,24 +129,24 @@ export class Overviews {
       return { name, isReachable: false, roundTripMs: null, report: null };
     }
     const now = clock.now();
-    this.#answeredAt.set(name, now);
+    this.#respondedAt.set(name, now);
     return {
       name,
       isReachable: true,
-      roundTripMs: now - askedAt,
+      roundTripMs: now - startedAt,
       report: hasFailed ? null : reply,
     };
   }
 
   #silentMs(name: NodeId): number | null {
-    const at = this.#answeredAt.get(name);
+    const at = this.#respondedAt.get(name);
     return at === undefined ? null : this.#deps.clock.now() - at;
   }
 }
 
 /** Picks the highest term, because a partitioned leader may not know that it was replaced. */
-function leadingOf(answers: readonly Answer[]): Answer | null {
-  const leading = answers.filter(({ report }) => report?.role === "leader");
+function findLeader(results: readonly ReportResult[]): ReportResult | null {
+  const leading = results.filter(({ report }) => report?.role === "leader");
   return leading.toSorted((a, b) => (b.report?.term ?? 0) - (a.report?.term ?? 0))[0] ?? null;
 }
 
@@ -154,15 +154,15 @@ function votes({ voters, outgoing }: Configuration, name: NodeId): boolean {
   return voters.includes(name) || outgoing.includes(name);
 }
 
-interface Known {
-  readonly answers: readonly Answer[];
+interface HealthInputs {
+  readonly results: readonly ReportResult[];
   readonly leader: NodeId | null;
 }
 
-function healthOf(configuration: Configuration, { answers, leader }: Known): Health {
+function healthOf(configuration: Configuration, { results, leader }: HealthInputs): Health {
   const { voters, outgoing } = configuration;
   const counting = new Set(
-    answers
+    results
       .filter((one) => one.isReachable && one.report?.counts !== false)
       .map(({ name }) => name),
   );
@@ -179,21 +179,21 @@ function healthOf(configuration: Configuration, { answers, leader }: Known): Hea
   }
   const fail = mayFail === 0 ? "no more can fail" : `${mayFail} can fail`;
   const text = `${count} of ${voters.length} voters are available, ${fail}`;
-  const troubles = answers.flatMap(({ name, isReachable, report }) => {
+  const problems = results.flatMap(({ name, isReachable, report }) => {
     if (!isReachable) return `${name} is unreachable`;
     return report?.trouble ? `${name}: ${report.trouble}` : [];
   });
-  if (leader === null) troubles.unshift("no leader: an election is in progress");
-  if (troubles.length === 0) return { state: "healthy", text, mayFail };
-  return { state: "degraded", text: `${text}; ${troubles.join("; ")}`, mayFail };
+  if (leader === null) problems.unshift("no leader: an election is in progress");
+  if (problems.length === 0) return { state: "healthy", text, mayFail };
+  return { state: "degraded", text: `${text}; ${problems.join("; ")}`, mayFail };
 }
 
-function eventsOf(answers: readonly Answer[]): Overview["events"] {
-  const told = answers.flatMap(({ name, report }) => {
+function eventsOf(results: readonly ReportResult[]): Overview["events"] {
+  const reported = results.flatMap(({ name, report }) => {
     return report?.events.map((one) => [one.id, { ...one, node: name }] as const) ?? [];
   });
   // Deduplicate by id: every node reports the latest backup.
-  return [...new Map(told).values()]
+  return [...new Map(reported).values()]
     .toSorted((a, b) => Date.parse(b.time) - Date.parse(a.time))
     .slice(0, EVENTS_MAX);
 }

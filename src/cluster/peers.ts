@@ -4,7 +4,7 @@ import type { Configuration, NodeId } from "../raft/types.ts";
 import type { Sender } from "../transport/identity.ts";
 
 /** The limit on stored addresses of nodes that are not known as members. */
-const STRANGERS_MAX = 16;
+const NON_MEMBERS_MAX = 16;
 /** The limit on alternative addresses for an unreachable member. */
 const CANDIDATES_MAX = 4;
 
@@ -17,18 +17,21 @@ class Peer {
   /** Its peer URL in the configuration; null if it is not a member. */
   configured: string | null = null;
   /** The peer URL that the node advertised, if it differs from the configured one. */
-  sent: string | null = null;
+  advertised: string | null = null;
   /** Peer URLs to try until the member sends a request. The first one is in use. */
   candidates: readonly string[] = [];
   /** The index of the latest known entry that added a member with this name. */
   epoch: number | null = null;
   clientUrl: string | null = null;
-  isAsked = false;
+  isHelloInFlight = false;
   /** Whether it responded to the last hello call; null before the first call. */
-  answers: boolean | null = null;
+  isResponding: boolean | null = null;
   /** The last process that sent a request, and when another process with this name last did. */
-  heard: { readonly process: string; readonly at: number; readonly otherAt: number | null } | null =
-    null;
+  lastRequest: {
+    readonly process: string;
+    readonly at: number;
+    readonly otherAt: number | null;
+  } | null = null;
 
   constructor(id: NodeId) {
     this.id = id;
@@ -36,10 +39,10 @@ class Peer {
 
   /** The peer URL in use. */
   get url(): string | null {
-    return this.candidates[0] ?? this.sent ?? this.configured;
+    return this.candidates[0] ?? this.advertised ?? this.configured;
   }
 
-  noteEpoch(epoch: number): void {
+  recordEpoch(epoch: number): void {
     this.epoch = Math.max(epoch, this.epoch ?? 0);
   }
 }
@@ -50,7 +53,7 @@ export class Peers {
   readonly #hello: Hello;
   /** Ordered by last address change, oldest first. */
   readonly #peers = new Map<NodeId, Peer>();
-  #listensSince = performance.now();
+  #listeningSince = performance.now();
 
   /** `onUrls` receives the peer URLs of all other nodes whenever they may have changed. */
   constructor(self: NodeId, onUrls: (urls: ReadonlyMap<NodeId, string>) => void, hello: Hello) {
@@ -70,7 +73,9 @@ export class Peers {
 
   /** The members whose advertised address differs from the configured one. */
   get moved(): readonly { readonly id: NodeId; readonly peerUrl: string }[] {
-    return this.members.flatMap(({ id, sent }) => (sent === null ? [] : { id, peerUrl: sent }));
+    return this.members.flatMap(({ id, advertised }) =>
+      advertised === null ? [] : { id, peerUrl: advertised },
+    );
   }
 
   get(id: NodeId): Readonly<Peer> | null {
@@ -88,35 +93,35 @@ export class Peers {
    * replaces the known one. Members of the `committed` configuration count too: a leader that
    * removes itself leads until the change is committed (section 6 of the Raft paper).
    */
-  follow({ members }: Configuration, committed: Configuration): void {
+  applyConfiguration({ members }: Configuration, committed: Configuration): void {
     const others = [...committed.members, ...members].filter(({ id }) => id !== this.#self);
     const urls = new Map(others.map(({ id, peerUrl }) => [id, peerUrl]));
-    for (const { id, epoch } of others) this.#of(id).noteEpoch(epoch);
+    for (const { id, epoch } of others) this.#getOrCreate(id).recordEpoch(epoch);
     for (const peer of this.#peers.values()) {
       const url = urls.get(peer.id) ?? null;
       if (url === peer.configured) continue;
       peer.configured = url;
       peer.candidates = [];
-      if (url !== null) peer.sent = null;
+      if (url !== null) peer.advertised = null;
     }
-    this.#tell();
+    this.#publishUrls();
   }
 
   /** Records the address that a node advertised. The configuration may not have it yet. */
-  meet({ from, epoch, peerUrl }: Pick<Sender, "from" | "epoch" | "peerUrl">): void {
+  recordAddress({ from, epoch, peerUrl }: Pick<Sender, "from" | "epoch" | "peerUrl">): void {
     if (from === this.#self) return;
-    const peer = this.#of(from);
-    peer.noteEpoch(epoch);
+    const peer = this.#getOrCreate(from);
+    peer.recordEpoch(epoch);
     if (peer.url === peerUrl && peer.candidates.length === 0) return;
     peer.candidates = [];
-    peer.sent = peerUrl === peer.configured ? null : peerUrl;
+    peer.advertised = peerUrl === peer.configured ? null : peerUrl;
     this.#peers.delete(from);
     this.#peers.set(from, peer);
-    const strangers = [...this.#peers.values()].filter(
-      (each) => each.configured === null && each.sent,
+    const nonMembers = [...this.#peers.values()].filter(
+      (each) => each.configured === null && each.advertised,
     );
-    if (strangers.length > STRANGERS_MAX && strangers[0]) strangers[0].sent = null;
-    this.#tell();
+    if (nonMembers.length > NON_MEMBERS_MAX && nonMembers[0]) nonMembers[0].advertised = null;
+    this.#publishUrls();
   }
 
   /**
@@ -134,42 +139,42 @@ export class Peers {
   /**
    * Moves on to the next candidate address, because the node did not respond at the current one.
    */
-  missed(id: NodeId): void {
-    const [tried, ...others] = this.#of(id).candidates;
-    if (tried !== undefined) this.#try(id, [...others, tried]);
+  tryNextAddress(id: NodeId): void {
+    const [tried, ...others] = this.#getOrCreate(id).candidates;
+    if (tried !== undefined) this.#setCandidates(id, [...others, tried]);
   }
 
   /** Drops the current address, because a different node responded there. Keeps a sole address. */
-  mistook(id: NodeId): void {
-    const [, ...others] = this.#of(id).candidates;
-    if (others.length > 0) this.#try(id, others);
+  dropAddress(id: NodeId): void {
+    const [, ...others] = this.#getOrCreate(id).candidates;
+    if (others.length > 0) this.#setCandidates(id, others);
   }
 
   /** Fetches the node's client URL. */
-  async ask(id: NodeId): Promise<void> {
-    const peer = this.#of(id);
-    if (peer.isAsked) return;
-    peer.isAsked = true;
+  async fetchClientUrl(id: NodeId): Promise<void> {
+    const peer = this.#getOrCreate(id);
+    if (peer.isHelloInFlight) return;
+    peer.isHelloInFlight = true;
     const reply = await this.#hello(id);
-    peer.isAsked = false;
-    peer.answers = reply !== null;
-    if (reply === null) this.missed(id);
+    peer.isHelloInFlight = false;
+    peer.isResponding = reply !== null;
+    if (reply === null) this.tryNextAddress(id);
     else peer.clientUrl = reply.clientUrl;
   }
 
   /** Records that this node's peer port is now open. */
   listen(): void {
-    this.#listensSince = performance.now();
+    this.#listeningSince = performance.now();
   }
 
   /** Records an accepted request from this process. */
-  note(sender: Process): void {
-    const peer = this.#of(sender.from);
-    const process = nameOf(sender);
-    const { heard } = peer;
-    const isOther = heard !== null && heard.process !== process;
-    const otherAt = isOther ? heard.at : (heard?.otherAt ?? null);
-    peer.heard = { process, at: performance.now(), otherAt };
+  recordRequest(sender: Process): void {
+    const peer = this.#getOrCreate(sender.from);
+    const process = processIdOf(sender);
+    const { lastRequest } = peer;
+    const isOther = lastRequest !== null && lastRequest.process !== process;
+    const otherAt = isOther ? lastRequest.at : (lastRequest?.otherAt ?? null);
+    peer.lastRequest = { process, at: performance.now(), otherAt };
   }
 
   /**
@@ -177,29 +182,29 @@ export class Peers {
    * this node's peer port opened does not count, because requests could have been missed.
    */
   silentMs(sender: Process): number {
-    const heard = this.get(sender.from)?.heard;
-    const at = heard?.process === nameOf(sender) ? heard.otherAt : heard?.at;
-    return Math.floor(performance.now() - (at ?? this.#listensSince));
+    const lastRequest = this.get(sender.from)?.lastRequest;
+    const at = lastRequest?.process === processIdOf(sender) ? lastRequest.otherAt : lastRequest?.at;
+    return Math.floor(performance.now() - (at ?? this.#listeningSince));
   }
 
-  #of(id: NodeId): Peer {
+  #getOrCreate(id: NodeId): Peer {
     const peer = this.#peers.get(id) ?? new Peer(id);
     this.#peers.set(id, peer);
     return peer;
   }
 
-  #try(id: NodeId, candidates: readonly string[]): void {
-    this.#of(id).candidates = candidates;
-    this.#tell();
+  #setCandidates(id: NodeId, candidates: readonly string[]): void {
+    this.#getOrCreate(id).candidates = candidates;
+    this.#publishUrls();
   }
 
-  #tell(): void {
+  #publishUrls(): void {
     const urls = this.all.flatMap(({ id, url }) => (url === null ? [] : [[id, url] as const]));
     this.#onUrls(new Map(urls));
   }
 }
 
 /** Prefers the start count, as the incarnation can change at run time. Old versions send 0. */
-function nameOf({ incarnation, start }: Process): string {
+function processIdOf({ incarnation, start }: Process): string {
   return start === 0 ? incarnation : `start ${start}`;
 }

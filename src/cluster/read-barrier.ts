@@ -12,11 +12,11 @@ import type { LeaderWatch } from "./leader-watch.ts";
 import type { Load } from "./load.ts";
 import { mustKnow } from "../request/revisions.ts";
 
-export interface FreshnessDeps {
+export interface ReadBarrierDeps {
   readonly node: Pick<RaftNode<KvResult>, "readIndex" | "whenReached" | "status">;
   readonly store: KvStore;
   readonly leaders: LeaderWatch;
-  readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "ask">;
+  readonly readIndexes: Pick<LeaderCalls<ReadProof, ReadIndex>, "submit">;
   readonly clock: Clock;
   readonly clientUrlOf: (id: NodeId) => string | null;
   readonly load: Load;
@@ -24,17 +24,17 @@ export interface FreshnessDeps {
 }
 
 /** The consistency that a read was actually served with. */
-export interface HowRead {
+export interface ReadGuarantee {
   readonly consistency: Consistency;
   /** For a stale read, the time since the last contact with the leader; null: there was none. */
   readonly lastContactMs: number | null;
 }
 
 /** All promises reject with a ServiceError, at the deadline at the latest. */
-export class Freshness {
-  readonly #deps: FreshnessDeps;
+export class ReadBarrier {
+  readonly #deps: ReadBarrierDeps;
 
-  constructor(deps: FreshnessDeps) {
+  constructor(deps: ReadBarrierDeps) {
     this.#deps = deps;
   }
 
@@ -42,12 +42,12 @@ export class Freshness {
    * Rejects with NotLeaderError if the call forbids forwarding and this node is not the leader. If
    * no leader is known, waits for one first.
    */
-  async admit({ mayForward, deadline }: Call): Promise<void> {
+  async checkForwarding({ mayForward, deadline }: Call): Promise<void> {
     if (mayForward) return;
     const { leaders, clientUrlOf } = this.#deps;
     while (leaders.leader === null) {
       try {
-        await this.caughtUp(deadline);
+        await this.waitForReadIndex(deadline);
       } catch (error) {
         // The leader is known now, although it did not confirm the read.
         if (leaders.leader === null) throw error;
@@ -58,31 +58,31 @@ export class Freshness {
   }
 
   /** Checks forwarding, then waits until every write acknowledged before the call is applied. */
-  async catchUp(call: Call): Promise<void> {
-    const begunAt = this.#deps.clock.now();
-    await this.admit(call);
-    await this.caughtUp(call.deadline);
-    this.#count(begunAt);
+  async waitLinearizable(call: Call): Promise<void> {
+    const startedAt = this.#deps.clock.now();
+    await this.checkForwarding(call);
+    await this.waitForReadIndex(call.deadline);
+    this.#recordLatency(startedAt);
   }
 
   /** Waits until this node's state meets the read's consistency level and minimum revision. */
-  async reach(call: ReadCall): Promise<HowRead> {
+  async wait(call: ReadCall): Promise<ReadGuarantee> {
     const { store, node, clock } = this.#deps;
-    const begunAt = clock.now();
+    const startedAt = clock.now();
     const { consistency, maxStaleMs, minRevision, deadline, since = 0, mayBeAhead } = call;
     const isStale = consistency === "stale";
     if (isStale && maxStaleMs !== null) this.#checkContact(maxStaleMs);
-    if (!isStale && !call.mayForward) await this.admit(call);
+    if (!isStale && !call.mayForward) await this.checkForwarding(call);
     const wanted = consistency === "lease" ? "lease" : "quorum";
-    const proof = isStale ? null : await this.caughtUp(deadline, wanted);
+    const proof = isStale ? null : await this.waitForReadIndex(deadline, wanted);
     const newest = Math.max(minRevision ?? 0, since);
     if (isStale && store.revision < newest) await this.#catchUpTo(newest, deadline);
     if (!mayBeAhead || !isNearFuture(store, since)) mustKnow(store, since);
     if (minRevision !== null) {
-      if (isNearFuture(store, minRevision)) await this.#waitFor(minRevision, deadline);
+      if (isNearFuture(store, minRevision)) await this.#waitForRevision(minRevision, deadline);
       mustKnow(store, minRevision);
     }
-    this.#count(begunAt);
+    this.#recordLatency(startedAt);
     if (isStale) return { consistency, lastContactMs: node.status().lastContactMs };
     return { consistency: proof === "lease" ? "lease" : "linearizable", lastContactMs: null };
   }
@@ -91,7 +91,7 @@ export class Freshness {
    * Gets a read index from the leader, and resolves when this node has applied it. `wanted` is the
    * weakest proof of leadership that the caller accepts.
    */
-  caughtUp(deadline: Millis, wanted: ReadProof = "quorum"): Promise<ReadProof> {
+  waitForReadIndex(deadline: Millis, wanted: ReadProof = "quorum"): Promise<ReadProof> {
     const { leaders, node, readIndexes } = this.#deps;
     return new Promise((resolve, reject) => {
       let cancel: () => unknown = () => {};
@@ -104,9 +104,9 @@ export class Freshness {
         });
       };
       const request = new LeaderRequest(this.#deps, deadline, {
-        ask(leader) {
+        send(leader) {
           if (leader === leaders.self) node.readIndex(onIndex, wanted);
-          else cancel = readIndexes.ask(wanted, ({ index, proof }) => onIndex(index, proof));
+          else cancel = readIndexes.submit(wanted, ({ index, proof }) => onIndex(index, proof));
         },
         onError: reject,
         onDeadline() {
@@ -124,9 +124,9 @@ export class Freshness {
   }
 
   /** Like `waitForReadIndex`, but resolves to false instead of rejecting. */
-  async tryCatchUp(timeoutMs: number): Promise<boolean> {
+  async tryWaitForReadIndex(timeoutMs: number): Promise<boolean> {
     const deadline = (this.#deps.clock.now() + timeoutMs) as Millis;
-    const proof = await this.caughtUp(deadline).catch(asServiceError);
+    const proof = await this.waitForReadIndex(deadline).catch(asServiceError);
     return !(proof instanceof ServiceError);
   }
 
@@ -135,16 +135,18 @@ export class Freshness {
    * apply. The request proceeds if no leader responds, because backups must work without a quorum.
    * Resolves to whether this node has caught up.
    */
-  async refreshRights({ deadline }: Call): Promise<boolean> {
+  async refreshPermissions({ deadline }: Call): Promise<boolean> {
     const { leaders, clock } = this.#deps;
     if (leaders.leader === null) return false;
-    return this.tryCatchUp(Math.min(this.#deps.timeouts.catchUpMs, (deadline - clock.now()) / 2));
+    return this.tryWaitForReadIndex(
+      Math.min(this.#deps.timeouts.catchUpMs, (deadline - clock.now()) / 2),
+    );
   }
 
-  #count(begunAt: Millis): void {
+  #recordLatency(startedAt: Millis): void {
     const { clock, load } = this.#deps;
     const now = clock.now();
-    load.reads.observe(now, now - begunAt);
+    load.reads.observe(now, now - startedAt);
   }
 
   #checkContact(maxStaleMs: number): void {
@@ -156,12 +158,12 @@ export class Freshness {
 
   /** Any revision that a client has seen is committed, so the read index covers it. */
   async #catchUpTo(revision: number, deadline: Millis): Promise<void> {
-    const proof = await this.caughtUp(deadline).catch(asServiceError);
+    const proof = await this.waitForReadIndex(deadline).catch(asServiceError);
     if (proof instanceof ServiceError) throw notReached(this.#deps.store, revision, proof.message);
   }
 
   /** Waits for the write that creates a revision. */
-  #waitFor(revision: number, deadline: Millis): Promise<void> {
+  #waitForRevision(revision: number, deadline: Millis): Promise<void> {
     const { store, clock } = this.#deps;
     return new Promise((resolve, reject) => {
       const stopTimer = clock.after(deadline - clock.now(), () => {

@@ -6,7 +6,7 @@ import type { ConsistencyCheck } from "./consistency-check.ts";
 import type { LeaderWatch } from "./leader-watch.ts";
 import type { Load } from "./load.ts";
 import type { Members } from "./members.ts";
-import { isQuotaShort, type Usage } from "./space.ts";
+import { isQuotaNearlyFull, type Usage } from "./space-warning.ts";
 
 /** The fields of a report that come from the process rather than the service. */
 export interface ProcessStatus
@@ -32,13 +32,13 @@ export interface ReportedService {
     readonly count: number;
     readonly eventsSent: { perSecond(now: Millis): number };
   };
-  readonly backups: { readonly last: MadeBackup | null };
+  readonly backups: { readonly last: CompletedBackup | null };
   raftStatus(): RaftStatus;
   storeStatus(): StoreTotals;
 }
 
 /** A scheduled backup that has completed. */
-export interface MadeBackup {
+export interface CompletedBackup {
   /** The start time, in milliseconds since the Unix epoch. */
   readonly at: number;
   readonly bytes: number;
@@ -54,15 +54,15 @@ export interface SelfReportDeps {
 export class SelfReport {
   readonly #deps: SelfReportDeps;
   /** The term and start time of this node's leadership; null if it is not the leader. */
-  #leads: { readonly term: number; readonly from: Millis } | null = null;
+  #leadership: { readonly term: number; readonly from: Millis } | null = null;
 
   constructor(deps: SelfReportDeps) {
     this.#deps = deps;
-    this.#noteLeadership();
-    deps.leaders.listen(() => this.#noteLeadership());
+    this.#trackLeadership();
+    deps.leaders.listen(() => this.#trackLeadership());
   }
 
-  make(): NodeReport {
+  build(): NodeReport {
     const { service, clock, processStatus } = this.#deps;
     const status = service.raftStatus();
     const now = clock.now();
@@ -77,9 +77,9 @@ export class SelfReport {
       events: last === null ? events : [backupEvent(last), ...events],
       role: roleOf(status),
       term: status.term,
-      trouble: this.#trouble(status),
-      counts: !status.isRecovering && !status.diskHangs && !service.consistencyCheck.isWrong,
-      leadsForMs: this.#leads === null ? null : now - this.#leads.from,
+      trouble: this.#problem(status),
+      counts: !status.isRecovering && !status.diskHangs && !service.consistencyCheck.isCorrupt,
+      leadsForMs: this.#leadership === null ? null : now - this.#leadership.from,
       followers: followersOf(status),
       writesPerS: writes.perSecond,
       readsPerS: reads.perSecond,
@@ -91,30 +91,30 @@ export class SelfReport {
     };
   }
 
-  #noteLeadership(): void {
+  #trackLeadership(): void {
     const { leaders, clock } = this.#deps;
     const { role, term } = leaders.now;
-    if (role !== "leader") this.#leads = null;
-    else if (this.#leads?.term !== term) this.#leads = { term, from: clock.now() };
+    if (role !== "leader") this.#leadership = null;
+    else if (this.#leadership?.term !== term) this.#leadership = { term, from: clock.now() };
   }
 
-  #trouble({ isRecovering, diskHangs }: RaftStatus): string | null {
+  #problem({ isRecovering, diskHangs }: RaftStatus): string | null {
     const { service } = this.#deps;
     const { consistencyCheck } = service;
-    if (consistencyCheck.isWrong) return "its state differs from the majority's";
+    if (consistencyCheck.isCorrupt) return "its state differs from the majority's";
     if (isRecovering) return "it is recovering lost data from the other members";
     if (diskHangs) return "its disk is not responding";
     const { bytes, isDiskLow } = consistencyCheck.capacity;
     if (isDiskLow) return "its disk is nearly full";
     const usage = service.storeStatus();
     // Only the member with the smallest capacity, which sets the quota, reports this.
-    const isLimit = bytes <= usage.quota.bytes && isQuotaShort(usage);
+    const isLimit = bytes <= usage.quota.bytes && isQuotaNearlyFull(usage);
     return isLimit ? "its quota for keys is nearly used up" : null;
   }
 }
 
 /** Every node reports this event with the same id. */
-function backupEvent({ at, bytes }: MadeBackup): NodeEvent {
+function backupEvent({ at, bytes }: CompletedBackup): NodeEvent {
   const text = `a backup of ${(bytes / 1e6).toFixed(1)} MB was created`;
   return { id: `backup-${at}`, time: new Date(at).toISOString(), text };
 }

@@ -24,7 +24,7 @@ export async function serveAlarm(
     const all = etcdAlarms(backend, before);
     return all.filter(({ alarm }) => type === AlarmType.NONE || alarm === type);
   }
-  permissions.mustBeOperator(call);
+  permissions.requireOperator(call);
   const isMeant = (each: Alarm) => {
     const found = etcdAlarm(backend, each);
     return found.memberID === memberID && found.alarm === type;

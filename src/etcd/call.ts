@@ -21,7 +21,7 @@ import {
   type RequestScope,
   runRequest,
 } from "../request/scope.ts";
-import { type AuthRequest, credentialsIn } from "../service/auth/credentials.ts";
+import { type AuthRequest, parseCredentials } from "../service/auth/credentials.ts";
 import type { CallAccess } from "./access.ts";
 import type { Encoding } from "./encoding.ts";
 import { asRpcError, failure } from "./errors.ts";
@@ -94,7 +94,8 @@ export class EtcdCall implements RpcCall, RequestHandler, QueueOwner, Exchange<D
 
   constructor(target: CallTarget, caller: RpcCaller, transport: RpcTransport) {
     const { client, token, authorization, certificate } = caller;
-    const credentials = token === undefined ? credentialsIn(authorization, certificate) : { token };
+    const credentials =
+      token === undefined ? parseCredentials(authorization, certificate) : { token };
     this.#target = target;
     this.#caller = caller;
     this.#sender = { credentials, client };

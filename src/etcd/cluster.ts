@@ -33,7 +33,7 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
     async memberList({ linearizable }, { call }) {
       // The getter throws if this node was removed.
       const { reads } = backend.service;
-      if (linearizable) await reads.reached(readCallOf(call, false));
+      if (linearizable) await reads.waitAndAuthorize(readCallOf(call, false));
       return list();
     },
 
@@ -88,7 +88,7 @@ export function clusterHandlers(backend: Backend, healthyMs: number): Handlers<t
 
 /** Requires operator rights. Returns a configuration that includes all acknowledged changes. */
 async function configurationFor({ service }: Backend, call: Call): Promise<Configuration> {
-  service.permissions.mustBeOperator(call);
+  service.permissions.requireOperator(call);
   await service.members.catchUp(call);
   return service.members.current().configuration;
 }

@@ -57,7 +57,7 @@ export function maintenanceHandlers(backend: Backend): Handlers<typeof Maintenan
 
     async moveLeader({ targetID }, { call }) {
       const { service } = backend;
-      service.permissions.mustBeOperator(call);
+      service.permissions.requireOperator(call);
       if (service.leadership.leader !== backend.name) throw failure("notLeader");
       const target = backend.memberWith(targetID)?.id;
       if (target === undefined || !service.raftStatus().configuration.voters.includes(target)) {

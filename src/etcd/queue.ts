@@ -113,7 +113,9 @@ async function untilOldest(
   const cancel = context.scope.onClose(() =>
     onEnd(new RpcError(Code.canceled, "context canceled")),
   );
-  const stopWaiting = service.locks.queues.whenTurn(prefixOf(name), key, () => turn.resolve());
+  const stopWaiting = service.locks.queues.whenFirstInQueue(prefixOf(name), key, () =>
+    turn.resolve(),
+  );
   let watch: Watch | null = null;
   try {
     for (;;) {
@@ -149,7 +151,7 @@ export async function oldestIn(
   const { reads, locks, permissions, scheduler } = backend.service;
   const prefix = prefixOf(name);
   const wanted = readCallOf(call, false);
-  await reads.reached(wanted);
+  await reads.waitAndAuthorize(wanted);
   await takeTurn(scheduler, call);
   permissions.authorize(call, { ...prefixRange(prefix), right: "read" });
   const queue = locks.queues.at(prefix);

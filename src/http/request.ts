@@ -11,7 +11,7 @@ import { type Key, keyOf } from "../kv/mvcc/key.ts";
 import { commonNameOf } from "../lib/node-tls.ts";
 import type { Call } from "../request/call.ts";
 import type { RequestScope } from "../request/scope.ts";
-import { credentialsIn } from "../service/auth/credentials.ts";
+import { parseCredentials } from "../service/auth/credentials.ts";
 import { ServiceError } from "../request/errors.ts";
 import type { KvService } from "../service/kv-service.ts";
 import { Client } from "../net/client.ts";
@@ -124,7 +124,7 @@ export async function authorOf(
   if (!authenticator.isEnabled) return null;
   const client = Client.of(raw.socket).address;
   const author = await authenticator.identify({
-    credentials: credentialsIn(headers.authorization, commonNameOf(raw.socket)),
+    credentials: parseCredentials(headers.authorization, commonNameOf(raw.socket)),
     client,
   });
   permissions.authorize({ author, client }, "user");

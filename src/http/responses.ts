@@ -5,7 +5,7 @@ import type { Done } from "../kv/commands/result.ts";
 import type { Metadata } from "../kv/mvcc/version.ts";
 import { NotLeaderError, ServiceError } from "../request/errors.ts";
 import type { Gate } from "../service/gate.ts";
-import type { Expiry, Reading, WithExpiry } from "../service/reads.ts";
+import type { Expiry, ReadResult, WithExpiry } from "../service/reads.ts";
 import { type Failure, type Headers, HttpError, STATUS_CODES } from "./errors.ts";
 import { LargeJson } from "./json-pieces.ts";
 import { acceptsEvents, fromPathOf, pathOf, urlOf } from "./request.ts";
@@ -272,7 +272,7 @@ export function expiryHeaders({ expiry }: { readonly expiry?: Expiry }): Headers
 }
 
 /** The headers about the state that a read was answered from. */
-export function readHeaders(reading: Omit<Reading<null>, "found">): Headers {
+export function readHeaders(reading: Omit<ReadResult<null>, "found">): Headers {
   const headers: Record<string, string> = {
     "quorate-store-revision": String(reading.storeRevision),
     "quorate-consistency": reading.consistency,

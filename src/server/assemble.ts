@@ -130,7 +130,7 @@ function onStatus(
   parts.leaders.update(now);
   if (now.isRolledBack && !before.isRolledBack) beginRecovery(parts, log);
   if (before.isRecovering && !now.isRecovering) endRecovery(parts, now, log);
-  if (now.leader !== null && now.leader !== now.id) void parts.peers.ask(now.leader);
+  if (now.leader !== null && now.leader !== now.id) void parts.peers.fetchClientUrl(now.leader);
 }
 
 /** A founder that has a snapshot, but has heard no peer, was restored. A bump may follow that. */
@@ -198,7 +198,10 @@ function noteVoters({ disk, self }: Pick<Parts, "disk" | "self">, now: CurrentCo
 }
 
 function updatePeers({ peers, opened: { node } }: Parts): void {
-  peers.follow(node.currentMembers().configuration, node.committedMembers().configuration);
+  peers.applyConfiguration(
+    node.currentMembers().configuration,
+    node.committedMembers().configuration,
+  );
 }
 
 function tellOfSnapshot(event: SnapshotEvent, { log, monitoring }: Context): void {

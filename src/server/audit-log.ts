@@ -65,7 +65,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
       const line = { ...lineOf(node, record), ...(omitted > 0 && { omitted }) };
       omitted = 0;
       const text = `${JSON.stringify(line)}\n`;
-      // Sign-ins are recorded without `mustWork`, so nothing else would limit their lines.
+      // Sign-ins are recorded without `requireWritable`, so nothing else would limit their lines.
       if (isStrict && record.action !== "sign in") sink.writeAlways(text);
       else sink.write(text);
     },
@@ -76,7 +76,7 @@ export function openAuditLog({ node, path, isStrict, log }: AuditOptions): Audit
         reservedChars -= chars;
       };
     },
-    mustWork() {
+    requireWritable() {
       if (!isStrict || (!sink.hasFailed && sink.hasRoom(reservedChars))) return;
       const text = "this node rejects requests because it cannot write its audit log";
       throw new ServiceError("NOT_READY", `${text}: check ${path} on that node`);

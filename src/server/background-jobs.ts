@@ -36,7 +36,7 @@ function startMembershipJobs(parts: Parts, context: Context): void {
   findMembers(parts, { config, jobs, dispatcher: security.dispatcher });
   jobs
     .every("the refresh of client URLs", CLIENT_URLS_INTERVAL_MS, () => {
-      for (const { id } of peers.members) void peers.ask(id);
+      for (const { id } of peers.members) void peers.fetchClientUrl(id);
     })
     .run();
   publishProfile(parts, context);

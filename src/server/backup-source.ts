@@ -6,7 +6,8 @@ import { publicClusterId } from "./members/cluster-id.ts";
 
 export function backupSourceOf(parts: Parts): BackupSource {
   const { self, leaders, opened, peers, service } = parts;
-  const isRunning = (id: NodeId): boolean => id === self.id || peers.get(id)?.answers !== false;
+  const isRunning = (id: NodeId): boolean =>
+    id === self.id || peers.get(id)?.isResponding !== false;
   return {
     backups: service.backups,
     rank() {

@@ -5,7 +5,7 @@ import { identityFor, permissionToStart } from "../bootstrap/first-start.ts";
 import { forceNewCluster } from "../bootstrap/force-new-cluster.ts";
 import { LocalIdentity } from "../bootstrap/local-identity.ts";
 import { joinByPeers, type PeerJoinOptions } from "../bootstrap/peer-join.ts";
-import { keepsEtcdId } from "../cluster/node-member-ids.ts";
+import { embedsEtcdId } from "../cluster/node-member-ids.ts";
 import { join } from "../node/identity.ts";
 import { recoveringIdentity } from "../node/repair.ts";
 import { failStop } from "../process/lifetime.ts";
@@ -115,7 +115,7 @@ function askFounders(
     const others = self.bootstrap.members.filter(({ id }) => id !== self.id);
     const list = others.map(({ id, peerUrl }) => `${id} (${peerUrl})`).join(", ");
     // A cluster that came from etcd has no --join.
-    const advice = keepsEtcdId(self.cluster)
+    const advice = embedsEtcdId(self.cluster)
       ? ""
       : ". If the membership has changed since the cluster was created, start this node " +
         "with --join";

@@ -2,7 +2,7 @@
 import { finalStatusHandler } from "../bootstrap/swap-status.ts";
 import { Joins } from "../cluster/joins.ts";
 import { acceptForward, acceptMembers, acceptRead } from "../cluster/leader-rpc.ts";
-import type { Proofs } from "../cluster/proofs.ts";
+import type { PeerVerifier } from "../cluster/peer-verifier.ts";
 import type { SelfReport } from "../cluster/self-report.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { CallRefused, Claim } from "../transport/call-schemas.ts";
@@ -14,7 +14,7 @@ import { vouch } from "./peer-transport.ts";
 export interface PeerTarget {
   readonly clientUrl: string;
   readonly report: SelfReport;
-  readonly proofs: Proofs;
+  readonly proofs: PeerVerifier;
   /** Whether another process of the sender's name was heard so recently that it must be running. */
   isInUse(sender: Sender): boolean;
   knows(claim: Claim): boolean;
@@ -47,9 +47,9 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
 
     vouch: (_sender, claim) => target.knows(claim),
 
-    async members({ from }, question) {
-      if (target.isRunning()) return acceptMembers(node, { from, question });
-      return question.type === "change"
+    async members({ from }, request) {
+      if (target.isRunning()) return acceptMembers(node, { from, request });
+      return request.type === "change"
         ? { type: "changed", result: { refused: "not_leader" } }
         : { type: "transferred", result: "not_leader" };
     },
@@ -59,11 +59,11 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
       return new Promise((resolve) => node.receiveSnapshot({ ...chunk, from }, resolve));
     },
 
-    async digest({ from }, question) {
-      // The question can put this node in quarantine, so only the leader may ask it.
+    async digest({ from }, request) {
+      // The request can put this node in quarantine, so only the leader may ask it.
       const isHeard = target.isRunning() && node.status().leader === from;
       return isHeard
-        ? service.consistencyCheck.answer(question)
+        ? service.consistencyCheck.respond(request)
         : { chain: null, page: null, capacity: null };
     },
 
@@ -74,7 +74,7 @@ export function peerHandlers(parts: Parts, target: PeerTarget): PeerHandlers {
 
     swap: finalStatusHandler(parts.disk, parts.self.cluster),
 
-    report: () => target.report.make(),
+    report: () => target.report.build(),
 
     // A node that does not run yet catches up before it serves clients.
     catchUp: async () => !target.isRunning() || service.catchUpForPeer(),
@@ -87,7 +87,7 @@ async function helloReply(
   sender: Sender,
 ) {
   const { from, incarnation } = sender;
-  const isProven = await target.proofs.find(sender);
+  const isProven = await target.proofs.verify(sender);
   const knowsAnother = () => (book.incarnationOf(from) ?? incarnation) !== incarnation;
   // A new data directory under a name in use cannot be proven, but gets the reason.
   if (!isProven && !(knowsAnother() && target.isInUse(sender))) return null;

@@ -1,8 +1,8 @@
 /** Connects the peer port to the parts of a node: who is admitted, and who handles which call. */
 import { admission } from "../cluster/admission.ts";
-import { otherClusterLine } from "../cluster/other-cluster.ts";
-import { Proofs } from "../cluster/proofs.ts";
-import { showsPutBack } from "../cluster/put-back.ts";
+import { otherClusterMessage } from "../cluster/other-cluster.ts";
+import { PeerVerifier } from "../cluster/peer-verifier.ts";
+import { provesRollback } from "../cluster/rollback-detection.ts";
 import { FORMAT } from "../kv/format.ts";
 import { memberOf } from "../raft/membership.ts";
 import type { Claim } from "../transport/call-schemas.ts";
@@ -53,7 +53,7 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
     return book.incarnationOf(id) === incarnation || member?.incarnation === incarnation;
   };
   const isInUse = (sender: Sender) => peers.silentMs(sender) < inUseMs(config);
-  const proofs = new Proofs({
+  const proofs = new PeerVerifier({
     guard: requests.scheduler.guard,
     knows,
     peers: () => peers.members.map(({ id }) => id),
@@ -86,7 +86,9 @@ function peerServer(parts: Parts, context: Context, activation: Activation): Pee
     },
     onReceived: (from, bytes) => monitoring.onReceived(from, bytes),
     limits: { ...peerServerLimits(config.electionMs), connectionsMax: connections.peers },
-    onMistaken: throttled((cluster) => log.error(otherClusterLine(cluster, node.status()))),
+    onForeignCluster: throttled((cluster) =>
+      log.error(otherClusterMessage(cluster, node.status())),
+    ),
   });
 }
 
@@ -105,19 +107,19 @@ function admissionOf(
   return admission({
     node,
     book,
-    isProven: (sender) => proofs.has(sender),
-    meet: (sender) => peers.meet(sender),
-    note: (sender) => peers.note(sender),
+    isProven: (sender) => proofs.isVerified(sender),
+    recordAddress: (sender) => peers.recordAddress(sender),
+    recordRequest: (sender) => peers.recordRequest(sender),
     isInUse,
     isOutdated(sender) {
       const isOlder = (sender.format ?? transport.formatOf(sender.from) ?? FORMAT) < store.format;
       if (isOlder) onOutdated(sender);
       return isOlder;
     },
-    isOwnStateWrong(sender) {
-      const isPutBack = showsPutBack(sender, self, node.currentMembers());
+    isOwnStateCorrupt(sender) {
+      const isPutBack = provesRollback(sender, self, node.currentMembers());
       if (isPutBack) onPutBack();
-      return isPutBack || service.consistencyCheck.isWrong;
+      return isPutBack || service.consistencyCheck.isCorrupt;
     },
   });
 }

@@ -62,7 +62,7 @@ export function createPeerTransport(
       log[isExpected ? "debug" : "error"](`refused: ${text}${advice}`);
       if (code === "REMOVED") peerEvents.emit("removed", text);
       if (isNewsOfLoss(code, self)) peerEvents.emit("rolledBack");
-      if (code === "NOT_ME" || code === "CLUSTER_MISMATCH" || hasMoved) peers.mistook(peer);
+      if (code === "NOT_ME" || code === "CLUSTER_MISMATCH" || hasMoved) peers.dropAddress(peer);
     },
   });
   return { transport, peers, peerEvents };

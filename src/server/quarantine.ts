@@ -7,7 +7,7 @@ import { byteString, bytesOf } from "../lib/bytes.ts";
 import { printable } from "../lib/text.ts";
 import type { Gate } from "../service/gate.ts";
 import { nodeClock } from "../lib/node-clock.ts";
-import { type Answered, DivergenceCheck } from "../cluster/divergence.ts";
+import { type MemberDigests, DivergenceCheck } from "../cluster/divergence.ts";
 import { replaceFile } from "../storage/disk.ts";
 import type { Parts } from "./parts.ts";
 import type { Log } from "../process/log.ts";
@@ -47,7 +47,7 @@ export function watchOverState(target: Quarantined, log: Log): (why: string) => 
       log.error("the quarantine is saved on disk, and persists across restarts"),
     );
   };
-  service.consistencyCheck.whenWrong(begin);
+  service.consistencyCheck.onCorruption(begin);
   return begin;
 }
 
@@ -63,13 +63,13 @@ export function startDivergenceCheck(parts: Parts, log: Log): () => void {
     consistencyCheck: service.consistencyCheck,
     quota: service.quota,
     timeouts: service.timeouts,
-    onStalemate: throttled((answers: readonly Answered[]) => {
+    onStalemate: throttled((answers: readonly MemberDigests[]) => {
       log.error(stalemateLine(answers));
     }),
   }).start();
 }
 
-function stalemateLine(answers: readonly Answered[]): string {
+function stalemateLine(answers: readonly MemberDigests[]): string {
   const said = answers.map(({ id, chain, page }) => `${id}: ${chain ?? "-"}/${page ?? "-"}`);
   return (
     "the members' states differ, and none has a majority, so the correct one is unknown: start " +
@@ -80,7 +80,7 @@ function stalemateLine(answers: readonly Answered[]): string {
 /** Also requests and watches that are waiting get no data any more, as it may be wrong. */
 function quarantine({ parts, gate, cutClients }: Quarantined, line: string): void {
   gate.quarantined = line;
-  parts.service.consistencyCheck.retire();
+  parts.service.consistencyCheck.markCorrupt();
   parts.service.watches.close();
   cutClients();
   parts.opened.node.retire();

@@ -1,7 +1,7 @@
 /** Starts a node in named stages, and stops it. */
 import { prepareDataDirectory } from "../bootstrap/data-directory.ts";
 import { listen, reserveAll, withTls } from "../bootstrap/listen.ts";
-import { PUT_BACK } from "../cluster/put-back.ts";
+import { ROLLBACK_REASON } from "../cluster/rollback-detection.ts";
 import { DRAIN_MS } from "../config/sizing.ts";
 import type { Running } from "../process/lifetime.ts";
 import type { Log } from "../process/log.ts";
@@ -85,7 +85,7 @@ function startServing(parts: Parts, { gate, clients, peerPort }: Ports, context:
   const { log } = context;
   openGate(gate, parts, context);
   const quarantine = watchOverState({ parts, gate, cutClients: () => clients.cut() }, log);
-  peerPort.activate(() => quarantine(PUT_BACK));
+  peerPort.activate(() => quarantine(ROLLBACK_REASON));
   startBackgroundJobs(parts, gate, context);
 }
 

@@ -1,7 +1,7 @@
 /** Warns the operator when memory or disk space runs out. */
 import type { Jobs } from "../process/jobs.ts";
 import type { KvService } from "../service/kv-service.ts";
-import { shortage } from "../cluster/space.ts";
+import { spaceWarning } from "../cluster/space-warning.ts";
 import { HEADROOM_CHECK_INTERVAL_MS, type Headroom } from "../storage/headroom.ts";
 import type { EventLog } from "./monitoring/event-log.ts";
 import type { Log } from "../process/log.ts";
@@ -45,7 +45,7 @@ export function watchSpace(
     }
     wasLow = isLow;
     if (isLow) return warnOfNode(lowDiskLine(headroom));
-    const line = shortage(service.storeStatus());
+    const line = spaceWarning(service.storeStatus());
     if (line !== null) warnOfCluster(line);
   });
 }

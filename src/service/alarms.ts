@@ -1,6 +1,6 @@
 /** Lists, raises and disarms the alarms of the cluster. See kv/alarms.ts. */
-import type { Freshness } from "../cluster/read-barrier.ts";
-import { WARNING_SHARE } from "../cluster/space.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
+import { WARNING_SHARE } from "../cluster/space-warning.ts";
 import { activeAlarms, type AlarmChange, type RaisedAlarm } from "../kv/alarms.ts";
 import { encodeCommand } from "../kv/commands/command.ts";
 import { FORMAT_3, FORMAT_4 } from "../kv/format.ts";
@@ -20,7 +20,7 @@ export interface AlarmsDeps {
   readonly node: Pick<RaftNode<unknown>, "clusterTime">;
   readonly leaders: { readonly self: NodeId };
   readonly clock: Pick<Clock, "now">;
-  readonly freshness: Pick<Freshness, "catchUp" | "refreshRights">;
+  readonly readBarrier: Pick<ReadBarrier, "waitLinearizable" | "refreshPermissions">;
   readonly permissions: Pick<Permissions, "authorize">;
   readonly propagation: Pick<Propagation, "complete">;
   /** See `Writer.write`. */
@@ -46,15 +46,15 @@ export class Alarms {
 
   /** Like `active`, but first catches up if there is a leader. */
   async list(call: Call): Promise<readonly RaisedAlarm[]> {
-    await this.#deps.freshness.refreshRights(call);
+    await this.#deps.readBarrier.refreshPermissions(call);
     return this.active;
   }
 
   /** Requires an operator. Resolves when all reachable members have applied the change. */
   async change(change: AlarmChange, call: Call): Promise<void> {
-    const { freshness, permissions, write, propagation } = this.#deps;
+    const { readBarrier, permissions, write, propagation } = this.#deps;
     // The command has no author, so only this node checks permissions. They must be current.
-    await freshness.catchUp(call);
+    await readBarrier.waitLinearizable(call);
     permissions.authorize(call, "operator");
     await write(encodeCommand({ type: "alarm", ...change }), call.deadline);
     await propagation.complete(call.deadline);
@@ -65,8 +65,8 @@ export class Alarms {
    * held while a member runs an earlier release.
    */
   async setImportLock(isOn: boolean, call: Call): Promise<boolean> {
-    const { freshness, permissions, store, leaders, write } = this.#deps;
-    await freshness.catchUp(call);
+    const { readBarrier, permissions, store, leaders, write } = this.#deps;
+    await readBarrier.waitLinearizable(call);
     permissions.authorize(call, "root");
     if (store.format < FORMAT_4) return false;
     const lock = { kind: "import", member: leaders.self, neededBytes: 0, isOn } as const;

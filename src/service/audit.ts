@@ -39,7 +39,7 @@ export interface AuditLog {
   /** Reserves space for the records of an in-flight write. Returns a function that releases it. */
   reserve(actions: readonly Action[]): () => void;
   /** Throws a ServiceError if the log cannot accept records, so that nothing goes unrecorded. */
-  mustWork(): void;
+  requireWritable(): void;
 }
 
 /** The actions of a command. For a transaction with a result, only the branch that ran. */
@@ -90,10 +90,13 @@ function actionsOfChange(change: AuthChange): readonly Action[] {
     case "putRole": {
       const { role, permissions, isOperator } = change;
       const about = isOperator ? `${role} operator` : role;
-      return [{ action, about }, ...permissions.map((each) => actionOfRight(action, role, each))];
+      return [
+        { action, about },
+        ...permissions.map((each) => actionOfPermission(action, role, each)),
+      ];
     }
     case "grantPermission":
-      return [actionOfRight(action, change.role, change.permission)];
+      return [actionOfPermission(action, change.role, change.permission)];
     case "revokePermission":
       return [{ action, about: change.role, range: change.range }];
     case "addToken":
@@ -117,7 +120,7 @@ function actionsOfChange(change: AuthChange): readonly Action[] {
   }
 }
 
-function actionOfRight(action: string, role: string, { right, ...range }: Permission): Action {
+function actionOfPermission(action: string, role: string, { right, ...range }: Permission): Action {
   return { action, about: `${role} ${right}`, range };
 }
 
@@ -128,11 +131,13 @@ function actionsInTxn(
   const compared = compares.map((range): Action => ({ action: "read", range }));
   const chosen = result?.succeeded ? success : failure;
   const done = result === null ? [...success, ...failure] : chosen;
-  const actions = done.flatMap((operation, at) => actionsOfOne(operation, result?.results[at]));
+  const actions = done.flatMap((operation, at) =>
+    actionsOfOperation(operation, result?.results[at]),
+  );
   return [...compared, ...actions];
 }
 
-function actionsOfOne(operation: Operation, result?: OperationResult): readonly Action[] {
+function actionsOfOperation(operation: Operation, result?: OperationResult): readonly Action[] {
   if (operation.type === "txn") {
     return actionsInTxn(operation, result?.type === "txn" ? result : null);
   }

@@ -9,8 +9,8 @@ import type { Permissions } from "./auth/permissions.ts";
 import type { Call, ReadCall } from "../request/call.ts";
 import type { Clock } from "../lib/clock.ts";
 import { ServiceError } from "../request/errors.ts";
-import type { Freshness, HowRead } from "../cluster/read-barrier.ts";
-import type { MadeBackup } from "../cluster/self-report.ts";
+import type { ReadBarrier, ReadGuarantee } from "../cluster/read-barrier.ts";
+import type { CompletedBackup } from "../cluster/self-report.ts";
 import type { Scheduler } from "../lib/scheduler.ts";
 import { cancelled } from "../request/scope.ts";
 import { nextSlice } from "../request/slices.ts";
@@ -19,7 +19,7 @@ import { nextSlice } from "../request/slices.ts";
 export const BACKUPS_MAX = 3;
 
 /** An immutable view of the whole state. */
-export interface Backup extends HowRead {
+export interface Backup extends ReadGuarantee {
   /** The revision of this state. */
   readonly revision: number;
   /** The size of the versions that were replaced since: the backup keeps them in memory. */
@@ -32,7 +32,7 @@ export interface Backup extends HowRead {
 /** Encodes the state in another file format. An empty chunk only yields to the scheduler. */
 type Encode = (state: FrozenStore) => Iterator<Uint8Array>;
 
-export interface LastBackup extends MadeBackup {
+export interface LastBackup extends CompletedBackup {
   /** The folder or bucket. */
   readonly to: string;
 }
@@ -40,7 +40,7 @@ export interface LastBackup extends MadeBackup {
 export interface BackupDeps {
   readonly node: Pick<RaftNode<KvResult>, "freeze" | "saveSnapshot">;
   readonly store: KvStore;
-  readonly freshness: Pick<Freshness, "reach" | "refreshRights">;
+  readonly readBarrier: Pick<ReadBarrier, "wait" | "refreshPermissions">;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly permissions: Permissions;
@@ -64,7 +64,7 @@ export class Backups {
    */
   async begin(call: ReadCall, encode?: Encode): Promise<Backup> {
     const { client } = call;
-    const { store, scheduler, freshness, permissions } = this.#deps;
+    const { store, scheduler, readBarrier, permissions } = this.#deps;
     if (!this.#shares.hasRoom(client)) {
       const count = this.#shares.taken;
       const text = `this node already has ${count} backups in progress: wait, or use another node`;
@@ -72,14 +72,15 @@ export class Backups {
     }
     this.#shares.take(client);
     try {
-      const isCurrent = call.consistency !== "stale" || (await freshness.refreshRights(call));
-      const how = await freshness.reach(call);
+      const isCurrent =
+        call.consistency !== "stale" || (await readBarrier.refreshPermissions(call));
+      const how = await readBarrier.wait(call);
       // Finish the store's deferred work in slices; `freeze` would do it all at once.
       while (!store.settle()) await nextSlice(scheduler, "a backup");
       return await permissions.operate(call, ["back up"], async () => {
         permissions.authorize(call, { key: FIRST_KEY, end: null, right: "read" });
         const backup = this.#freeze(client, how, encode);
-        if (!isCurrent) this.#deps.warn?.(unconfirmedLine(backup));
+        if (!isCurrent) this.#deps.warn?.(unconfirmedMessage(backup));
         call.scope?.retain(() => backup.replacedBytes());
         call.scope?.onClose(() => backup.release());
         return backup;
@@ -92,7 +93,7 @@ export class Backups {
 
   /** Resolves when this node has a durable snapshot with everything that is applied now. */
   async save(call: Call): Promise<SavedSnapshot> {
-    await this.#deps.freshness.refreshRights(call);
+    await this.#deps.readBarrier.refreshPermissions(call);
     return this.#deps.permissions.operate(call, ["save a snapshot"], () => this.#save(call));
   }
 
@@ -110,7 +111,7 @@ export class Backups {
     });
   }
 
-  #freeze(client: string, how: HowRead, encode: Encode | undefined): Backup {
+  #freeze(client: string, how: ReadGuarantee, encode: Encode | undefined): Backup {
     const { node, store, scheduler } = this.#deps;
     const frozen = encode === undefined ? node.freeze() : encodedBy(encode, store.freeze());
     if (frozen === null)
@@ -141,7 +142,7 @@ export class Backups {
   }
 }
 
-function unconfirmedLine({ revision }: Backup): string {
+function unconfirmedMessage({ revision }: Backup): string {
   return (
     `a backup at revision ${revision} may lack acknowledged writes, because no leader confirmed ` +
     "that this node is up to date"

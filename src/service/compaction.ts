@@ -29,18 +29,18 @@ const PURGE_MAX = 2_048;
 export function startCompaction(deps: CompactionDeps): () => void {
   const { leaders, store } = deps;
   const clock = deps.scheduler.clockFor("compaction");
-  const look = () => {
-    stopLooking = clock.after(INTERVAL_MS, look);
+  const check = () => {
+    stopChecking = clock.after(INTERVAL_MS, check);
     if (leaders.leader === leaders.self) compactIfDue(deps);
   };
   const purge = () => {
     const hasMore = store.purge(PURGE_MAX) === PURGE_MAX;
     stopPurging = clock.after(hasMore ? 0 : INTERVAL_MS, purge);
   };
-  let stopLooking = clock.after(INTERVAL_MS, look);
+  let stopChecking = clock.after(INTERVAL_MS, check);
   let stopPurging = clock.after(INTERVAL_MS, purge);
   return () => {
-    stopLooking();
+    stopChecking();
     stopPurging();
   };
 }

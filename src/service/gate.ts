@@ -20,7 +20,7 @@ export class Gate {
   isLearner: (() => boolean) | null = null;
   readonly probeCounts = new ProbeCounts();
   #service: KvService | null = null;
-  readonly #untilStarted: (() => void)[] = [];
+  readonly #startCallbacks: (() => void)[] = [];
   #isStopping = false;
 
   /**
@@ -29,21 +29,21 @@ export class Gate {
    */
   serve(service: KvService, defer = (run: () => void) => run()): void {
     this.#service = service;
-    for (let left = this.#untilStarted.length; left > 0; left--) {
-      defer(() => this.#untilStarted.shift()?.());
+    for (let left = this.#startCallbacks.length; left > 0; left--) {
+      defer(() => this.#startCallbacks.shift()?.());
     }
   }
 
   /** Calls `run` at once, or when the node has started. */
   whenStarted(run: () => void): void {
-    if (this.#service === null && !this.#isStopping) this.#untilStarted.push(run);
+    if (this.#service === null && !this.#isStopping) this.#startCallbacks.push(run);
     else run();
   }
 
   /** Refuses new requests, except those for the node's status. */
   stop(): void {
     this.#isStopping = true;
-    for (const run of this.#untilStarted.splice(0)) run();
+    for (const run of this.#startCallbacks.splice(0)) run();
   }
 
   /** Null while the node is starting. */
@@ -63,7 +63,7 @@ export class Gate {
   /** The node is ready if all of these are ok. */
   checks(): readonly Check[] {
     return [
-      { name: "started", ok: this.#isStarted, why: this.#waiting },
+      { name: "started", ok: this.#isStarted, why: this.#waitingMessage },
       ...(this.#service?.checks() ?? []),
       { name: "not-stopping", ok: !this.#isStopping },
       { name: "same-state", ok: this.quarantined === null, why: this.quarantined },
@@ -88,14 +88,14 @@ export class Gate {
   }
 
   notStarted(): ServiceError {
-    return new ServiceError("NOT_READY", this.#waiting ?? "this node is starting");
+    return new ServiceError("NOT_READY", this.#waitingMessage ?? "this node is starting");
   }
 
   get #isStarted(): boolean {
     return this.#service !== null && this.waitsFor === null;
   }
 
-  get #waiting(): string | null {
+  get #waitingMessage(): string | null {
     return this.waitsFor === null ? null : `waiting for ${this.waitsFor}`;
   }
 }

@@ -24,7 +24,7 @@ import type { Call } from "../request/call.ts";
 import type { Addresses } from "../cluster/cluster-view.ts";
 import { startCompaction, whenPurged } from "./compaction.ts";
 import { ConsistencyCheck } from "../cluster/consistency-check.ts";
-import { Freshness, type FreshnessDeps } from "../cluster/read-barrier.ts";
+import { ReadBarrier, type ReadBarrierDeps } from "../cluster/read-barrier.ts";
 import { forwardCalls, readIndexCalls } from "../cluster/leader-calls.ts";
 import { LeaderLoss } from "../cluster/leader-loss.ts";
 import type { Leadership, LeaderWatch } from "../cluster/leader-watch.ts";
@@ -33,12 +33,12 @@ import type { ServiceLimits } from "./limits.ts";
 import { Load } from "../cluster/load.ts";
 import { Locks } from "./locks/locks.ts";
 import { Members, type MembersDeps } from "../cluster/members.ts";
-import { QuotaKeeper } from "../cluster/quota-keeper.ts";
+import { QuotaManager } from "../cluster/quota-manager.ts";
 import { Reads, type WithExpiry } from "./reads.ts";
 import { noMemoryForResult, refusalError, watchRefused } from "./refusals.ts";
 import type { StoreTotals } from "../cluster/self-report.ts";
-import { shortage } from "../cluster/space.ts";
-import { RequestLimit } from "./request-limit.ts";
+import { spaceWarning } from "../cluster/space-warning.ts";
+import { RequestRateLimit } from "./request-rate-limit.ts";
 import { Writer, type WriterDeps } from "./writes.ts";
 import type { Txn } from "../kv/commands/operation.ts";
 import { isReadOnly } from "../kv/commands/txn.ts";
@@ -49,7 +49,7 @@ import { checkEstimate } from "../request/slices.ts";
 import { returnedBytes } from "./estimates.ts";
 
 export type ServedNode = BackupDeps["node"] &
-  FreshnessDeps["node"] &
+  ReadBarrierDeps["node"] &
   MembersDeps["node"] &
   WriterDeps["node"] &
   Pick<RaftNode<KvResult>, "clusterTime">;
@@ -71,9 +71,9 @@ export interface KvServiceDeps extends Addresses {
   readonly audit: AuditLog | null;
   /** If null, tokens are random and stored in the replicated state. */
   readonly signedTokens: SignedTokens | null;
-  /** See QuotaKeeperDeps. */
+  /** See QuotaManagerDeps. */
   readonly formatOf: (id: NodeId) => number | null;
-  /** See QuotaKeeperDeps. */
+  /** See QuotaManagerDeps. */
   readonly clusterIds?: ClusterIds;
   /** Logs a warning for the operator. */
   readonly warn?: (line: string) => void;
@@ -111,7 +111,8 @@ export interface Check {
 
 /** The memory that a watch uses, excluding the keys of its range. */
 const WATCH_BYTES = 1024;
-const ALARMED = "an operator has raised the NOSPACE alarm: etcdctl alarm disarm clears it";
+const NOSPACE_ALARM_MESSAGE =
+  "an operator has raised the NOSPACE alarm: etcdctl alarm disarm clears it";
 
 /**
  * All operations that a node offers to clients. Every promise settles by the deadline of its call.
@@ -126,11 +127,11 @@ export class KvService {
   readonly backups: Backups;
   readonly watches: WatchHub;
   readonly consistencyCheck: ConsistencyCheck;
-  readonly quota: QuotaKeeper;
+  readonly quota: QuotaManager;
   readonly permissions: Permissions;
   readonly authenticator: Authenticator;
   /** Null if there is no rate limit. */
-  readonly requestLimit: RequestLimit | null;
+  readonly requestLimit: RequestRateLimit | null;
   readonly users: UserAdmin;
   readonly alarms: Alarms;
   readonly leaderLoss: LeaderLoss;
@@ -138,11 +139,11 @@ export class KvService {
   /** Null if auditing is off. */
   readonly audit: AuditLog | null;
   readonly #deps: KvServiceDeps;
-  readonly #freshness: Freshness;
+  readonly #readBarrier: ReadBarrier;
   readonly #writer: Writer;
   readonly #renewals: Renewals;
   #isCaughtUp = false;
-  readonly #untilCaughtUp: (() => void)[] = [];
+  readonly #caughtUpCallbacks: (() => void)[] = [];
   #isStopped = false;
 
   constructor(given: KvServiceDeps) {
@@ -163,15 +164,15 @@ export class KvService {
     leaders.update(node.status());
     this.leaderLoss = new LeaderLoss({ ...deps, scheduler, electionMs: limits.electionMs });
     const readIndexes = readIndexCalls({ ...deps, guard, callTimeoutMs });
-    const freshness = new Freshness({ ...deps, readIndexes, load: this.load });
-    this.#freshness = freshness;
+    const readBarrier = new ReadBarrier({ ...deps, readIndexes, load: this.load });
+    this.#readBarrier = readBarrier;
     const forwarding = forwardCalls({ ...deps, guard, callTimeoutMs });
     const permissions = new Permissions({ store, audit });
     this.permissions = permissions;
     const writer = new Writer({
       ...deps,
       permissions,
-      freshness,
+      readBarrier,
       forwarding,
       onNoSpace: (bytes, deadline) => this.alarms.onRefused(bytes, deadline),
       load: this.load,
@@ -181,10 +182,10 @@ export class KvService {
     this.#renewals = new Renewals({ writer, clock });
     this.#writer = writer;
     const { sessionMs } = limits;
-    const shared = { ...deps, freshness, permissions, writer, scheduler, sessionMs };
+    const shared = { ...deps, readBarrier, permissions, writer, scheduler, sessionMs };
     this.reads = new Reads(shared);
     this.locks = new Locks({ ...shared, renewals: this.#renewals });
-    this.members = new Members({ ...deps, callTimeoutMs, freshness, permissions });
+    this.members = new Members({ ...deps, callTimeoutMs, readBarrier, permissions });
     this.backups = new Backups(shared);
     this.authenticator = new Authenticator(shared);
     const propagation = new Propagation({ ...deps, guard });
@@ -192,14 +193,14 @@ export class KvService {
     this.alarms = new Alarms({ ...shared, propagation, write: writer.write.bind(writer) });
     const term = () => node.status().term;
     this.consistencyCheck = new ConsistencyCheck({ store, scheduler, term, capacity, timeouts });
-    this.quota = new QuotaKeeper({
+    this.quota = new QuotaManager({
       ...deps,
       keepsHistory: limits.retention === null,
       isQuotaSet: limits.isQuotaSet ?? false,
       countsLikeEtcd: limits.quotaCountsLikeEtcd ?? false,
     });
     this.requestLimit =
-      requestsPerSecond === null ? null : new RequestLimit(requestsPerSecond, clock);
+      requestsPerSecond === null ? null : new RequestRateLimit(requestsPerSecond, clock);
   }
 
   /** Starts compaction, lease expiry and leader loss detection. Returns a stop function. */
@@ -227,7 +228,7 @@ export class KvService {
   }
 
   /** Must be called when this node is removed from the cluster. Ends pending requests. */
-  depart(): void {
+  onRemoved(): void {
     this.#deps.leaders.remove();
     this.locks.close();
   }
@@ -239,8 +240,8 @@ export class KvService {
   async write(command: PlainCommand, call: Call): Promise<WithExpiry<Done>> {
     // Automatic compactions have no author, so apply cannot require one. This node checks instead,
     // and needs current auth state for that.
-    if (command.type === "compact") await this.#freshness.catchUp(call);
-    else if (!call.mayForward) await this.#freshness.admit(call);
+    if (command.type === "compact") await this.#readBarrier.waitLinearizable(call);
+    else if (!call.mayForward) await this.#readBarrier.checkForwarding(call);
     const { idempotencyKey: key, deadline } = call;
     const whole = key === null ? command : ({ type: "once", key, command } as const);
     const reserved = call.scope?.reserve(
@@ -264,19 +265,19 @@ export class KvService {
 
   /** Resolves to whether this node has applied, in time, everything that is committed now. */
   catchUpForPeer(): Promise<boolean> {
-    return this.#freshness.tryCatchUp(this.timeouts.catchUpMs);
+    return this.#readBarrier.tryWaitForReadIndex(this.timeouts.catchUpMs);
   }
 
   /** Resolves to whether a linearizable read would succeed within this time. */
   tryCatchUp(timeoutMs: number): Promise<boolean> {
-    return this.#freshness.tryCatchUp(timeoutMs);
+    return this.#readBarrier.tryWaitForReadIndex(timeoutMs);
   }
 
   /**
    * Rejects with a ServiceError unless the client is an operator, by the latest known permissions.
    */
   async authorizeOperator(call: Call): Promise<void> {
-    await this.#freshness.refreshRights(call);
+    await this.#readBarrier.refreshPermissions(call);
     this.permissions.authorize(call, "operator");
   }
 
@@ -288,7 +289,7 @@ export class KvService {
   /** Renews a lease. Resolves to null if the lease does not exist. */
   async renew(id: LeaseId, call: Call): Promise<Lease | null> {
     // Renewals from many clients share one command, which is not authorized at apply time.
-    await this.#freshness.catchUp(call);
+    await this.#readBarrier.waitLinearizable(call);
     this.permissions.authorize(call, "user", ...leaseKeyRequirements(this.#deps.store, id));
     return this.#renewals.renew(id, call.deadline);
   }
@@ -316,7 +317,7 @@ export class KvService {
       ...options,
       client: call.client,
       isPermitted: () => permissions.refusalOf(call, need) === null,
-      endsAt: this.#endOf(call),
+      endsAt: this.#tokenExpiryOf(call),
     });
     if (typeof watch === "string") {
       release?.();
@@ -332,7 +333,7 @@ export class KvService {
   }
 
   /** When the call's API token expires. Session tokens do not expire while they are in use. */
-  #endOf({ author }: Call): number {
+  #tokenExpiryOf({ author }: Call): number {
     const { store } = this.#deps;
     const hash = author === "node" ? undefined : author?.token;
     const token = hash === undefined ? null : store.users.tokens.any(hash);
@@ -396,7 +397,7 @@ export class KvService {
 
   /** Calls `run` when this node has applied every write acknowledged before it started. */
   whenCaughtUp(run: () => void): void {
-    this.#untilCaughtUp.push(run);
+    this.#caughtUpCallbacks.push(run);
   }
 
   /** The readiness checks. If one fails, requests would block. */
@@ -412,7 +413,7 @@ export class KvService {
       {
         name: "space",
         ok: true,
-        why: hasAlarm(store.alarms, "noSpace") ? ALARMED : shortage(store),
+        why: hasAlarm(store.alarms, "noSpace") ? NOSPACE_ALARM_MESSAGE : spaceWarning(store),
       },
     ];
   }
@@ -426,6 +427,6 @@ export class KvService {
     while (!this.#isStopped && !this.#isCaughtUp && !leaders.isRemoved) {
       this.#isCaughtUp = await this.tryCatchUp(tryMs);
     }
-    if (this.#isCaughtUp) for (const run of this.#untilCaughtUp.splice(0)) run();
+    if (this.#isCaughtUp) for (const run of this.#caughtUpCallbacks.splice(0)) run();
   }
 }

@@ -17,9 +17,9 @@ export interface RenewalsDeps {
 }
 
 /** Renewals that arrive within this window share one log entry. */
-const GATHER_MS = 10;
+const BATCH_WINDOW_MS = 10;
 
-interface Waiting {
+interface PendingRenewal {
   readonly id: LeaseId;
   readonly deadline: Millis;
   readonly resolve: (lease: Lease | null) => void;
@@ -30,7 +30,7 @@ interface Waiting {
 /** Renewals that clients send to this node. A renewal is confirmed when it is committed. */
 export class Renewals {
   readonly #deps: RenewalsDeps;
-  #waiting: Waiting[] = [];
+  #waiting: PendingRenewal[] = [];
 
   constructor(deps: RenewalsDeps) {
     this.#deps = deps;
@@ -48,7 +48,7 @@ export class Renewals {
       });
       this.#waiting.push({ id, deadline, resolve, reject, stopTimer });
       if (this.#waiting.length === LEASES_MAX) void this.#send();
-      if (this.#waiting.length === 1) clock.after(GATHER_MS, () => void this.#send());
+      if (this.#waiting.length === 1) clock.after(BATCH_WINDOW_MS, () => void this.#send());
     });
   }
 
@@ -79,9 +79,9 @@ export interface ExpiryDeps {
 }
 
 /** The interval between expiry checks. A lease may expire this much too late. */
-const LOOK_MS = 50;
+const POLL_INTERVAL_MS = 50;
 /** The interval while this node is a follower or has no leases. A new lease may be this late. */
-const IDLE_MS = 250;
+const IDLE_POLL_INTERVAL_MS = 250;
 /** The limit on keys that one entry expires, because an entry is applied in one step. */
 export const EXPIRED_KEYS_MAX = 1_000;
 /**
@@ -94,9 +94,12 @@ const TOKEN_TICK_MS = 60_000;
 
 /** Expires leases and tokens while this node is the leader. Returns a stop function. */
 export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => void {
-  const look = () => {
+  const poll = () => {
     const isLeader = leaders.leader === leaders.self;
-    stopTimer = clock.after(isLeader && store.leases.size > 0 ? LOOK_MS : IDLE_MS, look);
+    stopTimer = clock.after(
+      isLeader && store.leases.size > 0 ? POLL_INTERVAL_MS : IDLE_POLL_INTERVAL_MS,
+      poll,
+    );
     if (!isLeader) return;
     const clusterTime = node.clusterTime();
     // As in etcd, a CORRUPT alarm freezes the keys. Overdue leases end when it is disarmed.
@@ -108,7 +111,7 @@ export function startExpiry({ node, store, leaders, clock }: ExpiryDeps): () => 
       node.submit([encodeCommand({ type: "clock" })], () => {});
     }
   };
-  let stopTimer = clock.after(LOOK_MS, look);
+  let stopTimer = clock.after(POLL_INTERVAL_MS, poll);
   return () => stopTimer();
 }
 

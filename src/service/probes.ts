@@ -12,7 +12,7 @@ export type Probe = keyof typeof PROBE_CHECKS;
 type CheckName = (typeof PROBE_CHECKS)[Probe][number];
 
 /** Maps each of etcd's checks to the gate's checks that implement it. */
-const OWN_CHECKS: Readonly<Record<CheckName, readonly string[]>> = {
+const GATE_CHECKS: Readonly<Record<CheckName, readonly string[]>> = {
   data_corruption: ["same-state"],
   serializable_read: ["started", "not-stopping", "member"],
   linearizable_read: ["leader", "caught-up", "certain", "disk"],
@@ -43,7 +43,7 @@ type ProbeQuery = ReturnType<typeof probeQueryOf>;
 /** The gate's readiness checks, minus those excluded by either Quorate's or etcd's name. */
 export function readinessWithout(gate: Gate, excluded: readonly string[]): readonly Check[] {
   const ofEtcd = PROBE_CHECKS.readyz.filter((name) => excluded.includes(name));
-  const names = [...excluded, ...ofEtcd.flatMap((name) => OWN_CHECKS[name])];
+  const names = [...excluded, ...ofEtcd.flatMap((name) => GATE_CHECKS[name])];
   return gate.readinessChecks().filter(({ name }) => !names.includes(name));
 }
 
@@ -69,7 +69,7 @@ export async function runProbe(
 }
 
 export async function runHealth(gate: Gate, query: ProbeQuery): Promise<ProbeResponse> {
-  const reason = await illnessOf(gate, query);
+  const reason = await healthFailure(gate, query);
   const isOk = reason === "";
   gate.probeCounts.add("health", "", { isOk });
   return { status: isOk ? 200 : 503, body: JSON.stringify({ health: String(isOk), reason }) };
@@ -78,7 +78,10 @@ export async function runHealth(gate: Gate, query: ProbeQuery): Promise<ProbeRes
 /**
  * Empty if the node is healthy. Liveness probes are serializable: a restart cannot restore quorum.
  */
-async function illnessOf(gate: Gate, { excluded, isSerializable }: ProbeQuery): Promise<string> {
+async function healthFailure(
+  gate: Gate,
+  { excluded, isSerializable }: ProbeQuery,
+): Promise<string> {
   const alarms = gate.service?.alarms.active ?? [];
   if (isCorrupt(gate) && !excluded.includes("CORRUPT")) return "ALARM CORRUPT";
   const isFull = hasAlarm(alarms, "noSpace") || hasAlarm(alarms, "refused");
@@ -91,7 +94,7 @@ async function illnessOf(gate: Gate, { excluded, isSerializable }: ProbeQuery): 
 /** Null if the check passes. Probes are unauthenticated, so the texts reveal no cluster details. */
 async function problemOf(gate: Gate, name: CheckName): Promise<string | null> {
   const failed = gate.readinessChecks().find((each) => {
-    return !each.ok && OWN_CHECKS[name].includes(each.name);
+    return !each.ok && GATE_CHECKS[name].includes(each.name);
   })?.name;
   if (name === "data_corruption") return isCorrupt(gate) ? "alarm activated: CORRUPT" : null;
   if (name === "non_learner") return failed === undefined ? null : "not supported for learner";

@@ -15,7 +15,7 @@ import type { RaftNode } from "../node/node.ts";
 import type { Permissions } from "./auth/permissions.ts";
 import { type Call, type ReadCall, userOf } from "../request/call.ts";
 import { ServiceError } from "../request/errors.ts";
-import type { Freshness, HowRead } from "../cluster/read-barrier.ts";
+import type { ReadBarrier, ReadGuarantee } from "../cluster/read-barrier.ts";
 import { ContentHash } from "./node-content-hash.ts";
 import { mustHave } from "../request/revisions.ts";
 import { refusalError } from "./refusals.ts";
@@ -33,14 +33,14 @@ export interface KeysAt {
 }
 
 /** The result of a read. */
-export interface Reading<Found> extends HowRead {
+export interface ReadResult<Found> extends ReadGuarantee {
   readonly found: Found;
   /** The revision of the store when the read began. */
   readonly storeRevision: number;
 }
 
 /** The result of a read of many keys, all at one revision. */
-export interface Listing<Found> extends Reading<Found> {
+export interface RangeResult<Found> extends ReadResult<Found> {
   readonly revision: number;
 }
 
@@ -59,20 +59,20 @@ export interface PageWithExpiry extends Page {
 }
 
 /** A lease, and some of the keys that are attached to it. */
-export interface LeaseReading extends KeyPage {
+export interface LeaseWithKeys extends KeyPage {
   readonly lease: Lease;
 }
 
 export interface ReadsDeps {
   readonly node: Pick<RaftNode<unknown>, "clusterTime">;
   readonly store: KvStore;
-  readonly freshness: Freshness;
+  readonly readBarrier: ReadBarrier;
   readonly permissions: Permissions;
   readonly scheduler: Scheduler;
 }
 
 /** Authorizing this many leases takes at most a millisecond. */
-const LEASES_AT_ONCE = 256;
+const LEASES_PER_SLICE = 256;
 /** Reserved for each hash. It limits concurrent hashes, so that those running finish in time. */
 const HASH_BYTES = 8 * 1024 * 1024;
 
@@ -85,9 +85,12 @@ export class Reads {
   }
 
   /** Waits at the read barrier, and then checks the permissions. */
-  async reached(call: ReadCall, ...needs: readonly AccessRequirement[]): Promise<Reading<null>> {
-    const { freshness, store, permissions } = this.#deps;
-    const how = await freshness.reach(call);
+  async waitAndAuthorize(
+    call: ReadCall,
+    ...needs: readonly AccessRequirement[]
+  ): Promise<ReadResult<null>> {
+    const { readBarrier, store, permissions } = this.#deps;
+    const how = await readBarrier.wait(call);
     permissions.authorize(call, "user", ...needs);
     return { found: null, storeRevision: store.revision, ...how };
   }
@@ -97,8 +100,8 @@ export class Reads {
     key: Key,
     revision: number | null,
     call: ReadCall,
-  ): Promise<Reading<WithExpiry<KeyValue> | null>> {
-    const how = await this.#deps.freshness.reach(call);
+  ): Promise<ReadResult<WithExpiry<KeyValue> | null>> {
+    const how = await this.#deps.readBarrier.wait(call);
     this.#deps.permissions.authorize(call, rangeRequirement({ key }, "read"));
     const { store } = this.#deps;
     if (revision !== null) mustHave(store, revision);
@@ -107,7 +110,11 @@ export class Reads {
   }
 
   /** Reads the first page of a query: at most `bytesMax` bytes, unless one entry is larger. */
-  async list(query: PageQuery, bytesMax: number, call: ReadCall): Promise<Listing<PageWithExpiry>> {
+  async list(
+    query: PageQuery,
+    bytesMax: number,
+    call: ReadCall,
+  ): Promise<RangeResult<PageWithExpiry>> {
     const { store } = this.#deps;
     const { revision = null } = query;
     const memory = () => workBytes(Math.min(rangeBytes(store, query), bytesMax));
@@ -124,7 +131,7 @@ export class Reads {
   }
 
   /** Counts the entries on all pages of a query. */
-  count(query: PageQuery, call: ReadCall): Promise<Listing<number>> {
+  count(query: PageQuery, call: ReadCall): Promise<RangeResult<number>> {
     const { revision = null } = query;
     return this.#read({ call, revision, needs: [rangeRequirement(query, "read")] }, (at) =>
       this.#deps.store.countRange(query, at),
@@ -132,12 +139,12 @@ export class Reads {
   }
 
   /** Runs a query. Fails if the total size of keys and values exceeds `bytesMax`. */
-  async query(query: Query, bytesMax: number, call: ReadCall): Promise<Listing<Selection>> {
+  async query(query: Query, bytesMax: number, call: ReadCall): Promise<RangeResult<Selection>> {
     const { store } = this.#deps;
     const { revision: at = null, limit, countOnly } = query;
     if (query.end === undefined && at === null) {
       // Fast path: the current version of one key needs no slices, and is never too large.
-      const { consistency, lastContactMs } = await this.#deps.freshness.reach(call);
+      const { consistency, lastContactMs } = await this.#deps.readBarrier.wait(call);
       this.#deps.permissions.authorize(call, "user", rangeRequirement(query, "read"));
       const { revision } = store;
       const found = store.selectOne(query);
@@ -167,7 +174,7 @@ export class Reads {
   async getMany(
     wanted: KeysAt,
     call: ReadCall,
-  ): Promise<Listing<readonly (WithExpiry<KeyValue> | null)[]>> {
+  ): Promise<RangeResult<readonly (WithExpiry<KeyValue> | null)[]>> {
     const needs = wanted.keys.map((key) => rangeRequirement({ key }, "read"));
     const { store } = this.#deps;
     const { keys, revision } = wanted;
@@ -184,8 +191,8 @@ export class Reads {
   }
 
   /** A hash of all keys with values and metadata, which is the same on every node. */
-  async hash(revision: number | null, call: ReadCall): Promise<Listing<string>> {
-    if (call.consistency === "stale") await this.#deps.freshness.refreshRights(call);
+  async hash(revision: number | null, call: ReadCall): Promise<RangeResult<string>> {
+    if (call.consistency === "stale") await this.#deps.readBarrier.refreshPermissions(call);
     const hash = new ContentHash();
     const memory = () => HASH_BYTES;
     const listing = await this.#read({ call, revision, needs: ["operator"], memory }, (at) => {
@@ -196,8 +203,8 @@ export class Reads {
 
   /** Runs a transaction that has no writes in either branch. */
   async txn(txn: Txn, call: Call): Promise<Done> {
-    const { freshness, store, permissions, scheduler } = this.#deps;
-    await freshness.catchUp(call);
+    const { readBarrier, store, permissions, scheduler } = this.#deps;
+    await readBarrier.waitLinearizable(call);
     const command = { type: "txn", ...txn } as const;
     const bytesMax = Math.max(TXN_BYTES_MAX, resultBytesMax(call));
     await takeTurn(scheduler, call, workBytes(returnedBytes(store, command, bytesMax)));
@@ -210,8 +217,8 @@ export class Reads {
   }
 
   /** Reads a lease and, unless `keys` is null, a page of its keys. Null if it does not exist. */
-  async lease(id: LeaseId, keys: KeyPageLimits | null, call: Call): Promise<LeaseReading | null> {
-    await this.#deps.freshness.catchUp(call);
+  async lease(id: LeaseId, keys: KeyPageLimits | null, call: Call): Promise<LeaseWithKeys | null> {
+    await this.#deps.readBarrier.waitLinearizable(call);
     const { store, permissions, scheduler } = this.#deps;
     if (keys !== null) await takeTurn(scheduler, call);
     permissions.authorize(call, "user");
@@ -224,7 +231,7 @@ export class Reads {
 
   /** Lists leases in id order, starting at `from`. */
   async leases(from: LeaseId, limit: number, call: Call): Promise<readonly Lease[]> {
-    await this.#deps.freshness.catchUp(call);
+    await this.#deps.readBarrier.waitLinearizable(call);
     const { store, permissions, scheduler } = this.#deps;
     await takeTurn(scheduler, call, listBytes(Math.min(limit, store.leases.size)));
     permissions.authorize(call, "user");
@@ -236,7 +243,7 @@ export class Reads {
     const all = rangeRequirement({ key: FIRST_KEY, end: null }, "read");
     const found: Lease[] = [];
     for (let next = from; ; ) {
-      const slice = store.leases.from(next, Math.min(LEASES_AT_ONCE, limit - found.length));
+      const slice = store.leases.from(next, Math.min(LEASES_PER_SLICE, limit - found.length));
       // A user who may read all keys may see all leases.
       const unchecked = permissions.refusalOf(call, all) === null ? [] : slice;
       for (const { id } of unchecked)
@@ -264,10 +271,10 @@ export class Reads {
   }
 
   async #read<Found>(
-    { call, revision, needs, memory }: AnyRead,
+    { call, revision, needs, memory }: ReadOptions,
     read: (revision: number) => IncrementalRead<Found>,
-  ): Promise<Listing<Found>> {
-    const how = await this.reached(call);
+  ): Promise<RangeResult<Found>> {
+    const how = await this.waitAndAuthorize(call);
     const { store, permissions, scheduler } = this.#deps;
     await takeTurn(scheduler, call, memory?.());
     // While the read was queued, the permission may have been revoked or the revision compacted.
@@ -284,7 +291,7 @@ export class Reads {
   }
 }
 
-interface AnyRead {
+interface ReadOptions {
   readonly call: ReadCall;
   /** Null means the current revision. */
   readonly revision: number | null;

@@ -36,7 +36,7 @@ const AUTH_TEXTS = {
 
 type AuthRefused = keyof typeof AUTH_TEXTS;
 
-export function isAboutUsers(code: KvRefusal): code is AuthRefused {
+export function isAuthError(code: KvRefusal): code is AuthRefused {
   return code in AUTH_TEXTS;
 }
 
@@ -52,7 +52,7 @@ export function accessRefused(code: AuthRefused, user?: string): ServiceError {
 
 export function refusalError(refused: Refused): ServiceError {
   const { code, revision } = refused;
-  if (isAboutUsers(code)) return accessRefused(code);
+  if (isAuthError(code)) return accessRefused(code);
   const isReplay = refused.isReplay === true;
   const about = { isReplay, details: { revision } };
   switch (code) {

@@ -23,12 +23,12 @@ import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId } from "../raft/types.ts";
 import { PeerCallError } from "../transport/peer-link.ts";
 import { ServiceError } from "../request/errors.ts";
-import type { Freshness } from "../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../cluster/read-barrier.ts";
 import type { Forwarded, LeaderCalls } from "../cluster/leader-calls.ts";
 import { LeaderRequest, type LeaderRequestSteps } from "../cluster/leader-request.ts";
 import type { LeaderWatch } from "../cluster/leader-watch.ts";
 import type { Load } from "../cluster/load.ts";
-import { accessRefused, isAboutUsers, noSpace } from "./refusals.ts";
+import { accessRefused, isAuthError, noSpace } from "./refusals.ts";
 import { userOf } from "../request/call.ts";
 import type { Actor, Permissions } from "./auth/permissions.ts";
 import { checkedReplay } from "./replays.ts";
@@ -43,9 +43,9 @@ export interface WriterDeps {
   readonly node: Pick<RaftNode<KvResult>, "submit" | "whenApplied" | "currentMembers">;
   /** Writes that do not fit into this node's store are refused before they are sent. */
   readonly store: Pick<KvStore, "hasRoom" | "format" | "quota" | "commands" | "alarms" | "guard">;
-  readonly freshness: Pick<Freshness, "caughtUp">;
+  readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly leaders: LeaderWatch;
-  readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "ask">;
+  readonly forwarding: Pick<LeaderCalls<Uint8Array, Forwarded>, "submit">;
   readonly clock: Clock;
   readonly limits: WriteLimits;
   readonly valueBytesMax: number;
@@ -60,8 +60,8 @@ export interface WriterDeps {
  * A leader with a full log has room again after its next snapshot. A write retries with exponential
  * backoff between these two delays, and then fails.
  */
-const BUSY_MS = 100;
-const BUSY_MS_MAX = 800;
+const BACKOFF_MIN_MS = 100;
+const BACKOFF_MAX_MS = 800;
 /** A command has to fit into one request to another node, together with smaller ones. */
 const COMMAND_BYTES_MAX = 12 * 1024 * 1024;
 
@@ -104,7 +104,7 @@ export class Writer {
     const written =
       plain === command ? applied : applied.then((result) => checkedReplay(plain, result));
     const result = await permissions.recordWrite(actor, plain, written);
-    if (result.ok || !isAboutUsers(result.code)) return result;
+    if (result.ok || !isAuthError(result.code)) return result;
     throw accessRefused(result.code, author?.user);
   }
 
@@ -116,16 +116,16 @@ export class Writer {
     if (command.length > COMMAND_BYTES_MAX) return Promise.reject(tooLarge(command));
     const { load, clock, limits } = this.#deps;
     const { writesMax, bytesMax } = limits;
-    if (load.writesUnderWay >= writesMax || this.#bytes + command.length > bytesMax) {
+    if (load.writesInFlight >= writesMax || this.#bytes + command.length > bytesMax) {
       const text = "this node has too many writes in progress";
       return Promise.reject(new ServiceError("OVERLOADED", text));
     }
-    load.writesUnderWay += 1;
+    load.writesInFlight += 1;
     this.#bytes += command.length;
-    const begunAt = clock.now();
+    const startedAt = clock.now();
     return new Promise((resolve, reject) => {
       const end = (result: KvResult | Error) => {
-        load.writesUnderWay -= 1;
+        load.writesInFlight -= 1;
         this.#bytes -= command.length;
         if (result instanceof Error) {
           load.failedWrites += 1;
@@ -135,7 +135,7 @@ export class Writer {
           return void raised.then(() => reject(result), reject);
         }
         const now = clock.now();
-        load.writes.observe(now, now - begunAt);
+        load.writes.observe(now, now - startedAt);
         resolve(result);
       };
       new PendingWrite(this.#deps, { command, deadline }, end).start();
@@ -153,12 +153,12 @@ class PendingWrite implements LeaderRequestSteps {
   /** When this write first found a cluster without commands. */
   #foundEmptyAt: Millis | null = null;
   /** A leader has appended the command, so it will be applied or replaced by another entry. */
-  #isTaken = false;
+  #isAppended = false;
   /** The next backoff delay if the leader is busy. */
-  #busyMs = BUSY_MS;
+  #backoffMs = BACKOFF_MIN_MS;
   /** Withdraws the command. Returns false if it was already sent. */
-  #withdraw = isSent;
-  #stopWaiting = nothing;
+  #withdraw = cannotWithdraw;
+  #stopWaiting = noop;
 
   constructor(
     deps: WriterDeps,
@@ -177,18 +177,19 @@ class PendingWrite implements LeaderRequestSteps {
   }
 
   /** Called only while no node has the command, so that it cannot be applied twice. */
-  ask(leader: NodeId): void {
+  send(leader: NodeId): void {
     const { store, leaders, node, forwarding } = this.#deps;
-    this.#isTaken = false;
+    this.#isAppended = false;
     const isPossible = store.hasRoom(this.#command) && isReadable(this.#command, store);
-    if (!this.#isChecked && !isPossible) return this.#check();
-    if (!this.#isChecked && forOlder(this.#command, store) !== null) return this.#check();
+    if (!this.#isChecked && !isPossible) return this.#catchUpAndRecheck();
+    if (!this.#isChecked && encodeForFirstRelease(this.#command, store) !== null)
+      return this.#catchUpAndRecheck();
     this.#isChecked = true;
     if (leader !== leaders.self) {
-      this.#withdraw = forwarding.ask(this.#command, (reply) => this.#onReply(reply));
+      this.#withdraw = forwarding.submit(this.#command, (reply) => this.#onReply(reply));
       return;
     }
-    this.#withdraw = isSent;
+    this.#withdraw = cannotWithdraw;
     // A leader that is being removed never learns whether entries after its removal are committed.
     const isMember = memberOf(node.currentMembers().configuration, leader) !== undefined;
     if (isMember) node.submit([this.#command], (reply) => this.#onReply(reply));
@@ -200,8 +201,8 @@ class PendingWrite implements LeaderRequestSteps {
    * space, or the command that raised the format. It may also lack an earlier attempt of this same
    * write, which then must not be reported as "not applied".
    */
-  #check(): void {
-    const { store, freshness, clock } = this.#deps;
+  #catchUpAndRecheck(): void {
+    const { store, readBarrier, clock } = this.#deps;
     this.#withdraw = () => true;
     const decide = () => {
       if (this.#request.isEnded) return;
@@ -213,38 +214,38 @@ class PendingWrite implements LeaderRequestSteps {
           return this.#request.retry();
       }
       this.#isChecked = true;
-      this.#command = forOlder(this.#command, store) ?? this.#command;
+      this.#command = encodeForFirstRelease(this.#command, store) ?? this.#command;
       if (!isReadable(this.#command, store)) this.#finish(tooNew());
       else if (store.hasRoom(this.#command)) this.#request.attempt();
       else this.#finish(noSpace());
     };
     // A ServiceError occurs only at the deadline, which ends the write anyway.
     const fail = (error: unknown) => error instanceof ServiceError || this.#request.fail(error);
-    const decided = freshness.caughtUp(this.#deadline).then(decide);
+    const decided = readBarrier.waitForReadIndex(this.#deadline).then(decide);
     decided.catch(fail).catch(store.guard.reporter("a write"));
   }
 
   #onReply(reply: Forwarded): void {
     if (this.#request.isEnded) return;
     if (reply === "not_leader") return this.#request.retry();
-    if (reply === "busy") return this.#waitForRoom();
+    if (reply === "busy") return this.#backOff();
     if (reply instanceof PeerCallError) {
       if (!reply.sent) return this.#request.retry();
       const text = `the write was sent to the leader, which did not respond: ${reply.message}`;
       return this.#finish(new ServiceError("FORWARD_FAILED", text, { cause: reply }));
     }
-    this.#isTaken = true;
+    this.#isAppended = true;
     const cancel = this.#deps.node.whenApplied(reply, (outcome) => this.#onOutcome(outcome));
     // `whenApplied` may have called back at once.
-    if (!this.#isTaken || this.#request.isEnded) return;
+    if (!this.#isAppended || this.#request.isEnded) return;
     this.#stopWaiting = cancel;
     if (this.#deps.leaders.isRemoved) this.onRemoved();
   }
 
-  #waitForRoom(): void {
-    const waitMs = this.#busyMs;
-    this.#busyMs *= 2;
-    if (waitMs > BUSY_MS_MAX) this.#finish(overloaded());
+  #backOff(): void {
+    const waitMs = this.#backoffMs;
+    this.#backoffMs *= 2;
+    if (waitMs > BACKOFF_MAX_MS) this.#finish(overloaded());
     else this.#request.retry(waitMs);
   }
 
@@ -258,7 +259,7 @@ class PendingWrite implements LeaderRequestSteps {
       }
       case "lost":
         // This entry will never be committed, so the command can be sent again.
-        this.#isTaken = false;
+        this.#isAppended = false;
         return this.#request.attempt();
       case "unknown": {
         const text = "this node missed the outcome of the write while catching up from a snapshot";
@@ -269,14 +270,14 @@ class PendingWrite implements LeaderRequestSteps {
 
   /** Returns true only if no leader has the command or will ever receive it. */
   #tryWithdraw(): boolean {
-    return this.#request.isWaiting || (!this.#isTaken && this.#withdraw());
+    return this.#request.isWaiting || (!this.#isAppended && this.#withdraw());
   }
 
   onRemoved(): void {
     if (this.#tryWithdraw()) {
       const text = "this node was removed from the cluster, and did not forward the write";
       this.#finish(new ServiceError("MEMBER_REMOVED", text));
-    } else if (this.#isTaken) {
+    } else if (this.#isAppended) {
       const text =
         "this node was removed from the cluster before it learned the outcome of the write";
       this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
@@ -290,7 +291,7 @@ class PendingWrite implements LeaderRequestSteps {
       const text = "the write was not confirmed in time: it may have been applied, or may yet be";
       return this.#finish(new ServiceError("COMMIT_TIMEOUT", text));
     }
-    if (leader !== null && this.#busyMs > BUSY_MS) return this.#finish(overloaded());
+    if (leader !== null && this.#backoffMs > BACKOFF_MIN_MS) return this.#finish(overloaded());
     const text = leader === null ? "no leader is known" : `the leader ${leader} cannot be reached`;
     this.#finish(new ServiceError("NO_LEADER", `${text}: the write was not applied`));
   }
@@ -307,18 +308,18 @@ class PendingWrite implements LeaderRequestSteps {
 }
 
 /** The `withdraw` function for a command that may have been sent. */
-function isSent(): boolean {
+function cannotWithdraw(): boolean {
   return false;
 }
 
-function nothing(): void {}
+function noop(): void {}
 
 function isReadable(command: Uint8Array, { format }: Pick<KvStore, "format">): boolean {
   return formatOf(command) <= format;
 }
 
 /** Re-encodes the command for the first release. Returns null if no change is needed. */
-function forOlder(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
+function encodeForFirstRelease(command: Uint8Array, store: WriterDeps["store"]): Uint8Array | null {
   if (!mayHaveFirstRelease(store)) return null;
   const older = encodeValid(withOldTtl(decodeCommand(command)));
   return older.every((byte, at) => byte === command[at]) ? null : older;

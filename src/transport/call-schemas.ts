@@ -95,7 +95,7 @@ const digest = nullable(checked(text, (hex) => /^[0-9a-f]{16}$/.test(hex), "not 
 /** `chain` covers commands and their results, `page` a page of keys. Null: it is not known. */
 const digests = { chain: digest, page: digest };
 
-export const digestQuestion = tuple(
+export const digestRequest = tuple(
   fields({
     term,
     /** The number of this comparison. */
@@ -158,7 +158,7 @@ const memberChange = mapped(
   },
 );
 
-export const memberQuestion = tuple(
+export const membershipRequest = tuple(
   variants({
     change: fields({ changes: list(memberChange, MEMBERS_MAX) }),
     /** Null selects the member with the longest log. */
@@ -224,10 +224,10 @@ export type ReadIndexReply = ValueOf<typeof readIndexReply>;
 export type HelloReply = ValueOf<typeof helloReply>;
 export type Claim = ValueOf<typeof claim>;
 export type ChunkReply = ValueOf<typeof chunkReply>;
-export type DigestQuestion = ValueOf<typeof digestQuestion>;
+export type DigestRequest = ValueOf<typeof digestRequest>;
 export type DigestReply = ValueOf<typeof digestReply>;
 export type Digests = Pick<DigestReply, "chain" | "page">;
-export type MajorityDigests = NonNullable<DigestQuestion["majority"]>;
+export type MajorityDigests = NonNullable<DigestRequest["majority"]>;
 export type Capacity = NonNullable<DigestReply["capacity"]>;
-export type MemberQuestion = ValueOf<typeof memberQuestion>;
+export type MembershipRequest = ValueOf<typeof membershipRequest>;
 export type MemberReply = ValueOf<typeof memberReply>;

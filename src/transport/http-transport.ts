@@ -112,7 +112,7 @@ export class HttpTransport {
     if (this.#closed) return;
     for (const [id, peer] of this.#peers) if (urls.get(id) !== peer.link.url) this.#drop(id, peer);
     for (const [id, url] of urls) {
-      if (!this.#peers.has(id) && isPeerUrl(url)) this.#peers.set(id, this.#join(id, url));
+      if (!this.#peers.has(id) && isPeerUrl(url)) this.#peers.set(id, this.#createPeer(id, url));
     }
   }
 
@@ -175,7 +175,7 @@ export class HttpTransport {
     };
   }
 
-  #join(id: NodeId, url: string): Peer {
+  #createPeer(id: NodeId, url: string): Peer {
     const { self, limits, random } = this.#options;
     const { connectTimeoutMs, backoffMinMs, backoffMaxMs } = limits;
     const link = new PeerLink({
@@ -203,11 +203,11 @@ export class HttpTransport {
     this.#peers.delete(id);
     peer.snapshot?.cancel();
     // Rejects only on a bug, and the unhandled rejection then exits the process.
-    void this.#leave(peer);
+    void this.#drainAndClose(peer);
   }
 
   /** Waits for in-flight calls first, because an interrupted write has an unknown outcome. */
-  async #leave({ link, messages, calls }: Peer): Promise<void> {
+  async #drainAndClose({ link, messages, calls }: Peer): Promise<void> {
     this.#leaving.add(link);
     await Promise.all([messages.close(), calls.close(), link.settled()]);
     await link.close();

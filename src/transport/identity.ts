@@ -196,10 +196,10 @@ function readSender(headers: Headers): Sender | Refusal {
 }
 
 /** The sender's cluster, if it is a different cluster that addresses this node as its member. */
-export function clusterOfMistaken(self: Identity, headers: Headers): string | null {
+export function foreignClusterOf(self: Identity, headers: Headers): string | null {
   const cluster = header(headers, "quorate-cluster");
-  const isMeant = header(headers, "quorate-to") === self.id;
-  return isMeant && isPlainName(cluster) && cluster !== self.cluster ? cluster : null;
+  const isAddressedHere = header(headers, "quorate-to") === self.id;
+  return isAddressedHere && isPlainName(cluster) && cluster !== self.cluster ? cluster : null;
 }
 
 /** Returns the reason to reject the sender, or null if it is admitted. */
@@ -222,7 +222,7 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
         text: `is in contact with another ${from}, which has newer data`,
       };
     case "later":
-      return notYet(sender);
+      return pendingRefusal(sender);
     case "outdated":
       // Older versions log only the refusals whose codes they know.
       return {
@@ -233,7 +233,7 @@ export function checkMember(sender: Sender, admission: Admission): Refusal | nul
 }
 
 /** The rejection that tells a sender to retry later. */
-export function notYet({ from }: Sender): Refusal {
+export function pendingRefusal({ from }: Sender): Refusal {
   const text = `has not yet recorded which data directory ${from} has`;
   return { code: "INCARNATION_PENDING", text };
 }

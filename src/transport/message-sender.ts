@@ -9,7 +9,7 @@ import { encodeMessages } from "./codec.ts";
 import { Outbox, type OutboxLimits } from "./outbox.ts";
 import { PEER_CALLS } from "./peer-calls.ts";
 import { PeerCallError, type PeerLink } from "./peer-link.ts";
-import { patienceMs } from "./peer-stream.ts";
+import { transferTimeoutMs } from "./peer-stream.ts";
 
 export interface MessageSenderOptions {
   readonly link: PeerLink;
@@ -44,7 +44,7 @@ export class MessageSender {
   #isClosed = false;
   #isDraining = false;
   /** Whether the peer turned out not to support streams. */
-  #isOld = false;
+  #lacksStreams = false;
   #batches = 0;
   #messages = 0;
   #bytes = 0;
@@ -126,18 +126,20 @@ export class MessageSender {
   async #deliver(body: Uint8Array): Promise<void> {
     const { link, timeoutMs } = this.#options;
     const onLost = () => this.#onLost();
-    const stream = this.#isOld ? null : await link.stream(this.#connection, { timeoutMs, onLost });
+    const stream = this.#lacksStreams
+      ? null
+      : await link.stream(this.#connection, { timeoutMs, onLost });
     if (stream !== null) return void (await stream.send(body));
-    this.#isOld = true;
-    const patience = patienceMs(timeoutMs, body.length);
+    this.#lacksStreams = true;
+    const requestTimeoutMs = transferTimeoutMs(timeoutMs, body.length);
     const { path } = PEER_CALLS.messages;
-    await link.post(this.#connection, { path, body, timeoutMs: patience });
+    await link.post(this.#connection, { path, body, timeoutMs: requestTimeoutMs });
   }
 
   #onLost(): void {
     if (this.#isClosed) return;
     // The peer may come back with another version.
-    this.#isOld = false;
+    this.#lacksStreams = false;
     this.#failures += 1;
     this.#options.onUnreachable();
   }

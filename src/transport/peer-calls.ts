@@ -72,7 +72,7 @@ export const PEER_CALLS = {
     path: "/raft/v1/digest",
     bytesMax: 5 * KIB, // Includes a key of up to 4 KiB.
     frame: 3,
-    request: sealed(schemas.digestQuestion),
+    request: sealed(schemas.digestRequest),
     reply: sealed(schemas.digestReply),
   }),
   /** Asks a node who it is, and what it knows about the sender. */
@@ -106,7 +106,7 @@ export const PEER_CALLS = {
   members: call({
     path: "/raft/v1/members",
     bytesMax: 256 * KIB, // May list the names and URLs of all members.
-    request: sealed(schemas.memberQuestion),
+    request: sealed(schemas.membershipRequest),
     reply: sealed(schemas.memberReply),
   }),
   /** Asks a node for its status. Older versions do not know this call. */

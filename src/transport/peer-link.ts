@@ -83,7 +83,7 @@ export interface PeerRequest<Request, Reply> {
 const REFUSAL_CHARS_MAX = 400;
 
 /** The first histogram bucket, the same as for etcd's peer round trips. */
-const ROUND_TRIP_FIRST_MS = 0.1;
+const ROUND_TRIP_FIRST_BUCKET_MS = 0.1;
 
 /** How long an idle connection is kept. The server keeps it for longer. */
 const KEEP_ALIVE_MS = 10_000;
@@ -92,7 +92,7 @@ export class PeerLink {
   readonly peer: NodeId;
   readonly url: string;
   /** How long the peer takes to read what was sent, and to respond. */
-  readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_MS);
+  readonly roundTrips = new Histogram(ROUND_TRIP_FIRST_BUCKET_MS);
   readonly #options: PeerLinkOptions;
   readonly #connections = new Set<Dispatcher>();
   #stream: PeerStream | null = null;
@@ -240,7 +240,7 @@ export class PeerLink {
     }
     // The identity may have changed since the request was sent.
     const isCurrent = self.incarnation === incarnation && self.since === since;
-    if (isCurrent) this.#noteRefusal(refusal);
+    if (isCurrent) this.#reportRefusal(refusal);
     throw new PeerCallError(this.peer, refusal.text, { sent: false, refusal: refusal.code });
   }
 
@@ -249,7 +249,7 @@ export class PeerLink {
     throw new PeerCallError(this.peer, cause.message, { sent: cause.sent, cause });
   }
 
-  #noteRefusal({ code, text }: Refusal): void {
+  #reportRefusal({ code, text }: Refusal): void {
     if (code === this.#refusal) return;
     this.#refusal = code;
     this.#options.onRefused(this.peer, code, `${this.peer} at ${this.url} ${text}`);
@@ -259,14 +259,14 @@ export class PeerLink {
 /** Parses a rejection, or returns null for any other response. The body is untrusted. */
 function refusalIn({ status, body }: PostReply): Refusal | null {
   if (status < 400) return null;
-  let answer: unknown;
+  let parsed: unknown;
   try {
-    answer = JSON.parse(Buffer.from(body).toString("utf8"));
+    parsed = JSON.parse(Buffer.from(body).toString("utf8"));
   } catch {
     return null;
   }
-  if (typeof answer !== "object" || answer === null) return null;
-  const { code, error } = answer as { code?: unknown; error?: unknown };
+  if (typeof parsed !== "object" || parsed === null) return null;
+  const { code, error } = parsed as { code?: unknown; error?: unknown };
   if (!isRefusalCode(code) || typeof error !== "string") return null;
   return { code, text: printable(error, REFUSAL_CHARS_MAX) };
 }

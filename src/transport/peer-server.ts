@@ -19,10 +19,10 @@ import { claim } from "./call-schemas.ts";
 import {
   type Admission,
   checkAddress,
-  clusterOfMistaken,
+  foreignClusterOf,
   checkMember,
   checkSender,
-  notYet,
+  pendingRefusal,
   type Identity,
   type Refusal,
   REFUSALS,
@@ -43,7 +43,7 @@ export interface PeerServerOptions extends PeerRequestDeps {
   /** See FORMAT_HEADER. */
   readonly format: number;
   /** Called when nodes of another cluster believe that this node is their member. */
-  readonly onMistaken: (cluster: string) => void;
+  readonly onForeignCluster: (cluster: string) => void;
   /** Called when a node has opened a stream. */
   readonly onStream?: (from: NodeId) => void;
   /** Called with the number of bytes that a node has sent on a stream. */
@@ -213,8 +213,8 @@ function admit(
   if (closed !== null) return closed;
   const sender = checkAddress(options.self, request.headers);
   if ("code" in sender) {
-    const cluster = clusterOfMistaken(options.self, request.headers);
-    if (cluster !== null) options.onMistaken(cluster);
+    const cluster = foreignClusterOf(options.self, request.headers);
+    if (cluster !== null) options.onForeignCluster(cluster);
     return sender;
   }
   const forged = checkCertificate(request.raw.socket, sender, options);
@@ -252,7 +252,7 @@ function addCalls(app: FastifyInstance, deps: PeerRequestDeps): void {
         sender,
         body: bytesOf(request),
         reply(bytes) {
-          if (bytes === null) void refuse(response, notYet(sender));
+          if (bytes === null) void refuse(response, pendingRefusal(sender));
           else if (bytes.length === 0) void response.code(204).send();
           else void response.type(MEDIA_TYPE).send(bytes);
         },

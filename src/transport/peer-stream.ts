@@ -10,7 +10,7 @@ import type { Histogram } from "../lib/histogram.ts";
 import { TransientMap } from "../lib/transient.ts";
 import { type Frame, FrameReader, idAfter, writeFrame } from "./frames.ts";
 import { PostError } from "./post.ts";
-import { ANSWERED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
+import { HANDLED, MESSAGES_FRAME, PING, REFUSED } from "./protocol.ts";
 
 export interface PeerStreamOptions {
   readonly socket: Duplex;
@@ -22,7 +22,7 @@ export interface PeerStreamOptions {
   onLost(): void;
 }
 
-interface Waiting extends PromiseWithResolvers<Uint8Array> {
+interface PendingCall extends PromiseWithResolvers<Uint8Array> {
   readonly timer: NodeJS.Timeout;
 }
 
@@ -34,17 +34,17 @@ const PING_BYTES = WINDOW_BYTES / 4;
 const PINGS_PER_TIMEOUT = 2;
 /** The slowest transfer rate that timeouts allow for: about 1 MiB per second. */
 const BYTES_PER_MS = 1024;
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 /** The timeout for a peer to read this many bytes and respond. */
-export function patienceMs(timeoutMs: number, bytes: number): number {
+export function transferTimeoutMs(timeoutMs: number, bytes: number): number {
   return timeoutMs + Math.ceil(bytes / BYTES_PER_MS);
 }
 
 export class PeerStream {
   readonly #options: PeerStreamOptions;
   readonly #frames = new FrameReader();
-  readonly #waiting = new TransientMap<number, Waiting>();
+  readonly #waiting = new TransientMap<number, PendingCall>();
   #lastId = 0;
   #unread = 0;
   #pingedAt = 0;
@@ -80,13 +80,13 @@ export class PeerStream {
     this.#unread += body.length;
     const sinceMs = performance.now() - this.#pingedAt;
     const isLate = sinceMs >= this.#options.timeoutMs / PINGS_PER_TIMEOUT;
-    if (isLate || this.#unread >= PING_BYTES) this.#ping ??= this.#askForResponse();
+    if (isLate || this.#unread >= PING_BYTES) this.#ping ??= this.#sendPing();
     return this.#unread < WINDOW_BYTES ? null : this.#untilRead();
   }
 
   async #untilRead(): Promise<void> {
     while (this.#unread >= WINDOW_BYTES && !this.isClosed) {
-      this.#ping ??= this.#askForResponse();
+      this.#ping ??= this.#sendPing();
       await this.#ping;
     }
   }
@@ -102,12 +102,12 @@ export class PeerStream {
     this.#options.socket.destroy();
   }
 
-  async #askForResponse(): Promise<void> {
+  async #sendPing(): Promise<void> {
     const bytes = this.#unread;
     this.#pingedAt = performance.now();
     try {
-      const timeoutMs = patienceMs(this.#options.timeoutMs, bytes);
-      await this.call({ kind: PING, body: NOTHING }, timeoutMs);
+      const timeoutMs = transferTimeoutMs(this.#options.timeoutMs, bytes);
+      await this.call({ kind: PING, body: EMPTY }, timeoutMs);
       this.#unread -= bytes;
       const now = performance.now();
       this.#options.roundTrips.observe(now, now - this.#pingedAt);
@@ -152,7 +152,7 @@ export class PeerStream {
     if (waiting !== undefined) {
       this.#waiting.delete(id);
       clearTimeout(waiting.timer);
-      if (kind === ANSWERED) return waiting.resolve(body);
+      if (kind === HANDLED) return waiting.resolve(body);
       waiting.reject(new PostError(new Error("no longer accepts requests from this node"), false));
     }
     if (kind === REFUSED) this.#onRefused();

@@ -64,7 +64,7 @@ export function upgrade(
 
 type UpgradeParameters = Parameters<NonNullable<Dispatcher.DispatchHandler["onRequestUpgrade"]>>;
 
-const NOTHING = new Uint8Array(0);
+const EMPTY = new Uint8Array(0);
 
 interface Outcome {
   resolve(reply: PostReply): void;
@@ -110,7 +110,7 @@ class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onRequestUpgrade(...[, status, headers, socket]: UpgradeParameters): void {
-    if (this.#settle()) this.#outcome.resolve({ status, headers, body: NOTHING, socket });
+    if (this.#settle()) this.#outcome.resolve({ status, headers, body: EMPTY, socket });
     else socket.destroy();
   }
 

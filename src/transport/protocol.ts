@@ -15,7 +15,7 @@ export const MESSAGES_FRAME = 0;
 /** The frame kind that only requests an empty response. */
 export const PING = 255;
 /** The frame kinds of responses: the request was handled, or rejected without being read. */
-export const ANSWERED = 0;
+export const HANDLED = 0;
 export const REFUSED = 1;
 
 /**

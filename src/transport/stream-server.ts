@@ -8,14 +8,7 @@ import type { NodeId } from "../raft/types.ts";
 import { type Frame, FrameReader, writeFrame } from "./frames.ts";
 import { type Admission, checkMember, type Sender } from "./identity.ts";
 import { type PeerRequestDeps, SERVED_CALLS, serveRequest } from "./peer-requests.ts";
-import {
-  ANSWERED,
-  FORMAT_HEADER,
-  PING,
-  REFUSED,
-  STREAM_PATH,
-  STREAM_PROTOCOL,
-} from "./protocol.ts";
+import { HANDLED, FORMAT_HEADER, PING, REFUSED, STREAM_PATH, STREAM_PROTOCOL } from "./protocol.ts";
 
 export interface StreamServerOptions extends PeerRequestDeps {
   readonly admission: Admission;
@@ -29,8 +22,8 @@ export interface StreamServerOptions extends PeerRequestDeps {
 }
 
 const CALLS = new Map(SERVED_CALLS.map((call) => [call.frame, call]));
-const WHAT = "another node's stream";
-const NOTHING = new Uint8Array(0);
+const WORK_NAME = "another node's stream";
+const EMPTY = new Uint8Array(0);
 /**
  * When the server closes, peers have this long to get their responses and close their streams. It
  * is fixed, because a service manager does not wait longer for a slow cluster.
@@ -60,7 +53,7 @@ export function addStreams(app: FastifyInstance, options: StreamServerOptions): 
     } catch (error) {
       // This code means that an earlier response is still in progress. Members do not pipeline.
       if ((error as NodeJS.ErrnoException).code !== "ERR_HTTP_SOCKET_ASSIGNED") {
-        options.requests.report(error, WHAT);
+        options.requests.report(error, WORK_NAME);
       }
       return void socket.destroy();
     }
@@ -113,7 +106,7 @@ class ServedStream {
    */
   drain(): Promise<void> {
     this.#isDraining = true;
-    writeFrame(this.#socket, { kind: REFUSED, id: 0, body: NOTHING });
+    writeFrame(this.#socket, { kind: REFUSED, id: 0, body: EMPTY });
     const timer = setTimeout(() => this.#socket.destroy(), DRAIN_MS);
     return new Promise((resolve) => {
       this.#socket.once("close", () => {
@@ -133,17 +126,17 @@ class ServedStream {
         // A sender whose ping is refused closes the stream without waiting for its calls.
         if (isAdmitted && (!this.#isDraining || frame.kind === PING)) this.#serve(frame);
         // The sender waits for its responses, reconnects, and then learns why it was rejected.
-        else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: NOTHING });
+        else writeFrame(this.#socket, { kind: REFUSED, id: frame.id, body: EMPTY });
       }
     } catch (error) {
-      if (!(error instanceof MalformedError)) this.#options.requests.report(error, WHAT);
+      if (!(error instanceof MalformedError)) this.#options.requests.report(error, WORK_NAME);
       this.#socket.destroy();
     }
   }
 
   #serve({ kind, id, body }: Frame): void {
     const reply = (bytes: Uint8Array | null) => {
-      if (id !== 0) writeFrame(this.#socket, { kind: ANSWERED, id, body: bytes ?? NOTHING });
+      if (id !== 0) writeFrame(this.#socket, { kind: HANDLED, id, body: bytes ?? EMPTY });
     };
     if (kind === PING) return reply(null);
     const call = CALLS.get(kind);

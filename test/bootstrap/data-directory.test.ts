@@ -8,7 +8,7 @@ import { inspect } from "../../src/bootstrap/inspect.ts";
 import { retireEtcdData } from "../../src/bootstrap/member-directory.ts";
 import { durable, withDisk } from "../../src/bootstrap/offline-disk.ts";
 import { recover } from "../../src/bootstrap/recover.ts";
-import { clusterKeeping } from "../../src/cluster/node-member-ids.ts";
+import { clusterIdEmbedding } from "../../src/cluster/node-member-ids.ts";
 import { writeBolt } from "../../src/etcd-data/bolt-writer.ts";
 import { readIdentity, writeIdentity } from "../../src/node/identity.ts";
 import { ReadOnlyNodeDisk } from "../../src/storage/node-disk.ts";
@@ -194,7 +194,11 @@ describe("the migration", () => {
 
     const waiting = await oldDirectory("ranAgain");
     await withDisk(waiting, (disk) => {
-      const identity = { ...readIdentity(disk), cluster: clusterKeeping(1n, ""), joined: false };
+      const identity = {
+        ...readIdentity(disk),
+        cluster: clusterIdEmbedding(1n, ""),
+        joined: false,
+      };
       return durable((done) => writeIdentity(disk, identity, done));
     });
     expect((await prepare(waiting)).action).toBe("convert");

@@ -8,7 +8,7 @@ import { readIdentity } from "../../src/node/identity.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { openNodeDisk } from "../../src/storage/node-disk.ts";
 import { openStorage } from "../../src/storage/open.ts";
-import { bytesOfBackup } from "../service/frozen.ts";
+import { collectBackup } from "../service/backup-helpers.ts";
 import { Lab, linearizable, putOf, within } from "../service/lab.ts";
 
 export const MEMBERS = new Map(
@@ -38,7 +38,7 @@ export async function backupIn(folder: string) {
   await write({ type: "compact", revision: 3 });
   const backup = await service.backups.begin(linearizable());
   const file = join(folder, "backup");
-  writeFileSync(file, await bytesOfBackup(backup));
+  writeFileSync(file, await collectBackup(backup));
   backup.release();
   await lab.close();
   return { file, store };

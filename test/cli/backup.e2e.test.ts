@@ -6,7 +6,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { contentOf } from "../service/frozen.ts";
+import { contentOf } from "../service/backup-helpers.ts";
 import { keyFor } from "../service/lab.ts";
 import { temporaryFolder } from "../bootstrap/data-dirs.ts";
 import { inProcess } from "./in-process.ts";

@@ -6,8 +6,8 @@ import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.t
 
 const NEW_URL = "http://here.test:5001";
 
-const ANSWERS: Readonly<Record<string, "no" | "older">> = { wrong: "no", copied: "older" };
-const LATELY_HEARD = 7;
+const VERDICTS: Readonly<Record<string, "no" | "older">> = { wrong: "no", copied: "older" };
+const RECENTLY_ACTIVE_EPOCH = 7;
 
 interface Known {
   readonly voters: readonly string[];
@@ -30,123 +30,129 @@ function membersOf({ voters, learners = [] }: Known, since: Record<string, numbe
 function node(about: {
   readonly committed: Known;
   readonly at: number;
-  readonly inForce?: Known;
+  readonly current?: Known;
   readonly since?: Record<string, number>;
-  readonly isWrong?: boolean;
+  readonly isCorrupt?: boolean;
 }) {
-  const { committed, at, inForce = committed, since = {} } = about;
-  const met = new Map<string, string>();
-  const heard: string[] = [];
-  const asked = admission({
+  const { committed, at, current = committed, since = {} } = about;
+  const addresses = new Map<string, string>();
+  const accepted: string[] = [];
+  const policy = admission({
     node: {
       currentMembers: () => {
         const index = asIndex(at);
-        return { configuration: membersOf(inForce, since), index, isCommitted: true };
+        return { configuration: membersOf(current, since), index, isCommitted: true };
       },
       committedMembers: () => {
         return { index: asIndex(at), configuration: membersOf(committed, since) };
       },
     },
-    book: { admit: (_from, { incarnation }) => ANSWERS[incarnation] ?? "yes" },
+    book: { admit: (_from, { incarnation }) => VERDICTS[incarnation] ?? "yes" },
     isProven: ({ incarnation }) => incarnation !== "made-up",
-    meet: ({ from, peerUrl }) => met.set(from, peerUrl),
-    note: ({ from }) => heard.push(from),
-    isInUse: ({ epoch }) => epoch === LATELY_HEARD,
-    isOwnStateWrong: () => about.isWrong ?? false,
+    recordAddress: ({ from, peerUrl }) => addresses.set(from, peerUrl),
+    recordRequest: ({ from }) => accepted.push(from),
+    isInUse: ({ epoch }) => epoch === RECENTLY_ACTIVE_EPOCH,
+    isOwnStateCorrupt: () => about.isCorrupt ?? false,
   });
-  const says = (from: string, more: { incarnation: string; since: number | null; epoch: number }) =>
-    asked.admit({ from: from as NodeId, ...more, start: 0, peerUrl: NEW_URL });
+  const admit = (
+    from: string,
+    more: { incarnation: string; since: number | null; epoch: number },
+  ) => policy.admit({ from: from as NodeId, ...more, start: 0, peerUrl: NEW_URL });
   /** A sender with the identity that it had when it was added. */
-  const speaks = (from: string, epoch: number, incarnation = `${from}-${epoch}`) =>
-    says(from, { incarnation, since: epoch, epoch });
-  const doubts = (from: string, epoch: number) =>
-    says(from, { incarnation: "lost", since: null, epoch });
-  return { says, speaks, doubts, met, heard };
+  const admitMember = (from: string, epoch: number, incarnation = `${from}-${epoch}`) =>
+    admit(from, { incarnation, since: epoch, epoch });
+  const admitRecovering = (from: string, epoch: number) =>
+    admit(from, { incarnation: "lost", since: null, epoch });
+  return { admit, admitMember, admitRecovering, addresses, accepted };
 }
 
 const three = { voters: ["n1", "n2", "n3"] };
 
 test("admits a member, and records its advertised address", () => {
-  const { speaks, met, heard } = node({ committed: three, at: 9 });
-  expect(speaks("n2", 0)).toBe("yes");
-  expect([...met]).toEqual([["n2", NEW_URL]]);
-  expect(heard).toEqual(["n2"]);
+  const { admitMember, addresses, accepted } = node({ committed: three, at: 9 });
+  expect(admitMember("n2", 0)).toBe("yes");
+  expect([...addresses]).toEqual([["n2", NEW_URL]]);
+  expect(accepted).toEqual(["n2"]);
 });
 
 test("rejects a removed member, and does not record its address", () => {
-  const { speaks, met, heard } = node({ committed: three, at: 9 });
-  expect(speaks("n4", 5)).toBe("removed");
-  expect([met.size, heard.length]).toEqual([0, 0]);
+  const { admitMember, addresses, accepted } = node({ committed: three, at: 9 });
+  expect(admitMember("n4", 5)).toBe("removed");
+  expect([addresses.size, accepted.length]).toEqual([0, 0]);
 });
 
 test("admits a node that was added after the known configuration", () => {
-  expect(node({ committed: three, at: 9 }).speaks("n4", 10)).toBe("yes");
+  expect(node({ committed: three, at: 9 }).admitMember("n4", 10)).toBe("yes");
 });
 
 test("rejects an earlier member with a reused name, and admits the current one", () => {
-  const { speaks } = node({ committed: { ...three, learners: ["n4"] }, at: 9, since: { n4: 9 } });
-  expect(speaks("n4", 4)).toBe("removed");
-  expect(speaks("n4", 9)).toBe("yes");
-  expect(speaks("n4", 9, "another")).toBe("no");
+  const { admitMember } = node({
+    committed: { ...three, learners: ["n4"] },
+    at: 9,
+    since: { n4: 9 },
+  });
+  expect(admitMember("n4", 4)).toBe("removed");
+  expect(admitMember("n4", 9)).toBe("yes");
+  expect(admitMember("n4", 9, "another")).toBe("no");
 });
 
 test("M4: admits a leader that removes itself until the removal is committed", () => {
   const left = { voters: ["n1", "n2"] };
-  expect(node({ committed: three, inForce: left, at: 9 }).speaks("n3", 0)).toBe("yes");
-  expect(node({ committed: left, at: 10 }).speaks("n3", 0)).toBe("removed");
+  expect(node({ committed: three, current: left, at: 9 }).admitMember("n3", 0)).toBe("yes");
+  expect(node({ committed: left, at: 10 }).admitMember("n3", 0)).toBe("removed");
 });
 
 test("admits a recovering sender only if it is a member", () => {
-  const { doubts, met } = node({ committed: three, at: 9 });
-  expect(doubts("n2", 0)).toBe("yes");
-  expect(doubts("n4", 5)).toBe("removed");
-  expect([...met.keys()]).toEqual(["n2"]);
+  const { admitRecovering, addresses } = node({ committed: three, at: 9 });
+  expect(admitRecovering("n2", 0)).toBe("yes");
+  expect(admitRecovering("n4", 5)).toBe("removed");
+  expect([...addresses.keys()]).toEqual(["n2"]);
 });
 
 test("M8: rejects an earlier member with a reused name, even while it is recovering", () => {
   const at20 = { committed: { ...three, learners: ["n4"] }, at: 20, since: { n4: 20 } };
-  const { doubts, says, met } = node(at20);
-  expect(doubts("n4", 5)).toBe("removed");
-  expect(met.size).toBe(0);
-  expect(doubts("n4", 20)).toBe("yes");
+  const { admitRecovering, admit, addresses } = node(at20);
+  expect(admitRecovering("n4", 5)).toBe("removed");
+  expect(addresses.size).toBe(0);
+  expect(admitRecovering("n4", 20)).toBe("yes");
   // The member has lost its data and recovered since it was added.
-  expect(says("n4", { incarnation: "later", since: 31, epoch: 20 })).toBe("yes");
+  expect(admit("n4", { incarnation: "later", since: 31, epoch: 20 })).toBe("yes");
 });
 
 test("M8: admits a member whose epoch is newer than the log after a forced recovery", () => {
   const rescued = { incarnation: "rescued", since: 12, epoch: 12 };
   for (const since of [0, 2]) {
-    const { says } = node({ committed: { voters: ["n1", "n3"] }, at: 4, since: { n3: since } });
-    expect(says("n3", rescued)).toBe("yes");
+    const { admit } = node({ committed: { voters: ["n1", "n3"] }, at: 4, since: { n3: since } });
+    expect(admit("n3", rescued)).toBe("yes");
   }
 });
 
 test("never admits or records a sender with an unverified incarnation", () => {
-  const { says, met, heard } = node({ committed: three, at: 9 });
+  const { admit, addresses, accepted } = node({ committed: three, at: 9 });
   for (const since of [null, 0, 2 ** 50]) {
-    expect(says("n2", { incarnation: "made-up", since, epoch: 0 })).toBe("later");
-    expect(says("n9", { incarnation: "made-up", since, epoch: 2 ** 50 })).toBe("later");
+    expect(admit("n2", { incarnation: "made-up", since, epoch: 0 })).toBe("later");
+    expect(admit("n9", { incarnation: "made-up", since, epoch: 2 ** 50 })).toBe("later");
   }
-  expect([met.size, heard.length]).toEqual([0, 0]);
+  expect([addresses.size, accepted.length]).toEqual([0, 0]);
 });
 
 test("rejects a member's name with a different data directory", () => {
-  const { speaks, met, heard } = node({ committed: three, at: 9 });
-  expect(speaks("n2", 0, "wrong")).toBe("no");
-  expect([met.size, heard.length]).toEqual([0, 0]);
+  const { admitMember, addresses, accepted } = node({ committed: three, at: 9 });
+  expect(admitMember("n2", 0, "wrong")).toBe("no");
+  expect([addresses.size, accepted.length]).toEqual([0, 0]);
 });
 
 test("rejects a rolled-back copy as in use while the newer copy may be running", () => {
-  const { speaks, doubts, heard } = node({ committed: three, at: 9 });
-  expect(speaks("n2", LATELY_HEARD, "copied")).toBe("in use");
-  expect(speaks("n2", 0, "copied")).toBe("older");
+  const { admitMember, admitRecovering, accepted } = node({ committed: three, at: 9 });
+  expect(admitMember("n2", RECENTLY_ACTIVE_EPOCH, "copied")).toBe("in use");
+  expect(admitMember("n2", 0, "copied")).toBe("older");
   // By now the node has detected the rollback, and is recovering.
-  expect(doubts("n2", LATELY_HEARD)).toBe("in use");
-  expect(heard).toEqual([]);
+  expect(admitRecovering("n2", RECENTLY_ACTIVE_EPOCH)).toBe("in use");
+  expect(accepted).toEqual([]);
 });
 
 test("a node with corrupt state never reports a sender as removed", () => {
-  expect(node({ committed: { voters: ["n1"] }, at: 9, isWrong: true }).speaks("n2", 5)).toBe(
+  expect(node({ committed: { voters: ["n1"] }, at: 9, isCorrupt: true }).admitMember("n2", 5)).toBe(
     "later",
   );
 });

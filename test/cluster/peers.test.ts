@@ -5,16 +5,16 @@ import { foundingConfiguration } from "../../src/raft/membership.ts";
 import { asIndex, type Configuration, type NodeId } from "../../src/raft/types.ts";
 
 let urls: Readonly<Record<string, string>>;
-let told: number;
+let notifications: number;
 let peers: Peers;
 let reply: { readonly clientUrl: string } | null;
 
 beforeEach(() => {
-  told = 0;
+  notifications = 0;
   reply = null;
   const onUrls = (found: ReadonlyMap<NodeId, string>) => {
     urls = Object.fromEntries(found);
-    told += 1;
+    notifications += 1;
   };
   peers = new Peers("n1" as NodeId, onUrls, async () => reply);
 });
@@ -25,11 +25,11 @@ function members(found: Readonly<Record<string, string>>) {
 
 /** Applies a configuration that is also committed. */
 function follow(found: Readonly<Record<string, string>>): void {
-  peers.follow(members(found), members(found));
+  peers.applyConfiguration(members(found), members(found));
 }
 
 function meet(id: string, peerUrl: string, epoch = 0): void {
-  peers.meet({ from: id as NodeId, epoch, peerUrl });
+  peers.recordAddress({ from: id as NodeId, epoch, peerUrl });
 }
 
 test("peer URLs come from the configuration", () => {
@@ -40,15 +40,15 @@ test("peer URLs come from the configuration", () => {
 test("a removed member keeps its URL until the removal is committed", () => {
   const before = members({ n1: "http://n1.test", n2: "http://n2.test", n3: "http://n3.test" });
   const after = members({ n1: "http://n1.test", n2: "http://n2.test" });
-  peers.follow(after, before);
+  peers.applyConfiguration(after, before);
   expect(urls).toEqual({ n2: "http://n2.test", n3: "http://n3.test" });
-  peers.follow(after, after);
+  peers.applyConfiguration(after, after);
   expect(urls).toEqual({ n2: "http://n2.test" });
 });
 
 test("the current configuration overrides the committed one", () => {
   const before = members({ n1: "http://n1.test", n2: "http://old.test" });
-  peers.follow(members({ n1: "http://n1.test", n2: "http://new.test" }), before);
+  peers.applyConfiguration(members({ n1: "http://n1.test", n2: "http://new.test" }), before);
   expect(urls).toEqual({ n2: "http://new.test" });
 });
 
@@ -72,13 +72,13 @@ test("a member that returns to its configured address is reached there", () => {
 
 test("listeners are notified only when an address changes", () => {
   follow({ n1: "http://n1.test", n2: "http://n2.test" });
-  expect(told).toBe(1);
+  expect(notifications).toBe(1);
   meet("n2", "http://n2.test");
   meet("n1", "http://elsewhere.test");
-  expect(told).toBe(1);
+  expect(notifications).toBe(1);
   meet("n4", "http://n4.test");
   meet("n4", "http://n4.test");
-  expect(told).toBe(2);
+  expect(notifications).toBe(2);
 });
 
 test("only the latest sixteen addresses of non-members are kept", () => {
@@ -110,37 +110,37 @@ describe("a member with suggested addresses", () => {
   test("is tried at each address in rotation", () => {
     const tried = Array.from({ length: 5 }, () => {
       const { n2: url } = urls;
-      peers.missed(n2);
+      peers.tryNextAddress(n2);
       return url;
     });
     expect(tried).toEqual([old, wrong, found, old, wrong]);
   });
 
   test("loses an address at which a different node responded, unless it is the last", () => {
-    peers.missed(n2);
-    peers.mistook(n2);
+    peers.tryNextAddress(n2);
+    peers.dropAddress(n2);
     expect(urls).toEqual({ n2: found });
-    peers.missed(n2);
-    peers.missed(n2);
+    peers.tryNextAddress(n2);
+    peers.tryNextAddress(n2);
     expect(urls).toEqual({ n2: found });
-    peers.mistook(n2);
-    peers.mistook(n2);
+    peers.dropAddress(n2);
+    peers.dropAddress(n2);
     expect(urls).toEqual({ n2: old });
   });
 
   test("is reached at its advertised address once it sends a request", () => {
-    peers.missed(n2);
+    peers.tryNextAddress(n2);
     meet("n2", found);
     expect(urls).toEqual({ n2: found });
-    peers.missed(n2);
+    peers.tryNextAddress(n2);
     expect(urls).toEqual({ n2: found });
     expect(peers.moved).toEqual([{ id: "n2", peerUrl: found }]);
   });
 
   test("is reached at a newly configured address, regardless of suggestions", () => {
-    peers.missed(n2);
+    peers.tryNextAddress(n2);
     follow({ n1: "http://n1.test", n2: "http://agreed.test" });
-    peers.missed(n2);
+    peers.tryNextAddress(n2);
     expect(urls).toEqual({ n2: "http://agreed.test" });
     expect(peers.moved).toEqual([]);
   });
@@ -153,12 +153,12 @@ describe("a member with suggested addresses", () => {
   test("keeps at most four addresses, and non-members get none", () => {
     for (let at = 0; at < 9; at++) peers.suggest(n2, `http://x${at}.test`);
     const tried = Array.from({ length: 9 }, () => {
-      peers.missed(n2);
+      peers.tryNextAddress(n2);
       return urls["n2"];
     });
     expect(new Set(tried)).toEqual(new Set([old, wrong, found, "http://x8.test"]));
     peers.suggest("n9" as NodeId, found);
-    peers.missed("n9" as NodeId);
+    peers.tryNextAddress("n9" as NodeId);
     expect(Object.keys(urls)).toEqual(["n2"]);
   });
 });
@@ -169,7 +169,7 @@ function n2(incarnation: string, start = 0) {
 }
 
 /** A configuration in which `n2` was added by the entry `since`. */
-function withLife(since: number): Configuration {
+function withEpoch(since: number): Configuration {
   const founded = members({ n1: "http://n1.test", n2: "http://n2.test" });
   const lived = founded.members.map((each) => {
     return each.id === "n2" ? { ...each, epoch: asIndex(since) } : each;
@@ -179,7 +179,7 @@ function withLife(since: number): Configuration {
 
 describe("M8: a member's epoch", () => {
   const epoch = () => peers.get("n2" as NodeId)?.epoch ?? null;
-  const hear = (since: number) => meet("n2", "http://n2.test", since);
+  const meetAtEpoch = (since: number) => meet("n2", "http://n2.test", since);
 
   test("is null for an unknown name", () => {
     follow({ n1: "http://n1.test" });
@@ -192,24 +192,24 @@ describe("M8: a member's epoch", () => {
   });
 
   test("comes from the configuration, and is kept after removal", () => {
-    peers.follow(withLife(7), withLife(7));
+    peers.applyConfiguration(withEpoch(7), withEpoch(7));
     expect(epoch()).toBe(7);
     follow({ n1: "http://n1.test" });
     expect(epoch()).toBe(7);
   });
 
   test("follows the current configuration before it is committed", () => {
-    peers.follow(withLife(9), withLife(7));
+    peers.applyConfiguration(withEpoch(9), withEpoch(7));
     expect(epoch()).toBe(9);
   });
 
   test("is the highest value seen, in any order", () => {
-    hear(9);
-    hear(7);
+    meetAtEpoch(9);
+    meetAtEpoch(7);
     expect(epoch()).toBe(9);
-    peers.follow(withLife(7), withLife(7));
+    peers.applyConfiguration(withEpoch(7), withEpoch(7));
     expect(epoch()).toBe(9);
-    peers.follow(withLife(11), withLife(11));
+    peers.applyConfiguration(withEpoch(11), withEpoch(11));
     expect(epoch()).toBe(11);
   });
 });
@@ -218,11 +218,11 @@ test("a hello call fetches the client URL, or moves on to the next address", asy
   const n2 = "n2" as NodeId;
   follow({ n1: "http://n1.test", n2: "http://old.test" });
   peers.suggest(n2, "http://new.test");
-  await peers.ask(n2);
+  await peers.fetchClientUrl(n2);
   expect(urls).toEqual({ n2: "http://new.test" });
   expect(peers.get(n2)?.clientUrl).toBe(null);
   reply = { clientUrl: "http://clients.test" };
-  await peers.ask(n2);
+  await peers.fetchClientUrl(n2);
   expect(urls).toEqual({ n2: "http://new.test" });
   expect(peers.get(n2)?.clientUrl).toBe("http://clients.test");
 });
@@ -243,7 +243,7 @@ describe("M13: detecting another process with the same name", () => {
 
   test("the sender's own requests do not count", () => {
     now += 70;
-    peers.note(n2("new"));
+    peers.recordRequest(n2("new"));
     now += 5;
     expect(peers.silentMs(n2("new"))).toBe(75);
     expect(peers.silentMs(n2("old"))).toBe(5);
@@ -251,9 +251,9 @@ describe("M13: detecting another process with the same name", () => {
 
   test("two alternating processes each detect the other", () => {
     for (let turn = 0; turn < 3; turn++) {
-      peers.note(n2("a"));
+      peers.recordRequest(n2("a"));
       now += 10;
-      peers.note(n2("b"));
+      peers.recordRequest(n2("b"));
       now += 10;
       expect(peers.silentMs(n2("a"))).toBe(10);
       expect(peers.silentMs(n2("b"))).toBe(20);
@@ -261,10 +261,10 @@ describe("M13: detecting another process with the same name", () => {
   });
 
   test("a process that changes its incarnation during recovery is still the same process", () => {
-    peers.note(n2("a", 7));
+    peers.recordRequest(n2("a", 7));
     now += 10;
     expect(peers.silentMs(n2("b", 7))).toBe(10);
-    peers.note(n2("b", 7));
+    peers.recordRequest(n2("b", 7));
     now += 10;
     expect(peers.silentMs(n2("b", 7))).toBe(20);
     expect(peers.silentMs(n2("b", 8))).toBe(10);

@@ -13,7 +13,7 @@ import { KvStore } from "../../src/kv/store.ts";
 import { bytesOf } from "../../src/lib/bytes.ts";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
-import { isPassword } from "../../src/service/auth/node-secrets.ts";
+import { verifyPassword } from "../../src/service/auth/node-secrets.ts";
 import { apply, compact, del, put } from "../kv/fixtures.ts";
 import { contentsOf, temporaryFolder } from "../bootstrap/data-dirs.ts";
 import {
@@ -84,7 +84,7 @@ describe.for(VERSIONS)("a snapshot of etcd %s", (version) => {
     expect(users.refusalOf(app, { key: "other", right: "read" })).toBe("PERMISSION_DENIED");
     expect(users.users.get("certified")?.passwordHash).toBeNull();
     const hash = users.users.get("app")?.passwordHash ?? null;
-    expect([await isPassword("sécret", hash), await isPassword("secret", hash)]).toEqual([
+    expect([await verifyPassword("sécret", hash), await verifyPassword("secret", hash)]).toEqual([
       true,
       false,
     ]);

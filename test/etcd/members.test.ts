@@ -2,7 +2,11 @@
 import { createHash } from "node:crypto";
 import { afterEach, expect, test } from "vitest";
 import { Joins } from "../../src/cluster/joins.ts";
-import { clusterKeeping, etcdClusterId, memberIdOf } from "../../src/cluster/node-member-ids.ts";
+import {
+  clusterIdEmbedding,
+  etcdClusterId,
+  memberIdOf,
+} from "../../src/cluster/node-member-ids.ts";
 import { Backend } from "../../src/etcd/backend.ts";
 import { clusterHandlers } from "../../src/etcd/cluster.ts";
 import { maintenanceHandlers } from "../../src/etcd/maintenance.ts";
@@ -142,7 +146,7 @@ test("a cluster that is converted from etcd keeps all ids, names and URLs", () =
     isLearner: name === "",
   }));
   const found = (memberId: bigint) =>
-    etcdFounder({ cluster: clusterKeeping(5n, "data"), memberId, members });
+    etcdFounder({ cluster: clusterIdEmbedding(5n, "data"), memberId, members });
   const { cluster, bootstrap } = found(members[0].id);
   const stored = decodeConfiguration(encodeConfiguration(bootstrap));
   expect(etcdClusterId(cluster)).toBe(5n);

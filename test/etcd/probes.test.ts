@@ -1,6 +1,6 @@
 /** The probes, the version and the health service of `quorate etcd`. */
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { idsOfLoneFounder } from "../../src/cluster/node-member-ids.ts";
+import { idsOfSingleMemberCluster } from "../../src/cluster/node-member-ids.ts";
 import { Auth } from "../../src/etcd/proto/etcd_pb.ts";
 import { Health } from "../../src/etcd/proto/health_pb.ts";
 import { bcrypt } from "../../src/service/auth/node-bcrypt.ts";
@@ -66,7 +66,7 @@ test("/health fails and counts the failure if the read barrier times out", async
 });
 
 test("a single-member cluster gets the same ids as etcd with default settings", () => {
-  expect(idsOfLoneFounder(["http://localhost:2380"], "etcd-cluster")).toEqual({
+  expect(idsOfSingleMemberCluster(["http://localhost:2380"], "etcd-cluster")).toEqual({
     memberId: 0x8e9e05c52164694dn,
     clusterId: 0xcdf818194e3a8c32n,
   });

@@ -2,7 +2,7 @@
 import { connect, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
-import { contentOf, isWhole, type Views, watchViews } from "../service/frozen.ts";
+import { contentOf, isWhole, type Views, watchViews } from "../service/backup-helpers.ts";
 import { keyFor, Lab, type LabNode, within } from "../service/lab.ts";
 import { errorIn, failureIn, Site, type SiteLimits } from "./site.ts";
 import { eventually } from "../support/eventually.ts";

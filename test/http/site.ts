@@ -16,7 +16,7 @@ import type { Listener } from "../../src/net/listener.ts";
 import { Gate } from "../../src/service/gate.ts";
 import type { Overviews } from "../../src/cluster/overview.ts";
 import { Lab, type LabNode, type LabOptions } from "../service/lab.ts";
-import { overviewsOf } from "../service/overviews.ts";
+import { createOverviews } from "../service/overviews.ts";
 import { closed, eventually } from "../support/eventually.ts";
 import { Histogram } from "../../src/lib/histogram.ts";
 import { testLayer } from "../request/layer.ts";
@@ -94,7 +94,7 @@ export class Site {
     const site = new Site("n1", options.limits, options.access);
     const node = await lab.leader();
     site.gate.serve(node.service);
-    site.#overviews = overviewsOf([node]).get(node.id) ?? null;
+    site.#overviews = createOverviews([node]).get(node.id) ?? null;
     return { site, lab, node };
   }
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterEach, expect, onTestFinished, test } from "vitest";
 import { QuorateClient, type WatchEvent } from "../../src/client/index.ts";
 import { printed, quorate } from "../cli/run.ts";
-import { contentOf } from "../service/frozen.ts";
+import { contentOf } from "../service/backup-helpers.ts";
 import { call, get, put } from "../support/client.ts";
 import { Cluster, ELECTION_MS, type Member, serve } from "../support/cluster.ts";
 import { KnownWriters } from "./known-writers.ts";

@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { readBackup } from "../../src/backup/backup-file.ts";
 import { restore } from "../../src/bootstrap/restore.ts";
 import { contentsOf } from "../bootstrap/data-dirs.ts";
-import { bytesOfBackup } from "../service/frozen.ts";
+import { collectBackup } from "../service/backup-helpers.ts";
 import { Lab, linearizable, within } from "../service/lab.ts";
 import { call } from "../support/client.ts";
 import { Cluster } from "../support/cluster.ts";
@@ -17,7 +17,7 @@ test("it is written in format 2, and raised at once although a member is missing
   const lab = await Lab.start(["old"]);
   const { service } = await lab.leader();
   await service.write({ type: "quota", bytes: 2 ** 30, isDiskLow: false }, within());
-  writeFileSync(file, await bytesOfBackup(await service.backups.begin(linearizable())));
+  writeFileSync(file, await collectBackup(await service.backups.begin(linearizable())));
   await lab.close();
   const initialCluster = new Map(cluster.members.map(({ name, peerUrl }) => [name, peerUrl]));
   const present = cluster.members.slice(0, 2);

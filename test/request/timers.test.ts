@@ -28,7 +28,7 @@ test("an exception in a retry fails only that write or read", async () => {
     .mockImplementationOnce((_, taken) => taken("not_leader"))
     .mockImplementationOnce(bug);
   await expect(service.write(putOf("k", "v"), within())).rejects.toBe(BUG);
-  expect(service.load.writesUnderWay).toBe(0);
+  expect(service.load.writesInFlight).toBe(0);
   vi.spyOn(node, "readIndex")
     .mockImplementationOnce((done) => done(null, "quorum"))
     .mockImplementationOnce(bug);
@@ -57,7 +57,7 @@ test("a call to the leader that throws is reported, and does not block the next"
   const readIndex = vi.fn(async () => ({ type: "confirmed", index: 7 }));
   readIndex.mockImplementationOnce(bug);
   const calls = readIndexCalls({ calls: { readIndex }, leaders, clock: nodeClock, guard });
-  calls.ask("quorum", () => {});
+  calls.submit("quorum", () => {});
   await eventually(() => expect(reported).toEqual([BUG]));
-  expect(await new Promise((done) => calls.ask("quorum", done))).toMatchObject({ index: 7 });
+  expect(await new Promise((done) => calls.submit("quorum", done))).toMatchObject({ index: 7 });
 });

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { BACKUPS_MAX } from "../../src/service/backups.ts";
 import type { ServiceError } from "../../src/request/errors.ts";
 import { chunksOf, sums } from "../kv/fixtures.ts";
-import { bytesOfBackup, contentOf, watchViews } from "./frozen.ts";
+import { collectBackup, contentOf, watchViews } from "./backup-helpers.ts";
 import { failure, keyFor, Lab, linearizable, putOf, stale, within } from "./lab.ts";
 
 let lab: Lab;
@@ -22,7 +22,7 @@ describe("a backup", () => {
       const backup = await node.service.backups.begin(linearizable());
       await leader.service.write(putOf("k", "after"), within());
       await node.service.reads.get(keyFor("k"), null, linearizable());
-      const { meta, store } = contentOf(await bytesOfBackup(backup));
+      const { meta, store } = contentOf(await collectBackup(backup));
       backup.release();
       expect(backup.revision).toBe(revision);
       expect(store.revision).toBe(revision);
@@ -43,7 +43,7 @@ describe("a backup", () => {
     await service.write(putOf("k", "v"), within());
     const { index } = await service.backups.save(within());
     const backup = await service.backups.begin(stale());
-    const { meta, store: copy } = contentOf(await bytesOfBackup(backup));
+    const { meta, store: copy } = contentOf(await collectBackup(backup));
     backup.release();
     expect(meta.index).toBe(index);
     expect(node.status().applied).toBe(index);

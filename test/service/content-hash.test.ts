@@ -93,12 +93,12 @@ describe("the hash of a revision", () => {
     const hash = hashOf(store);
     let count = 0;
     // Enough writes to purge all compacted versions, except those that the read still needs.
-    const meddle = () => {
+    const writeAndCompact = () => {
       for (const end = count + 100; count < end; count++) {
         apply(store, put(`k${count % 2_000}`, "other"), compact(store.revision + 1));
       }
     };
-    expect(hashOf(store, revision, meddle)).toBe(hash);
+    expect(hashOf(store, revision, writeAndCompact)).toBe(hash);
     expect(count).toBeGreaterThan(500);
     expect(store.compactRevision).toBeGreaterThan(revision);
     expect(hashOf(store)).not.toBe(hash);

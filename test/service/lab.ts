@@ -26,14 +26,14 @@ import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
 import type { ReadCall } from "../../src/request/call.ts";
 import { type NodeDisk, openNodeDisk } from "../../src/storage/node-disk.ts";
 import type { StorageError } from "../../src/storage/storage-error.ts";
-import type { ForwardReply, MemberQuestion } from "../../src/transport/call-schemas.ts";
+import type { ForwardReply, MembershipRequest } from "../../src/transport/call-schemas.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { eventually } from "../support/eventually.ts";
 
 /** Long enough for a busy machine. Tests force an election by partitioning a node. */
 const ELECTION_MS = 300;
 /** A single node has no competitor, so its election can be fast. */
-const LONELY_ELECTION_MS = 50;
+const SINGLE_NODE_ELECTION_MS = 50;
 const MIB = 1024 * 1024;
 
 /** A running node. */
@@ -305,10 +305,10 @@ export class Lab {
           () => this.get(to).service.catchUpForPeer(),
           () => Promise.resolve(),
         ),
-      members: (to: NodeId, question: MemberQuestion) =>
+      members: (to: NodeId, request: MembershipRequest) =>
         ask(
           { type: "members", to, proposals: 0 },
-          (node) => acceptMembers(node, { from, question }),
+          (node) => acceptMembers(node, { from, request }),
           () => Promise.resolve(),
         ),
       forward: (to: NodeId, proposals: readonly Uint8Array[]) =>
@@ -331,7 +331,7 @@ export class Lab {
       id,
       bootstrap: configurationOf({ voters: ids }),
       heartbeatMs: ids.length === 1 ? 10 : 30,
-      electionMs: ids.length === 1 ? LONELY_ELECTION_MS : ELECTION_MS,
+      electionMs: ids.length === 1 ? SINGLE_NODE_ELECTION_MS : ELECTION_MS,
       leaseMs: this.#options.leaseMs ?? 0,
       tickMs: 5,
       appendEntriesMax: 100,

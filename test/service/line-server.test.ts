@@ -10,7 +10,7 @@ import { eventually } from "../support/eventually.ts";
 import { Lab, type LabNode } from "./lab.ts";
 import { LineServer } from "./line-server.ts";
 
-const PATIENT = { timeoutMs: 30_000, mayForward: true };
+const DEFAULTS = { timeoutMs: 30_000, mayForward: true };
 let lab: Lab;
 const closers: (() => void)[] = [];
 
@@ -28,7 +28,7 @@ afterAll(async () => {
 });
 
 /** Serves a node, or null for one that has not started. `ask` sends a line. */
-async function serve(node: LabNode | null, options = PATIENT) {
+async function serve(node: LabNode | null, options = DEFAULTS) {
   const gate = new Gate();
   if (node !== null) gate.serve(node.service);
   const server = new LineServer(gate, options);
@@ -57,7 +57,7 @@ test("a write on one node is readable on every node", async () => {
 
 test("a follower redirects to the leader if forwarding is off", async () => {
   const { id } = await lab.leader();
-  const { ask } = await serve(await lab.follower(), { ...PATIENT, mayForward: false });
+  const { ask } = await serve(await lab.follower(), { ...DEFAULTS, mayForward: false });
   expect(await ask("SET color blue")).toBe(`ASK http://${id}.test:4001`);
   expect(await ask("GET color")).toBe(`ASK http://${id}.test:4001`);
 });
@@ -72,7 +72,7 @@ test("errors have a code, a message and the outcome not_applied", async () => {
 
 test("a node without a leader fails requests with NO_LEADER, and is not ready", async () => {
   const node = await lab.follower();
-  const { ask } = await serve(node, { ...PATIENT, timeoutMs: 200 });
+  const { ask } = await serve(node, { ...DEFAULTS, timeoutMs: 200 });
   expect(await ask("READY")).toBe("YES");
   lab.cut(node.id);
   await eventually(async () => expect(await ask("READY")).toBe("NO leader"));

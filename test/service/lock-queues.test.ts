@@ -13,13 +13,16 @@ const LONG_MS = 300_000;
 let lab: Lab;
 afterEach(() => lab.close());
 
-interface Wish {
+interface LockOptions {
   readonly owner: string;
   readonly ttlMs?: number;
   readonly waitMs?: number;
 }
 
-function take(node: LabNode, { owner, ttlMs = LONG_MS, waitMs = 0 }: Wish): Promise<HeldLock> {
+function take(
+  node: LabNode,
+  { owner, ttlMs = LONG_MS, waitMs = 0 }: LockOptions,
+): Promise<HeldLock> {
   return node.service.locks.acquire({ name: "job", owner, ttlMs, waitMs }, within());
 }
 
@@ -178,9 +181,9 @@ describe("a waiter is woken", () => {
       follower = await lab.follower();
     });
 
-    test.each([{ forgets: false }, { forgets: true }])(
+    test.each([{ compacts: false }, { compacts: true }])(
       "history compacted: $forgets",
-      async ({ forgets }) => {
+      async ({ compacts }) => {
         const held = await take(leader, { owner: "a" });
         const wait = take(follower, { owner: "b", waitMs });
         await eventually(async () => expect(await waiting(leader)).toBe(1));
@@ -189,7 +192,7 @@ describe("a waiter is woken", () => {
         await release(leader, held);
         await write(leader, 2);
         const { revision } = leader.store;
-        if (forgets) await leader.service.write({ type: "compact", revision }, within());
+        if (compacts) await leader.service.write({ type: "compact", revision }, within());
         await write(leader, 50);
         await eventually(() => expect(leader.node.status().firstIndex).toBeGreaterThan(missed + 1));
         lab.isLost = () => false;

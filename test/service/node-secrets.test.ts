@@ -4,7 +4,7 @@ import { tokenId } from "../../src/service/auth/names.ts";
 import {
   hashPassword,
   hashToken,
-  isPassword,
+  verifyPassword,
   newToken,
   PASSWORD_CHARS_MAX,
 } from "../../src/service/auth/node-secrets.ts";
@@ -13,7 +13,7 @@ test("a password that is too long is not normalized, which can take seconds", as
   const hash = await hashPassword("right");
   const normalize = vi.spyOn(String.prototype, "normalize");
   onTestFinished(() => normalize.mockRestore());
-  expect(await isPassword("a".repeat(PASSWORD_CHARS_MAX + 1), hash)).toBe(false);
+  expect(await verifyPassword("a".repeat(PASSWORD_CHARS_MAX + 1), hash)).toBe(false);
   expect(normalize.mock.contexts.map(String)).toEqual([""]);
 });
 

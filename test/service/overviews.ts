@@ -6,7 +6,7 @@ import { SelfReport, type ProcessStatus } from "../../src/cluster/self-report.ts
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import type { LabNode } from "./lab.ts";
 
-const VITALS: Omit<ProcessStatus, "clientUrl"> = {
+const PROCESS_STATUS: Omit<ProcessStatus, "clientUrl"> = {
   version: "1.2.3",
   fsyncMs: 0.3,
   loopDelayMs: 1,
@@ -16,7 +16,7 @@ const VITALS: Omit<ProcessStatus, "clientUrl"> = {
 };
 
 /** `onAsk` is called before a node asks another one. It may throw a PeerCallError. */
-export function overviewsOf(
+export function createOverviews(
   nodes: readonly LabNode[],
   onAsk: (peer: NodeId) => void = () => {},
 ): ReadonlyMap<NodeId, Overviews> {
@@ -24,7 +24,11 @@ export function overviewsOf(
     nodes.map(({ id, service, leaders }, at) => {
       const time = `2026-12-23T00:00:0${at}.000Z`;
       const events = [{ id: `${id}-1`, time, text: `${id} did something` }];
-      const processStatus = () => ({ ...VITALS, clientUrl: `http://${id}.test:4001`, events });
+      const processStatus = () => ({
+        ...PROCESS_STATUS,
+        clientUrl: `http://${id}.test:4001`,
+        events,
+      });
       return [id, new SelfReport({ service, leaders, clock: nodeClock, processStatus })];
     }),
   );
@@ -33,7 +37,7 @@ export function overviewsOf(
       onAsk(peer);
       const self = selves.get(peer);
       if (self === undefined) throw new PeerCallError(peer, "no such node", { sent: false });
-      return self.make();
+      return self.build();
     },
   };
   const deps = { calls, clock: nodeClock };

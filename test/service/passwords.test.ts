@@ -90,11 +90,11 @@ test("a password cached for another address does not bypass the rate limit", asy
   }
 });
 
-const STILL = { ...nodeClock, now: () => 0 as Millis };
+const STOPPED_CLOCK = { ...nodeClock, now: () => 0 as Millis };
 const LIMITED = { code: "TOO_MANY_REQUESTS" };
 
 test("a repeated outdated password is rate limited, and locks out no other password", async () => {
-  const passwords = passwordsBy(STILL);
+  const passwords = passwordsBy(STOPPED_CLOCK);
   const hash = hashOf("new");
   for (let count = 0; count < 10; count++) {
     expect(await passwords.check(ofAnn("old"), hash, "proxy")).toBe(false);
@@ -105,7 +105,7 @@ test("a repeated outdated password is rate limited, and locks out no other passw
 });
 
 test("guesses are limited per user, and to twenty per address", async () => {
-  const passwords = passwordsBy(STILL);
+  const passwords = passwordsBy(STOPPED_CLOCK);
   const guess = async (userOf: (at: number) => string) => {
     const guesses = Array.from({ length: 15 }, (_, at) =>
       passwords.check({ user: userOf(at), password: `${at}` }, null, "proxy"),

@@ -27,9 +27,9 @@ export function receiverOf(hearing: Hearing): Receiver {
     node,
     book,
     isProven,
-    meet: () => {},
-    note: () => {},
-    isOwnStateWrong: () => false,
+    recordAddress: () => {},
+    recordRequest: () => {},
+    isOwnStateCorrupt: () => false,
     isInUse: () => false,
   });
   const hear = (sender: Sender, receive: () => void) =>

@@ -14,7 +14,7 @@ import {
   acceptForward,
   acceptMembers,
   acceptRead,
-  type AskedNode,
+  type LeaderNode,
 } from "../../src/cluster/leader-rpc.ts";
 import { DivergenceCheck } from "../../src/cluster/divergence.ts";
 import type { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
@@ -91,7 +91,7 @@ export class SimServices {
     this.served.set(node.id, { generation, service, leaders });
     service.start();
     const { consistencyCheck } = service;
-    consistencyCheck.whenWrong((where) => this.accusations.push(`${node.id} ${where}`));
+    consistencyCheck.onCorruption((where) => this.accusations.push(`${node.id} ${where}`));
     new DivergenceCheck({
       node: watched,
       store,
@@ -184,7 +184,7 @@ export class SimServices {
     const call = <Reply>(
       peer: NodeId,
       timeoutMs: number,
-      ask: (asked: AskedNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>,
+      ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>,
     ) => this.call({ node, generation, peer, timeoutMs, ask });
     return {
       forward: (peer, proposals, timeoutMs) =>
@@ -192,10 +192,10 @@ export class SimServices {
       readIndex: (peer, mayLease, timeoutMs) =>
         call(peer, timeoutMs, (asked) => acceptRead(asked, mayLease ? "lease" : "quorum")),
       members: (peer, question, timeoutMs) =>
-        call(peer, timeoutMs, (asked) => acceptMembers(asked, { from: node.id, question })),
+        call(peer, timeoutMs, (asked) => acceptMembers(asked, { from: node.id, request })),
       catchUp: () => Promise.reject(new Error("no simulated client changes rights")),
       digest: (peer, question, timeoutMs) =>
-        call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.answer(question)),
+        call(peer, timeoutMs, (_asked, consistencyCheck) => consistencyCheck.respond(question)),
     };
   }
 
@@ -249,5 +249,5 @@ interface Call<Reply> {
   readonly generation: number;
   readonly peer: NodeId;
   readonly timeoutMs: number;
-  readonly ask: (asked: AskedNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>;
+  readonly ask: (asked: LeaderNode, consistencyCheck: ConsistencyCheck) => Promise<Reply>;
 }

@@ -1,7 +1,7 @@
 /** Requests and replies of every peer call, in every form that they can take. */
 import { configurationOf } from "../../src/raft/membership.ts";
 import { appendOf, heartbeatOf, n1, n2, n3 } from "./arbitrary.ts";
-import { memberQuestions, memberReplies } from "./member-examples.ts";
+import { membershipRequests, memberReplies } from "./member-examples.ts";
 import { REPORT } from "./report-example.ts";
 
 const term = 7;
@@ -86,7 +86,7 @@ export const CALL_EXAMPLES = {
     ],
   },
   members: {
-    request: [...memberQuestions, { type: "change", changes: withProfiles }],
+    request: [...membershipRequests, { type: "change", changes: withProfiles }],
     reply: memberReplies,
   },
   digest: {

@@ -8,7 +8,7 @@ import type { HttpTransport } from "../../src/transport/http-transport.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { FORWARD_COUNT_MAX } from "../../src/transport/protocol.ts";
 import { n1, n2, n3 } from "./arbitrary.ts";
-import { Lab, PATIENT_MS, until } from "./peers.ts";
+import { Lab, LONG_TIMEOUT_MS, until } from "./peers.ts";
 import { REPORT } from "./report-example.ts";
 
 const lab = new Lab();
@@ -54,7 +54,7 @@ describe("replies", () => {
         },
       },
     });
-    const reply = await connected(server.url).calls.forward(n2, put, PATIENT_MS);
+    const reply = await connected(server.url).calls.forward(n2, put, LONG_TIMEOUT_MS);
     expect(reply).toEqual({
       type: "taken",
       term,
@@ -71,8 +71,8 @@ describe("replies", () => {
     const answer = () => Promise.resolve(refused);
     const server = await lab.server({ handlers: { forward: answer, readIndex: answer } });
     const { calls } = connected(server.url);
-    expect(await calls.forward(n2, put, PATIENT_MS)).toEqual(refused);
-    expect(await calls.readIndex(n2, false, PATIENT_MS)).toEqual(refused);
+    expect(await calls.forward(n2, put, LONG_TIMEOUT_MS)).toEqual(refused);
+    expect(await calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toEqual(refused);
   });
 
   test("readIndex uses the lease only if the caller allows it", async () => {
@@ -84,8 +84,11 @@ describe("replies", () => {
     });
     const { calls } = connected(server.url);
     const confirmed = { type: "confirmed", term, index: 12 };
-    expect(await calls.readIndex(n2, false, PATIENT_MS)).toEqual({ ...confirmed, byLease: false });
-    const leased = await calls.readIndex(n2, true, PATIENT_MS);
+    expect(await calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toEqual({
+      ...confirmed,
+      byLease: false,
+    });
+    const leased = await calls.readIndex(n2, true, LONG_TIMEOUT_MS);
     expect(leased).toEqual({ ...confirmed, byLease: true });
   });
 
@@ -103,17 +106,17 @@ describe("replies", () => {
     const majority = { round: 3, chain: null, page: "fedcba9876543210" };
     const about = { term, round: 4, commandCount: 12, start: Uint8Array.of(0xff), revision: 9 };
     const question = { ...about, majority };
-    expect(await connected(server.url).calls.digest(n2, question, PATIENT_MS)).toEqual(answer);
+    expect(await connected(server.url).calls.digest(n2, question, LONG_TIMEOUT_MS)).toEqual(answer);
     expect(seen).toEqual([n1, question]);
   });
 
   test("report returns the node's status, or isUnknownPath from an older version", async () => {
     const server = await lab.server();
-    expect(await connected(server.url).calls.report(n2, null, PATIENT_MS)).toEqual(REPORT);
+    expect(await connected(server.url).calls.report(n2, null, LONG_TIMEOUT_MS)).toEqual(REPORT);
     const old = await lab.raw((socket) => {
       socket.once("data", () => socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
     });
-    const error = await failure(connected(old.url).calls.report(n2, null, PATIENT_MS));
+    const error = await failure(connected(old.url).calls.report(n2, null, LONG_TIMEOUT_MS));
     expect(error.isUnknownPath).toBe(true);
   });
 
@@ -129,7 +132,7 @@ describe("replies", () => {
         },
       },
     });
-    const reply = await connected(server.url).calls.hello(n2, null, PATIENT_MS);
+    const reply = await connected(server.url).calls.hello(n2, null, LONG_TIMEOUT_MS);
     expect(reply).toEqual({ ...about, knowsAnother: true, silentMs: 17 });
   });
 
@@ -146,7 +149,7 @@ describe("replies", () => {
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 4 } });
     const numbers = Array.from({ length: 100 }, (_, i) => i);
     const replies = await Promise.all(
-      numbers.map((i) => calls.forward(n2, [Uint8Array.of(i)], PATIENT_MS)),
+      numbers.map((i) => calls.forward(n2, [Uint8Array.of(i)], LONG_TIMEOUT_MS)),
     );
     const indexes = replies.map((r) => (r.type === "taken" ? r.positions[0]?.index : null));
     expect(indexes).toEqual(numbers);
@@ -155,7 +158,7 @@ describe("replies", () => {
   test("forward throws if the batch has too many proposals", async () => {
     const server = await lab.server();
     const many = Array.from({ length: FORWARD_COUNT_MAX + 1 }, () => Uint8Array.of(1));
-    await expect(connected(server.url).calls.forward(n2, many, PATIENT_MS)).rejects.toThrow(
+    await expect(connected(server.url).calls.forward(n2, many, LONG_TIMEOUT_MS)).rejects.toThrow(
       "too many",
     );
   });
@@ -165,7 +168,7 @@ describe("replies", () => {
     const server = await lab.server({
       handlers: { forward: () => ({ type: "taken", term, positions }) },
     });
-    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
+    const error = await failure(connected(server.url).calls.forward(n2, put, LONG_TIMEOUT_MS));
     expect(error.sent).toBe(true);
   });
 });
@@ -173,7 +176,7 @@ describe("replies", () => {
 describe("a call fails with sent: false when", () => {
   test("the connection is refused", async () => {
     const { calls } = connected(await lab.deadUrl());
-    expect(await failure(calls.forward(n2, put, PATIENT_MS))).toMatchObject({
+    expect(await failure(calls.forward(n2, put, LONG_TIMEOUT_MS))).toMatchObject({
       sent: false,
       peer: n2,
     });
@@ -186,7 +189,7 @@ describe("a call fails with sent: false when", () => {
 
   test("no address is known", async () => {
     const { calls } = connected(await lab.deadUrl());
-    expect(await failure(calls.forward("n9" as NodeId, put, PATIENT_MS))).toMatchObject({
+    expect(await failure(calls.forward("n9" as NodeId, put, LONG_TIMEOUT_MS))).toMatchObject({
       sent: false,
     });
   });
@@ -195,14 +198,14 @@ describe("a call fails with sent: false when", () => {
     const server = await lab.server();
     const transport = connected(server.url);
     await transport.close();
-    expect(await failure(transport.calls.readIndex(n2, false, PATIENT_MS))).toMatchObject({
+    expect(await failure(transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS))).toMatchObject({
       sent: false,
     });
   });
 
   test("the peer refuses this node", async () => {
     const server = await lab.server({ admission: { admit: () => "no" } });
-    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
+    const error = await failure(connected(server.url).calls.forward(n2, put, LONG_TIMEOUT_MS));
     expect(error).toMatchObject({ sent: false, refusal: "WRONG_INCARNATION" });
     expect(error.message).toBe("n2: knows n1 with another data directory");
   });
@@ -211,7 +214,7 @@ describe("a call fails with sent: false when", () => {
     const old = await lab.raw((socket) => {
       socket.on("data", () => socket.write("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n"));
     });
-    const error = await failure(connected(old.url).calls.forward(n2, put, PATIENT_MS));
+    const error = await failure(connected(old.url).calls.forward(n2, put, LONG_TIMEOUT_MS));
     expect(error).toMatchObject({ sent: false, refusal: null });
   });
 
@@ -239,7 +242,7 @@ describe("a call fails with sent: false when", () => {
     expect(await failure(calls.forward(n2, put, 20))).toMatchObject({ sent: false });
     answer();
     expect(await first).toMatchObject({ type: "confirmed" });
-    expect(await calls.forward(n2, put, PATIENT_MS)).toMatchObject({ type: "taken" });
+    expect(await calls.forward(n2, put, LONG_TIMEOUT_MS)).toMatchObject({ type: "taken" });
     expect(server.posts).toBe(2);
     expect(connections).toBe(1);
   });
@@ -248,14 +251,14 @@ describe("a call fails with sent: false when", () => {
 describe("a call fails with sent: true when", () => {
   test("the connection was cut after the request was sent", async () => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.destroy()));
-    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
+    const error = await failure(connected(server.url).calls.forward(n2, put, LONG_TIMEOUT_MS));
     expect(error).toMatchObject({ sent: true, refusal: null });
   });
 
   test("the connection was cut in the middle of a large request", async () => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.resetAndDestroy()));
     const large = [new Uint8Array(8 * 1024 * 1024)];
-    const error = await failure(connected(server.url).calls.forward(n2, large, PATIENT_MS));
+    const error = await failure(connected(server.url).calls.forward(n2, large, LONG_TIMEOUT_MS));
     expect(error.sent).toBe(true);
   });
 
@@ -263,7 +266,9 @@ describe("a call fails with sent: true when", () => {
     const server = await lab.raw((socket) => {
       socket.once("data", () => socket.end("HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nabc"));
     });
-    expect(await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS))).toMatchObject({
+    expect(
+      await failure(connected(server.url).calls.forward(n2, put, LONG_TIMEOUT_MS)),
+    ).toMatchObject({
       sent: true,
     });
   });
@@ -293,7 +298,7 @@ describe("a call fails with sent: true when", () => {
     ["is not HTTP", "hello\r\n\r\n"],
   ])("the response %s", async (_what, answer) => {
     const server = await lab.raw((socket) => socket.once("data", () => socket.write(answer)));
-    const error = await failure(connected(server.url).calls.forward(n2, put, PATIENT_MS));
+    const error = await failure(connected(server.url).calls.forward(n2, put, LONG_TIMEOUT_MS));
     expect(error).toMatchObject({ sent: true, refusal: null });
   });
 
@@ -322,7 +327,7 @@ describe("a call is never sent twice (X4)", () => {
     const { calls } = connected(server.url);
     for (let call = 1; call <= 6; call++) {
       // An empty response is invalid, so every call fails.
-      await failure(calls.forward(n2, put, PATIENT_MS));
+      await failure(calls.forward(n2, put, LONG_TIMEOUT_MS));
       expect(requests).toBe(call);
     }
     expect(server.sockets).toHaveLength(3);
@@ -340,7 +345,7 @@ describe("a call is never sent twice (X4)", () => {
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 1 } });
     for (let call = 1; call <= 50; call++) {
       const before = requests;
-      const { sent, message } = await failure(calls.forward(n2, put, PATIENT_MS));
+      const { sent, message } = await failure(calls.forward(n2, put, LONG_TIMEOUT_MS));
       expect(requests - before).toBeLessThanOrEqual(1);
       if (requests > before) expect({ sent, message }).toMatchObject({ sent: true });
     }
@@ -363,7 +368,9 @@ describe("a call is never sent twice (X4)", () => {
     const { calls } = connected(server.url, { limits: { callConnectionsMax: 3 } });
     const ids = Array.from({ length: 200 }, (_, i) => `call-${i}!`);
     const sent = await Promise.all(
-      ids.map(async (id) => (await failure(calls.forward(n2, [Buffer.from(id)], PATIENT_MS))).sent),
+      ids.map(
+        async (id) => (await failure(calls.forward(n2, [Buffer.from(id)], LONG_TIMEOUT_MS))).sent,
+      ),
     );
     for (const [i, id] of ids.entries()) {
       expect(seen.get(id) ?? 0).toBeLessThanOrEqual(1);

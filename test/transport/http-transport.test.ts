@@ -49,17 +49,17 @@ test("messages sent in one turn form one batch", async () => {
 });
 
 test("a peer of version 0.1 gets sequential requests", async () => {
-  const count = { underWay: 0, most: 0 };
+  const count = { inFlight: 0, most: 0 };
   const old = await lab.raw((socket) => {
     socket.on("data", (bytes) => {
       const text = bytes.toString("latin1");
       if (text.startsWith("GET "))
         socket.end("HTTP/1.1 404 Not Found\r\ncontent-length: 0\r\n\r\n");
       const requests = text.split("POST ").length - 1;
-      count.underWay += requests;
-      count.most = Math.max(count.most, count.underWay);
+      count.inFlight += requests;
+      count.most = Math.max(count.most, count.inFlight);
       setTimeout(() => {
-        count.underWay -= requests;
+        count.inFlight -= requests;
         socket.write("HTTP/1.1 204 No Content\r\n\r\n".repeat(requests));
       }, 5);
     });
@@ -71,7 +71,7 @@ test("a peer of version 0.1 gets sequential requests", async () => {
     transport.send(n2, [append(i)]);
     await new Promise(setImmediate);
   }
-  await until(() => stats()?.queued === 0 && count.underWay === 0, "all answered");
+  await until(() => stats()?.queued === 0 && count.inFlight === 0, "all answered");
   expect(count.most).toBe(1);
   expect(stats()?.failures).toBe(0);
 });

@@ -3,13 +3,13 @@ import type { ChangeProblem } from "../../src/raft/change.ts";
 import type { ChangeRefusal } from "../../src/raft/reconfigure.ts";
 import type { TransferRefusal } from "../../src/raft/transfer.ts";
 import type { Index, NodeId, Term } from "../../src/raft/types.ts";
-import type { MemberQuestion, MemberReply } from "../../src/transport/call-schemas.ts";
+import type { MembershipRequest, MemberReply } from "../../src/transport/call-schemas.ts";
 
 const n4 = "n4" as NodeId;
 const n5 = "n5" as NodeId;
 const peerUrl = "http://10.0.0.4:5001";
 
-export const memberQuestions: readonly MemberQuestion[] = [
+export const membershipRequests: readonly MembershipRequest[] = [
   { type: "transfer", target: null },
   { type: "transfer", target: n4 },
   { type: "change", changes: [] },

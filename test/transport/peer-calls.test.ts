@@ -49,10 +49,10 @@ describe("invalid bodies", () => {
     (...fields: readonly Packable[]) =>
     () =>
       decode(seal(fields));
-  const [asked, answered] = [members.request, members.reply].map(read);
-  const [askedDigests, gaveDigests] = [digest.request, digest.reply].map(read);
+  const [memberRequest, memberReply] = [members.request, members.reply].map(read);
+  const [digestRequest, digestReply] = [digest.request, digest.reply].map(read);
   const [proposed, indexed, chunk] = [forward.request, readIndex.reply, snapshot.request].map(read);
-  const changed = (...change: readonly Packable[]) => asked(0, [change]);
+  const changed = (...change: readonly Packable[]) => memberRequest(0, [change]);
   const url = "http://n4.test:5001";
   const many = Array.from({ length: MEMBERS_MAX + 1 }, () => [3, "n4", "", "", false]);
   const key = new Uint8Array(2);
@@ -76,21 +76,21 @@ describe("invalid bodies", () => {
     ["a chunk with a path in its name", chunk(7, "../s", 10, 0, key)],
     ["a chunk of a hidden file", chunk(7, "..", 10, 0, key)],
     ["an unknown refusal of a chunk", read(snapshot.reply)(1, 9)],
-    ["a digest request without a key", askedDigests(7, 1, 2, 3, null)],
-    ["a string as the key", askedDigests(7, 1, 2, "key", 3, null)],
-    ["majority digests without a round", askedDigests(7, 1, 2, key, 3, [chain, chain])],
-    ["an invalid majority digest", askedDigests(7, 1, 2, key, 3, [0, "chain", null])],
-    ["a reply with a missing field", gaveDigests(chain)],
-    ["a reply with an extra field", gaveDigests(chain, chain, null, chain)],
-    ["a non-numeric capacity", gaveDigests(chain, chain, ["1", false])],
-    ["a digest that is too short", gaveDigests("0123456789abcde", null, null)],
-    ["an uppercase digest", gaveDigests(null, "0123456789ABCDEF", null)],
-    ["an unknown membership request", asked(2, null)],
-    ["a membership request with an extra field", asked(1, null, 0)],
-    ["an invalid transfer target", asked(1, "a b")],
-    ["an empty target", asked(1, "")],
-    ["changes that are not a list", asked(0, "n4")],
-    ["more changes than there can be members", asked(0, many)],
+    ["a digest request without a key", digestRequest(7, 1, 2, 3, null)],
+    ["a string as the key", digestRequest(7, 1, 2, "key", 3, null)],
+    ["majority digests without a round", digestRequest(7, 1, 2, key, 3, [chain, chain])],
+    ["an invalid majority digest", digestRequest(7, 1, 2, key, 3, [0, "chain", null])],
+    ["a reply with a missing field", digestReply(chain)],
+    ["a reply with an extra field", digestReply(chain, chain, null, chain)],
+    ["a non-numeric capacity", digestReply(chain, chain, ["1", false])],
+    ["a digest that is too short", digestReply("0123456789abcde", null, null)],
+    ["an uppercase digest", digestReply(null, "0123456789ABCDEF", null)],
+    ["an unknown membership request", memberRequest(2, null)],
+    ["a membership request with an extra field", memberRequest(1, null, 0)],
+    ["an invalid transfer target", memberRequest(1, "a b")],
+    ["an empty target", memberRequest(1, "")],
+    ["changes that are not a list", memberRequest(0, "n4")],
+    ["more changes than there can be members", memberRequest(0, many)],
     ["an unknown change", changed(7, "n4", url, "", false)],
     ["a change with a missing field", changed(0, "n4", url, "")],
     ["a change with an extra field", changed(0, "n4", url, "", false, 1)],
@@ -100,18 +100,18 @@ describe("invalid bodies", () => {
     ["a move to an invalid URL", changed(4, "n4", "n4.test:5001", "", false)],
     ["an invalid incarnation", changed(0, "n4", url, "a b", false)],
     ["a flag that is a number", changed(0, "n4", url, "", 1)],
-    ["an unknown membership reply", answered(2, 0, 13)],
-    ["an unknown result variant", answered(0, 2, 13)],
-    ["a reply with a missing field", answered(0, 0)],
-    ["a negative log index", answered(0, 0, [-1, 1])],
-    ["a log position without a term", answered(0, 0, [13])],
-    ["a negative term", answered(0, 0, [13, -1])],
-    ["a refusal without a reason", answered(0, 1, 13)],
-    ["an unknown reason", answered(0, 1, [6, 0, []])],
-    ["an unknown problem", answered(0, 1, [5, 8, []])],
-    ["a problem with an invalid member name", answered(0, 1, [5, 0, ["a b"]])],
-    ["an invalid transfer target", answered(1, 0, "")],
-    ["an unknown transfer rejection", answered(1, 1, 3)],
+    ["an unknown membership reply", memberReply(2, 0, 13)],
+    ["an unknown result variant", memberReply(0, 2, 13)],
+    ["a reply with a missing field", memberReply(0, 0)],
+    ["a negative log index", memberReply(0, 0, [-1, 1])],
+    ["a log position without a term", memberReply(0, 0, [13])],
+    ["a negative term", memberReply(0, 0, [13, -1])],
+    ["a refusal without a reason", memberReply(0, 1, 13)],
+    ["an unknown reason", memberReply(0, 1, [6, 0, []])],
+    ["an unknown problem", memberReply(0, 1, [5, 8, []])],
+    ["a problem with an invalid member name", memberReply(0, 1, [5, 0, ["a b"]])],
+    ["an invalid transfer target", memberReply(1, 0, "")],
+    ["an unknown transfer rejection", memberReply(1, 1, 3)],
   ])("%s", (_what, decode) => {
     expect(decode).toThrow(MalformedError);
   });
@@ -119,10 +119,10 @@ describe("invalid bodies", () => {
   test("differ from valid ones only in the named fault", () => {
     expect(chunk(7, "s", 10, 8, key)()).toMatchObject({ offset: 8 });
     expect(indexed(1, 7, [0, "a.b"])()).toMatchObject({ leader: "a.b" });
-    expect(askedDigests(7, 1, 2, key, 3, [0, chain, null])()).toMatchObject({ revision: 3 });
-    expect(gaveDigests(null, chain, null)()).toMatchObject({ page: chain });
+    expect(digestRequest(7, 1, 2, key, 3, [0, chain, null])()).toMatchObject({ revision: 3 });
+    expect(digestReply(null, chain, null)()).toMatchObject({ page: chain });
     expect(changed(3, "n4", "", "", false)().changes).toEqual([{ type: "remove", id: "n4" }]);
-    expect(answered(0, 1, [5, 7, ["n4"]])().result).toMatchObject({ problem: "too_many" });
-    expect(answered(1, 1, 2)().result).toBe("no_target");
+    expect(memberReply(0, 1, [5, 7, ["n4"]])().result).toMatchObject({ problem: "too_many" });
+    expect(memberReply(1, 1, 2)().result).toBe("no_target");
   });
 });

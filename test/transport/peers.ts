@@ -29,7 +29,7 @@ import { eventually } from "../support/eventually.ts";
 import { REPORT } from "./report-example.ts";
 
 /** A timeout that must not expire, however long the machine stalls. */
-export const PATIENT_MS = 60_000;
+export const LONG_TIMEOUT_MS = 60_000;
 
 export function identityOf(id: NodeId): Identity {
   const peerUrl = "http://127.0.0.1:1";
@@ -95,8 +95,8 @@ export class Lab {
       format: 2,
       self: { ...identityOf(plan.id ?? n2), ...plan.self },
       admission: { admit: () => "yes", ...plan.admission },
-      handlers: { ...politeHandlers(received), ...plan.handlers },
-      onMistaken: (cluster) => mistaken.push(cluster),
+      handlers: { ...defaultHandlers(received), ...plan.handlers },
+      onForeignCluster: (cluster) => mistaken.push(cluster),
       requests: plan.requests ?? testLayer(),
       onReceived: () => {},
       urlsOf: () => [],
@@ -169,7 +169,7 @@ export class Lab {
     const transport = new HttpTransport({
       self: plan.self ?? identityOf(n1),
       limits: {
-        ...transportLimits({ heartbeatMs: PATIENT_MS / 10, electionMs: 500 }),
+        ...transportLimits({ heartbeatMs: LONG_TIMEOUT_MS / 10, electionMs: 500 }),
         backoffMinMs: 2,
         backoffMaxMs: 20,
         ...plan.limits,
@@ -189,7 +189,7 @@ export class Lab {
   }
 }
 
-function politeHandlers(received: Message[]): PeerHandlers {
+function defaultHandlers(received: Message[]): PeerHandlers {
   const term = 7 as Term;
   return {
     messages: (_sender, messages) => {

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { isRefusalCode, REFUSALS } from "../../src/transport/identity.ts";
 import { encodeMessages } from "../../src/transport/codec.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
-import { identityOf, Lab, PATIENT_MS, type RunningServer, until } from "./peers.ts";
+import { identityOf, Lab, LONG_TIMEOUT_MS, type RunningServer, until } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -150,9 +150,11 @@ describe("the transport", () => {
     for (const { transport } of [certain, doubtful]) {
       transport.setPeers(new Map([[n2, server.url]]));
     }
-    await expect(certain.transport.calls.hello(n2, null, PATIENT_MS)).rejects.toThrow("newer data");
+    await expect(certain.transport.calls.hello(n2, null, LONG_TIMEOUT_MS)).rejects.toThrow(
+      "newer data",
+    );
     expect(certain.onRefused.mock.calls.map(([, code]) => code)).toEqual(["NAME_IN_USE"]);
-    await doubtful.transport.calls.hello(n2, null, PATIENT_MS);
+    await doubtful.transport.calls.hello(n2, null, LONG_TIMEOUT_MS);
   });
 
   test("does not treat a successful hello as the end of a rejection", async () => {
@@ -160,8 +162,8 @@ describe("the transport", () => {
     const { transport, onRefused } = lab.transport();
     transport.setPeers(new Map([[n2, server.url]]));
     for (let i = 0; i < 3; i++) {
-      await transport.calls.hello(n2, null, PATIENT_MS);
-      await expect(transport.calls.readIndex(n2, false, PATIENT_MS)).rejects.toThrow(
+      await transport.calls.hello(n2, null, LONG_TIMEOUT_MS);
+      await expect(transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS)).rejects.toThrow(
         "does not know n1",
       );
     }

@@ -6,7 +6,7 @@ import type { ChunkReply } from "../../src/transport/call-schemas.ts";
 import type { SnapshotChunk } from "../../src/node/incoming-snapshot.ts";
 import { PeerLink } from "../../src/transport/peer-link.ts";
 import { n2 } from "./arbitrary.ts";
-import { Lab, PATIENT_MS, type RawServer, type RunningServer, until } from "./peers.ts";
+import { Lab, LONG_TIMEOUT_MS, type RawServer, type RunningServer, until } from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -34,7 +34,7 @@ class Receiver {
 function sender(url: string, limits = {}) {
   const reads: number[] = [];
   const { transport } = lab.transport({
-    limits: { snapshotChunkBytesMax: CHUNK, snapshotProgressTimeoutMs: PATIENT_MS, ...limits },
+    limits: { snapshotChunkBytesMax: CHUNK, snapshotProgressTimeoutMs: LONG_TIMEOUT_MS, ...limits },
     readAt: (_name, { offset, length }, done) => {
       reads.push(offset);
       setImmediate(() => done(file.subarray(offset, offset + length)));
@@ -224,13 +224,13 @@ describe("a transfer without progress", () => {
     const receiver = new Receiver();
     const advance = stopClock();
     receiver.before = () => {
-      advance(PATIENT_MS / 4);
+      advance(LONG_TIMEOUT_MS / 4);
       return null;
     };
     const server = await lab.server({ handlers: receiver });
     const start = performance.now();
     expect(await ended(sender(server.url).send())).toEqual([[true]]);
-    expect(performance.now() - start).toBeGreaterThan(6 * PATIENT_MS);
+    expect(performance.now() - start).toBeGreaterThan(6 * LONG_TIMEOUT_MS);
   });
 });
 
@@ -277,7 +277,7 @@ test("calls succeed while a transfer hangs", async () => {
   const { transport, send } = sender(server.url);
   const done = send();
   await until(() => server.posts === 1, "a chunk is under way");
-  expect(await transport.calls.readIndex(n2, false, PATIENT_MS)).toMatchObject({
+  expect(await transport.calls.readIndex(n2, false, LONG_TIMEOUT_MS)).toMatchObject({
     type: "confirmed",
   });
   expect(done).not.toHaveBeenCalled();

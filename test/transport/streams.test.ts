@@ -7,7 +7,14 @@ import type { Term } from "../../src/raft/types.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { type Admission, identityHeaders } from "../../src/transport/identity.ts";
 import { appendOf, heartbeatOf, n1, n2 } from "./arbitrary.ts";
-import { IDENTITY_LINES, identityOf, Lab, PATIENT_MS, type RunningServer, until } from "./peers.ts";
+import {
+  IDENTITY_LINES,
+  identityOf,
+  Lab,
+  LONG_TIMEOUT_MS,
+  type RunningServer,
+  until,
+} from "./peers.ts";
 
 const lab = new Lab();
 afterEach(() => lab.close());
@@ -40,9 +47,9 @@ describe("a stream carries", () => {
     const { transport } = await streaming(server);
     const { calls } = transport;
     const replies = await Promise.all([
-      calls.forward(n2, put, PATIENT_MS),
-      calls.readIndex(n2, false, PATIENT_MS),
-      calls.forward(n2, put, PATIENT_MS),
+      calls.forward(n2, put, LONG_TIMEOUT_MS),
+      calls.readIndex(n2, false, LONG_TIMEOUT_MS),
+      calls.forward(n2, put, LONG_TIMEOUT_MS),
     ]);
     expect(replies.map(({ type }) => type)).toEqual(["taken", "confirmed", "taken"]);
     expect(server.posts).toBe(0);
@@ -51,7 +58,7 @@ describe("a stream carries", () => {
   test("no large calls, as heartbeats would wait behind them", async () => {
     const server = await lab.server();
     const { transport } = await streaming(server);
-    await transport.calls.forward(n2, [new Uint8Array(100_000)], PATIENT_MS);
+    await transport.calls.forward(n2, [new Uint8Array(100_000)], LONG_TIMEOUT_MS);
     expect(server.posts).toBe(1);
   });
 
@@ -124,7 +131,7 @@ describe("a stream ends", () => {
     const server = await lab.server({ admission: { admit } });
     const { transport, onRefused } = await streaming(server);
     admit.mockReturnValue("removed");
-    expect(await failure(transport.calls.forward(n2, put, PATIENT_MS))).toMatchObject({
+    expect(await failure(transport.calls.forward(n2, put, LONG_TIMEOUT_MS))).toMatchObject({
       sent: false,
     });
     transport.send(n2, [heartbeatOf(0, 1)]);
@@ -142,7 +149,7 @@ describe("a stream ends", () => {
     const earlier = transport.calls.forward(n2, put, 10_000);
     await until(() => onForward.mock.calls.length === 1, "asked");
     admit.mockReturnValue("removed");
-    expect(await failure(transport.calls.forward(n2, put, PATIENT_MS))).toMatchObject({
+    expect(await failure(transport.calls.forward(n2, put, LONG_TIMEOUT_MS))).toMatchObject({
       sent: false,
     });
     const reply: ForwardReply = { type: "refused", reason: "busy", leader: n2, term: 1 as Term };

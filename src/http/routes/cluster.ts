@@ -9,7 +9,7 @@ import {
   memberName,
   moveChange,
   namedChange,
-  PATTERNS,
+  MEMBER_PATTERNS,
 } from "../../cluster/member-changes.ts";
 import type { MemberChanges } from "../../cluster/members.ts";
 import { type Code, noRoute } from "../errors.ts";
@@ -33,7 +33,7 @@ const CHANGES_MAX = 64;
 
 const name = z
   .string()
-  .regex(PATTERNS.member, `use ${MEMBER_RULE}`)
+  .regex(MEMBER_PATTERNS.member, `use ${MEMBER_RULE}`)
   .describe(`the member name: ${MEMBER_RULE}`);
 const peerUrl = z.string().describe("the URL at which other nodes reach it, without a path");
 
@@ -46,7 +46,7 @@ const memberBody = component("NewMember", "A member to add.", {
     .describe("voter (default): it is a learner until it has caught up"),
   incarnation: z
     .string()
-    .regex(PATTERNS.incarnation, `use ${MEMBER_RULE}`)
+    .regex(MEMBER_PATTERNS.incarnation, `use ${MEMBER_RULE}`)
     .optional()
     .describe("identifies its data directory; by default, that of the first node to join"),
 });

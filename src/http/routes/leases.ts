@@ -4,7 +4,7 @@ import type { Lease } from "../../kv/leases.ts";
 import type { LeaseId } from "../../kv/mvcc/version.ts";
 import { must } from "../../lib/assert.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { LeaseReading } from "../../service/reads.ts";
+import type { LeaseWithKeys } from "../../service/reads.ts";
 import { noSuchLease } from "../../service/refusals.ts";
 import { jsonOf } from "../json-pieces.ts";
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX, LIST_ENTRIES_DEFAULT } from "../limits.ts";
@@ -138,7 +138,7 @@ function idIn(text: string): LeaseId | null {
 }
 
 /** The cursor is the last key of the page. */
-function describeKeys({ keys, more }: LeaseReading) {
+function describeKeys({ keys, more }: LeaseWithKeys) {
   const names = keys.map((key) => {
     const { key: name, key_encoding: encoding } = describeKey(key);
     return encoding === undefined ? name : { key: name, key_encoding: encoding };

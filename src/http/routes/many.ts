@@ -3,7 +3,7 @@ import { z } from "zod";
 import { FIRST_KEY, type Key, prefixEnd } from "../../kv/mvcc/key.ts";
 import { type PageQuery, prefixRange } from "../../kv/mvcc/query.ts";
 import type { KvService } from "../../service/kv-service.ts";
-import type { Reading } from "../../service/reads.ts";
+import type { ReadResult } from "../../service/reads.ts";
 import type { ReadCall } from "../../request/call.ts";
 import { keyFrom, prefixFrom } from "../body.ts";
 import { jsonOf, LazyArray } from "../json-pieces.ts";
@@ -123,7 +123,7 @@ export const manyRoutes = [
 ];
 
 /** The state that a response 304 describes. */
-type Quiet = Pick<Reading<null>, "storeRevision" | "consistency">;
+type Quiet = Pick<ReadResult<null>, "storeRevision" | "consistency">;
 
 /**
  * Waits for a change after `since`, and resolves to null. If there is none in time, it resolves to
@@ -140,7 +140,7 @@ async function newsOrTimeout(
   if (query.wait === undefined && waitMs === 0) return null;
   if (since === undefined) throw invalid('"wait" needs "since"');
   if (start !== undefined || end !== undefined) throw invalid('"wait" needs "prefix"');
-  const { consistency } = await service.reads.reached({ ...call, mayBeAhead: true });
+  const { consistency } = await service.reads.waitAndAuthorize({ ...call, mayBeAhead: true });
   const selection = prefixRange(prefix ?? FIRST_KEY);
   const storeRevision = await changeOrQuiet(service, { selection, since, waitMs, call });
   return storeRevision === null ? null : { storeRevision, consistency };

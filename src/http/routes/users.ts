@@ -4,7 +4,7 @@ import { z } from "zod";
 import type { Permission, Role, User } from "../../kv/auth/users.ts";
 import { prefixEnd } from "../../kv/mvcc/key.ts";
 import { type KeyRange, prefixRange } from "../../kv/mvcc/query.ts";
-import { credentialsIn } from "../../service/auth/credentials.ts";
+import { parseCredentials } from "../../service/auth/credentials.ts";
 import { byteName, textOfName } from "../../service/auth/names.ts";
 import type { TokenView } from "../../service/auth/users.ts";
 import { type Call, userOf } from "../../request/call.ts";
@@ -277,7 +277,7 @@ function ownName(call: Call): string | null {
 
 /** Also those that clients of etcd get: who has found one could stay for years, not minutes. */
 function refuseTokens(call: Call, { headers }: FastifyRequest): void {
-  const { token } = credentialsIn(headers.authorization, undefined);
+  const { token } = parseCredentials(headers.authorization, undefined);
   if (userOf(call) === null || token === undefined) return;
   const text = "a token cannot create other tokens: sign in with a password or a certificate";
   throw new ServiceError("PERMISSION_DENIED", text);

@@ -76,7 +76,7 @@ async function watch(context: RouteContext<WatchQuery>, target: KeyRange): Promi
   const { service, scope, request, reply, responder, query } = context;
   const { selection, since: from, isResumed } = wantedBy(context, target);
   const call = { ...readCall({ call: context.call, query }), mayForward: true };
-  const { storeRevision } = await service.reads.reached(
+  const { storeRevision } = await service.reads.waitAndAuthorize(
     from === null ? call : { ...resuming(call, from), mayBeAhead: !isResumed },
   );
   const { raw } = reply;

@@ -82,7 +82,7 @@ export function retireOnRemoval(
     log.error(`${line} (${why})`);
     parts.service.watches.close();
     parts.opened.node.retire();
-    parts.service.depart();
+    parts.service.onRemoved();
     if (!config.exitsWhenRemoved) return;
     // Scripts wait for these lines of etcd.
     log.warn({ error: "the member has been permanently removed from the cluster" }, "server error");

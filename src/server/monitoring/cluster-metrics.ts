@@ -43,7 +43,7 @@ export const CLUSTER_METRICS: MetricTable<Parts & { readonly hasBackups: boolean
   ),
   etcd_server_proposals_pending: gauge(
     "The number of writes in progress.",
-    ({ service }) => service.load.writesUnderWay,
+    ({ service }) => service.load.writesInFlight,
   ),
   etcd_server_proposals_failed_total: counter(
     "The number of writes that failed or have an unknown outcome.",

@@ -9,12 +9,12 @@ import type { Timeouts } from "../../lib/timeouts.ts";
 import type { RaftNode } from "../../node/node.ts";
 import { callWithin } from "../../request/call.ts";
 import { asServiceError, ServiceError } from "../../request/errors.ts";
-import type { Freshness } from "../../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../../cluster/read-barrier.ts";
 import { byteName } from "./names.ts";
 import { hashForEtcd, hashToken } from "./node-secrets.ts";
 import { type Password, Passwords } from "./passwords.ts";
 import type { Permissions } from "./permissions.ts";
-import { type Proof, RememberedProofs } from "./remembered.ts";
+import { type CachedCredential, CredentialCache } from "./credential-cache.ts";
 import type { Writer } from "../writes.ts";
 
 /** The credentials of a request. The first field that is present is used. */
@@ -43,7 +43,7 @@ export interface AuthenticatorDeps {
   readonly signedTokens: SignedTokens | null;
   readonly store: KvStore;
   readonly node: Pick<RaftNode<unknown>, "clusterTime">;
-  readonly freshness: Pick<Freshness, "caughtUp">;
+  readonly readBarrier: Pick<ReadBarrier, "waitForReadIndex">;
   readonly clock: Clock;
   readonly permissions: Permissions;
   readonly writer: Pick<Writer, "propose">;
@@ -58,14 +58,14 @@ const RENEWAL_SHARE = 0.9;
 export class Authenticator {
   readonly #deps: AuthenticatorDeps;
   readonly #passwords: Passwords;
-  readonly #remembered: RememberedProofs;
+  readonly #cache: CredentialCache;
   readonly #renewing = new Set<string>();
   readonly #rehashing = new Set<string>();
 
   constructor(deps: AuthenticatorDeps) {
     this.#deps = deps;
     this.#passwords = new Passwords(deps.clock);
-    this.#remembered = new RememberedProofs(deps.clock);
+    this.#cache = new CredentialCache(deps.clock);
   }
 
   /** Whether authentication is enabled, so that each request needs a user. */
@@ -76,8 +76,8 @@ export class Authenticator {
   /** The fast path. Returns null for an anonymous client, or undefined if `identify` is needed. */
   known({ credentials, client }: AuthRequest): Author | null | undefined {
     const { token, password, certificate } = credentials;
-    if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#recall(token);
-    if (password !== undefined) return this.#recall(proofOf(password, client));
+    if (token !== undefined) return this.#ownerOf(hashToken(token)) ?? this.#lookUpCache(token);
+    if (password !== undefined) return this.#lookUpCache(cacheKeyOf(password, client));
     if (certificate === undefined) return null;
     // A certificate proves only the name, so it stays valid across changes to the user.
     return { user: byteName(certificate), authRevision: Number.MAX_SAFE_INTEGER };
@@ -91,38 +91,38 @@ export class Authenticator {
     const { token, password } = credentials;
     const isPassword = token === undefined && password !== undefined;
     // Check the rate limit first, so that guesses cannot put load on the leader.
-    if (isPassword) this.mustNotWait(password, client);
+    if (isPassword) this.checkLoginRateLimit(password, client);
     // This node may not have applied the new user, password or token yet.
-    const { freshness, clock } = this.#deps;
-    await freshness.caughtUp(callWithin(this.#deps.timeouts.requestMs, clock).deadline);
+    const { readBarrier, clock } = this.#deps;
+    await readBarrier.waitForReadIndex(callWithin(this.#deps.timeouts.requestMs, clock).deadline);
     if (isPassword) return this.verify(password, client);
     const author = this.known(request);
     if (author !== undefined) return author;
     const signed = token && (await this.#deps.signedTokens?.verify(token));
-    if (signed) return this.#remembered.add(token, signed.author, signed.leftMs);
+    if (signed) return this.#cache.add(token, signed.author, signed.leftMs);
     this.#deps.permissions.recordSignIn({ author: null, client }, "INVALID_TOKEN");
     throw new ServiceError("INVALID_TOKEN", "this token is invalid, has expired or was revoked");
   }
 
   /** Throws a ServiceError after too many wrong passwords, unless this password is cached. */
-  mustNotWait(given: Password, client: string): void {
-    if (this.#recall(proofOf(given, client)) !== undefined) return;
+  checkLoginRateLimit(given: Password, client: string): void {
+    if (this.#lookUpCache(cacheKeyOf(given, client)) !== undefined) return;
     const { user, hash } = this.#accountOf(given.user);
-    this.#passwords.mustNotWait({ user, password: given.password }, hash, client);
+    this.#passwords.checkLoginRateLimit({ user, password: given.password }, hash, client);
   }
 
   /** Rejects with WRONG_PASSWORD for both a wrong password and an unknown user. */
   async verify(given: Password, client: string): Promise<Author> {
     const { user, hash } = this.#accountOf(given.user);
-    const proof = proofOf(given, client);
+    const credential = cacheKeyOf(given, client);
     // Capture the auth revision first, because the password may change during the check.
     const author = this.#authorOf(user);
-    const isKnown = this.#recall(proof) !== undefined;
-    const isRight =
+    const isKnown = this.#lookUpCache(credential) !== undefined;
+    const isCorrect =
       isKnown || (await this.#passwords.check({ user, password: given.password }, hash, client));
-    this.#deps.permissions.recordSignIn({ author, client }, isRight ? "ok" : "WRONG_PASSWORD");
-    if (isRight && lacksBcrypt(hash)) await this.#addBcrypt(author, given.password, hash);
-    if (isRight) return isKnown ? author : this.#remembered.add(proof, author);
+    this.#deps.permissions.recordSignIn({ author, client }, isCorrect ? "ok" : "WRONG_PASSWORD");
+    if (isCorrect && lacksBcrypt(hash)) await this.#addBcrypt(author, given.password, hash);
+    if (isCorrect) return isKnown ? author : this.#cache.add(credential, author);
     throw new ServiceError("WRONG_PASSWORD", "the user or the password is wrong");
   }
 
@@ -183,8 +183,8 @@ export class Authenticator {
     await writer.propose(command, { author, client }, deadline).catch(asServiceError);
   }
 
-  #recall(proof: Proof): Author | undefined {
-    const author = this.#remembered.find(proof);
+  #lookUpCache(credential: CachedCredential): Author | undefined {
+    const author = this.#cache.find(credential);
     const { users } = this.#deps.store;
     // With authentication disabled, `refusalOf` accepts even an outdated password.
     const isStillUser = author && users.isEnabled && users.refusalOf(author, "user") === null;
@@ -192,7 +192,7 @@ export class Authenticator {
   }
 }
 
-function proofOf({ user, password }: Password, client: string): Proof {
+function cacheKeyOf({ user, password }: Password, client: string): CachedCredential {
   return { user, password, client };
 }
 
@@ -200,7 +200,7 @@ function proofOf({ user, password }: Password, client: string): Proof {
  * Parses an `Authorization` header: a password (RFC 7617) or a token (RFC 6750). etcd clients send
  * the token without a scheme. Without the header, the client certificate's name is used.
  */
-export function credentialsIn(
+export function parseCredentials(
   authorization: string | undefined,
   certificate: string | undefined,
 ): Credentials {

@@ -21,7 +21,7 @@ const HASH_BYTES = 32;
 export const PASSWORD_CHARS_MAX = 1_024;
 const SCHEME = "scrypt";
 /** A dummy hash, so that checking an unknown user takes as long as checking a wrong password. */
-const NOBODY = { salt: randomBytes(SALT_BYTES), expected: randomBytes(HASH_BYTES) };
+const DUMMY_HASH = { salt: randomBytes(SALT_BYTES), expected: randomBytes(HASH_BYTES) };
 /** 192 bits. */
 const TOKEN_BYTES = 24;
 /** Lets secret scanners recognize tokens. */
@@ -50,7 +50,7 @@ export function hashForEtcd(password: string): Promise<string> {
 }
 
 /** `known` is a hash from `hashPassword` or from etcd, or null if there is no such user. */
-export async function isPassword(password: string, known: string | null): Promise<boolean> {
+export async function verifyPassword(password: string, known: string | null): Promise<boolean> {
   if (known !== null && bcryptCostOf(known) !== null) {
     const salt = known.slice(0, BCRYPT_SALT_CHARS);
     const found = await bcrypt(password.slice(0, PASSWORD_CHARS_MAX), salt);
@@ -59,7 +59,7 @@ export async function isPassword(password: string, known: string | null): Promis
   const [, salt = "", expected = ""] = known?.split("$") ?? [];
   const wanted =
     known === null
-      ? NOBODY
+      ? DUMMY_HASH
       : { salt: Buffer.from(salt, "base64url"), expected: Buffer.from(expected, "base64url") };
   const isPossible = password.length <= PASSWORD_CHARS_MAX;
   const derived = await derive(isPossible ? password : "", wanted.salt);

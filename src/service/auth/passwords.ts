@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { RateLimit } from "../../lib/rate-limit.ts";
 import { FairShares } from "../../lib/fair-shares.ts";
 import { ServiceError } from "../../request/errors.ts";
-import { hashToken, isPassword, newToken } from "./node-secrets.ts";
+import { hashToken, verifyPassword, newToken } from "./node-secrets.ts";
 
 export interface Password {
   readonly user: string;
@@ -13,17 +13,17 @@ export interface Password {
 }
 
 /** The rate limit on wrong passwords for one user from one address. */
-const WRONG = { perSecond: 1, burst: 10 } as const;
+const FAILURES_PER_ACCOUNT = { perSecond: 1, burst: 10 } as const;
 /** The limit per address, across users. It is higher, so that one user's failures leave room. */
-const WRONG_OF_ADDRESS = { perSecond: 2, burst: 20 } as const;
+const FAILURES_PER_ADDRESS = { perSecond: 2, burst: 20 } as const;
 /** The limit on queued checks. One address cannot fill the whole queue. */
 const WAITING_MAX = 100;
 /**
  * After a wrong password, the next check is delayed by this multiple of the failed check's time.
  */
-const REST = 2;
+const FAILURE_DELAY_FACTOR = 2;
 /** The size limit of both caches. It equals the maximum number of users. */
-const KNOWN_MAX = 10_000;
+const CACHE_SIZE_MAX = 10_000;
 
 /** The rate limit keys of one attempt. */
 interface Attempt {
@@ -36,28 +36,28 @@ interface Attempt {
 
 export class Passwords {
   readonly #clock: Clock;
-  readonly #isPassword: typeof isPassword;
-  readonly #wrongOfAccount = new RateLimit(WRONG);
-  readonly #wrongOfAddress = new RateLimit(WRONG_OF_ADDRESS);
+  readonly #verifyPassword: typeof verifyPassword;
+  readonly #accountFailures = new RateLimit(FAILURES_PER_ACCOUNT);
+  readonly #addressFailures = new RateLimit(FAILURES_PER_ADDRESS);
   /**
    * The ids of failed attempts. A client with an outdated password repeats the same attempt, which
    * is not a new guess. Repeats have their own rate limit, so that they do not lock out others.
    */
   readonly #failed = new Set<string>();
-  readonly #repetitions = new RateLimit(WRONG);
-  readonly #places = new FairShares(WAITING_MAX);
+  readonly #repetitions = new RateLimit(FAILURES_PER_ACCOUNT);
+  readonly #queueSlots = new FairShares(WAITING_MAX);
   /** The callbacks that start queued checks, by address. The first address is next. */
   readonly #waiting = new Map<string, readonly (() => void)[]>();
   /** Running and queued checks. After a restart, all requests from a client share one check. */
   readonly #checks = new Map<string, Promise<boolean>>();
   /** Fast hashes of verified passwords, because one user may connect from many addresses. */
-  readonly #right = new Set<string>();
+  readonly #verified = new Set<string>();
   readonly #secret = newToken();
-  #isAtWork = false;
+  #isChecking = false;
 
-  constructor(clock: Clock, compare: typeof isPassword = isPassword) {
+  constructor(clock: Clock, compare: typeof verifyPassword = verifyPassword) {
     this.#clock = clock;
-    this.#isPassword = compare;
+    this.#verifyPassword = compare;
   }
 
   /**
@@ -82,61 +82,61 @@ export class Passwords {
 
   async #check(password: string, hash: string | null, attempt: Attempt): Promise<boolean> {
     const { id, client } = attempt;
-    this.#mustNotWait(attempt);
+    this.#checkLoginRateLimit(attempt);
     if (this.#failed.has(id)) {
       this.#repetitions.take(id, this.#clock.now());
       return false;
     }
-    if (!this.#places.hasRoom(client))
-      throw refused(1_000, "too many users are signing in at once");
-    this.#places.take(client);
-    await this.#turnOf(client);
-    let restMs = 0;
+    if (!this.#queueSlots.hasRoom(client))
+      throw rateLimited(1_000, "too many users are signing in at once");
+    this.#queueSlots.take(client);
+    await this.#waitInQueue(client);
+    let delayMs = 0;
     try {
       // Other attempts from this address may have failed while this one was queued.
-      this.#mustNotWait(attempt);
-      const begunAt = this.#clock.now();
-      const isRight = await this.#isRight(password, hash);
+      this.#checkLoginRateLimit(attempt);
+      const startedAt = this.#clock.now();
+      const isCorrect = await this.#verify(password, hash);
       const now = this.#clock.now();
-      if (!isRight) {
-        this.#noteFailure(attempt, now);
-        restMs = REST * (now - begunAt);
+      if (!isCorrect) {
+        this.#recordFailure(attempt, now);
+        delayMs = FAILURE_DELAY_FACTOR * (now - startedAt);
       }
-      return isRight;
+      return isCorrect;
     } finally {
-      this.#places.release(client);
-      this.#clock.after(restMs, () => this.#next());
+      this.#queueSlots.release(client);
+      this.#clock.after(delayMs, () => this.#next());
     }
   }
 
-  #noteFailure({ id, account, client }: Attempt, now: number): void {
-    this.#wrongOfAccount.take(account, now);
-    this.#wrongOfAddress.take(client, now);
+  #recordFailure({ id, account, client }: Attempt, now: number): void {
+    this.#accountFailures.take(account, now);
+    this.#addressFailures.take(client, now);
     this.#repetitions.take(id, now);
-    if (this.#failed.size >= KNOWN_MAX) this.#failed.clear();
+    if (this.#failed.size >= CACHE_SIZE_MAX) this.#failed.clear();
     this.#failed.add(id);
   }
 
-  async #isRight(password: string, hash: string | null): Promise<boolean> {
+  async #verify(password: string, hash: string | null): Promise<boolean> {
     const id = hashToken(JSON.stringify([this.#secret, hash, password]));
-    if (this.#right.has(id)) return true;
-    if (!(await this.#isPassword(password, hash))) return false;
-    if (this.#right.size >= KNOWN_MAX) this.#right.clear();
-    this.#right.add(id);
+    if (this.#verified.has(id)) return true;
+    if (!(await this.#verifyPassword(password, hash))) return false;
+    if (this.#verified.size >= CACHE_SIZE_MAX) this.#verified.clear();
+    this.#verified.add(id);
     return true;
   }
 
   /** Serves addresses round-robin, so that one that is guessing does not delay the others. */
-  #turnOf(client: string): Promise<void> {
+  #waitInQueue(client: string): Promise<void> {
     return new Promise((begin) => {
       this.#waiting.set(client, [...(this.#waiting.get(client) ?? []), begin]);
-      if (!this.#isAtWork) this.#next();
+      if (!this.#isChecking) this.#next();
     });
   }
 
   #next(): void {
     const [first] = this.#waiting;
-    this.#isAtWork = first !== undefined;
+    this.#isChecking = first !== undefined;
     if (first === undefined) return;
     const [client, [begin, ...others]] = first;
     this.#waiting.delete(client);
@@ -145,23 +145,23 @@ export class Passwords {
   }
 
   /** Throws a ServiceError if too many wrong passwords came from this address. */
-  mustNotWait(given: Password, hash: string | null, client: string): void {
-    this.#mustNotWait(this.#attemptOf(given, hash, client));
+  checkLoginRateLimit(given: Password, hash: string | null, client: string): void {
+    this.#checkLoginRateLimit(this.#attemptOf(given, hash, client));
   }
 
-  #mustNotWait({ id, account, client }: Attempt): void {
+  #checkLoginRateLimit({ id, account, client }: Attempt): void {
     const now = this.#clock.now();
     const waitMs = this.#failed.has(id)
       ? this.#repetitions.waitMs(id, now)
       : Math.max(
-          this.#wrongOfAccount.waitMs(account, now),
-          this.#wrongOfAddress.waitMs(client, now),
+          this.#accountFailures.waitMs(account, now),
+          this.#addressFailures.waitMs(client, now),
         );
-    if (waitMs > 0) throw refused(waitMs, "too many wrong passwords came from this address");
+    if (waitMs > 0) throw rateLimited(waitMs, "too many wrong passwords came from this address");
   }
 }
 
-function refused(waitMs: number, why: string): ServiceError {
+function rateLimited(waitMs: number, why: string): ServiceError {
   const details = { retry_after_ms: Math.ceil(waitMs) };
   return new ServiceError("TOO_MANY_REQUESTS", `${why}: wait before trying again`, { details });
 }

@@ -37,7 +37,7 @@ export class Permissions {
     const { audit, store } = this.#deps;
     if (audit === null && !store.users.isEnabled) return;
     for (const need of needs) {
-      this.#judge(actor, need);
+      this.#check(actor, need);
       const action = actionFor(need);
       if (action !== null) this.#record(actor, [action], "ok");
     }
@@ -48,7 +48,7 @@ export class Permissions {
    * a ServiceError if the client is not an operator.
    */
   async operate<T>(actor: Actor, what: readonly string[], work: () => Promise<T>): Promise<T> {
-    this.#deps.audit?.mustWork();
+    this.#deps.audit?.requireWritable();
     const actions = what.map((about) => ({ action: "operate", about }));
     try {
       const refusal = this.refusalOf(actor, "operator");
@@ -63,8 +63,8 @@ export class Permissions {
   }
 
   /** An early check that throws unless the client is an operator. `operate` checks again. */
-  mustBeOperator(actor: Actor): void {
-    this.#judge(actor, "operator");
+  requireOperator(actor: Actor): void {
+    this.#check(actor, "operator");
   }
 
   recordSignIn(actor: Actor, result: "ok" | "WRONG_PASSWORD" | "INVALID_TOKEN"): void {
@@ -79,10 +79,10 @@ export class Permissions {
 
   /** Records a write in the audit log when its outcome is known. */
   recordWrite(actor: Actor, command: PlainCommand, written: Promise<KvResult>): Promise<KvResult> {
-    return this.#deps.audit === null ? written : this.#recorded(actor, command, written);
+    return this.#deps.audit === null ? written : this.#recordWhenDone(actor, command, written);
   }
 
-  async #recorded(
+  async #recordWhenDone(
     actor: Actor,
     plain: PlainCommand,
     written: Promise<KvResult>,
@@ -102,8 +102,8 @@ export class Permissions {
   }
 
   /** Checks one permission. Only a denial is recorded. */
-  #judge(actor: Actor, need: AccessRequirement): void {
-    this.#deps.audit?.mustWork();
+  #check(actor: Actor, need: AccessRequirement): void {
+    this.#deps.audit?.requireWritable();
     const refusal = this.refusalOf(actor, need);
     if (refusal === null) return;
     this.#record(actor, [actionFor(need) ?? { action: "ask" }], refusal.code);

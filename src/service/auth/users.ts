@@ -5,7 +5,7 @@ import type { AccessRequirement, Role, User } from "../../kv/auth/users.ts";
 import type { KvStore } from "../../kv/store.ts";
 import { type Call, userOf } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
-import type { Freshness } from "../../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../../cluster/read-barrier.ts";
 import { accessRefused, refusalError } from "../refusals.ts";
 import type { Authenticator, AuthenticatorDeps } from "./credentials.ts";
 import { byteName, textOfName, tokenId } from "./names.ts";
@@ -19,7 +19,7 @@ import { FIXED } from "../../kv/rules.ts";
 import { cancelled } from "../../request/scope.ts";
 
 export interface UserAdminDeps extends AuthenticatorDeps {
-  readonly freshness: Freshness;
+  readonly readBarrier: ReadBarrier;
   readonly authenticator: Authenticator;
   readonly propagation: Propagation;
   readonly scheduler: Scheduler;
@@ -48,7 +48,7 @@ const SESSION_MS = 300_000;
 export class UserAdmin {
   readonly #deps: UserAdminDeps;
   /** Serializes password hashing, which shares the thread pool with disk I/O. */
-  #hashed: Promise<unknown> = Promise.resolve();
+  #hashQueue: Promise<unknown> = Promise.resolve();
 
   constructor(deps: UserAdminDeps) {
     this.#deps = deps;
@@ -56,8 +56,8 @@ export class UserAdmin {
 
   /** Resolves when all reachable members have applied the change. Its names are byte strings. */
   async change(change: AuthChange, call: Call): Promise<void> {
-    const { freshness, writer, propagation } = this.#deps;
-    await freshness.admit(call);
+    const { readBarrier, writer, propagation } = this.#deps;
+    await readBarrier.checkForwarding(call);
     // The call's idempotency key is not needed, because repeating the change is harmless.
     const result = await writer.propose({ type: "auth", change }, call, call.deadline);
     if (!result.ok) throw refusalError(result);
@@ -95,13 +95,13 @@ export class UserAdmin {
   /** Like `change`, but returns the changed user. */
   async changeUser(change: Extract<AuthChange, { user: string }>, call: Call): Promise<User> {
     await this.change(change, call);
-    return this.#shown(({ users }) => users.get(change.user));
+    return this.#readBack(({ users }) => users.get(change.user));
   }
 
   /** Like `change`, but returns the changed role. */
   async changeRole(change: Extract<AuthChange, { role: string }>, call: Call): Promise<Role> {
     await this.change(change, call);
-    return this.#shown(({ roles }) => roles.get(change.role));
+    return this.#readBack(({ roles }) => roles.get(change.role));
   }
 
   /** Creates the role, or replaces its permissions. */
@@ -116,9 +116,9 @@ export class UserAdmin {
 
   /** Verifies the password, and resolves to a session token. */
   async login(password: Password, call: Call): Promise<string> {
-    const { store, freshness, authenticator, signedTokens } = this.#deps;
-    authenticator.mustNotWait(password, call.client);
-    await freshness.caughtUp(call.deadline);
+    const { store, readBarrier, authenticator, signedTokens } = this.#deps;
+    authenticator.checkLoginRateLimit(password, call.client);
+    await readBarrier.waitForReadIndex(call.deadline);
     if (!store.users.isEnabled)
       throw new ServiceError("AUTH_NOT_ENABLED", "there are no users yet");
     const author = await authenticator.verify(password, call.client);
@@ -212,8 +212,8 @@ export class UserAdmin {
     call: Call,
     read: (users: KvStore["users"]) => Found,
   ): Promise<Found> {
-    const { store, freshness, permissions } = this.#deps;
-    await freshness.catchUp(call);
+    const { store, readBarrier, permissions } = this.#deps;
+    await readBarrier.waitLinearizable(call);
     permissions.authorize(call, need);
     return read(store.users);
   }
@@ -224,8 +224,8 @@ export class UserAdmin {
     call: Call,
     read: (users: KvStore["users"]) => Found,
   ): Promise<Found> {
-    const { store, freshness, permissions, scheduler } = this.#deps;
-    await freshness.catchUp(call);
+    const { store, readBarrier, permissions, scheduler } = this.#deps;
+    await readBarrier.waitLinearizable(call);
     await takeTurn(scheduler, call, listBytes(FIXED.usersMax));
     permissions.authorize(call, need);
     return read(store.users);
@@ -234,7 +234,7 @@ export class UserAdmin {
   /**
    * Reads back a change without a permission check: it may have revoked the author's own access.
    */
-  #shown<Found>(read: (users: KvStore["users"]) => Found | undefined): Found {
+  #readBack<Found>(read: (users: KvStore["users"]) => Found | undefined): Found {
     const found = read(this.#deps.store.users);
     if (found !== undefined) return found;
     throw new ServiceError(
@@ -251,12 +251,12 @@ export class UserAdmin {
       const text = `a password has at most ${PASSWORD_CHARS_MAX} characters`;
       throw new ServiceError("INVALID_PARAM", text);
     }
-    const hash = this.#hashed.then(() => {
+    const hash = this.#hashQueue.then(() => {
       // Skip disconnected clients, whose queued hashes could delay the others for minutes.
       if (call.scope?.isClosed === true) throw cancelled();
       return hashPassword(password);
     });
-    this.#hashed = hash.catch(() => {});
+    this.#hashQueue = hash.catch(() => {});
     return hash;
   }
 

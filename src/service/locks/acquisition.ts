@@ -15,7 +15,7 @@ import type { Call } from "../../request/call.ts";
 import { ServiceError } from "../../request/errors.ts";
 import {
   compareOf,
-  entering,
+  enqueueCommand,
   keyFor,
   type LockRequest,
   ownerIn,
@@ -45,7 +45,7 @@ export interface Acquired {
 
 export class Acquisition {
   readonly #deps: AcquisitionDeps;
-  readonly #wanted: LockRequest;
+  readonly #request: LockRequest;
   readonly #call: Call;
   readonly #key: Key;
   readonly #prefix: Key;
@@ -60,7 +60,7 @@ export class Acquisition {
 
   constructor(deps: AcquisitionDeps, wanted: LockRequest, call: Call) {
     this.#deps = deps;
-    this.#wanted = wanted;
+    this.#request = wanted;
     this.#call = call;
     this.#key = keyFor(wanted.name, wanted.owner);
     this.#prefix = prefixOf(wanted.name);
@@ -73,7 +73,7 @@ export class Acquisition {
       const held = await this.#waitInQueue();
       return { held, isReplay: isRepeated && held.createRevision < enteredAt };
     } catch (error) {
-      throw afterEntering(error);
+      throw withUnknownOutcome(error);
     }
   }
 
@@ -88,8 +88,8 @@ export class Acquisition {
       return false;
     }
     // A retry must produce the same command on every node and release. This TTL is shortened later.
-    const { owner, ttlMs, waitMs } = this.#wanted;
-    const command = entering(this.#key, owner, ttlMs + waitMs);
+    const { owner, ttlMs, waitMs } = this.#request;
+    const command = enqueueCommand(this.#key, owner, ttlMs + waitMs);
     const result = await this.#deps.writer.once(idempotencyKey, command);
     if (result.isReplay === true) await this.#enter();
     else this.#onEntered(result);
@@ -98,9 +98,9 @@ export class Acquisition {
 
   async #enter(): Promise<void> {
     const { writer, leases } = this.#deps;
-    const { owner, ttlMs, waitMs } = this.#wanted;
+    const { owner, ttlMs, waitMs } = this.#request;
     const keyTtlMs = waitMs === 0 ? ttlMs : leases.ttlMs(ttlMs);
-    this.#onEntered(await writer.write(entering(this.#key, owner, keyTtlMs)));
+    this.#onEntered(await writer.write(enqueueCommand(this.#key, owner, keyTtlMs)));
   }
 
   #onEntered(result: KvResult): void {
@@ -114,7 +114,7 @@ export class Acquisition {
 
   async #waitInQueue(): Promise<KeyValue> {
     const { clock, store, queues, isClosed } = this.#deps;
-    const { waitMs, keepsPlace = false } = this.#wanted;
+    const { waitMs, keepsPlace = false } = this.#request;
     const until = (clock.now() + waitMs) as Millis;
     for (;;) {
       const queue = queues.at(this.#prefix);
@@ -142,27 +142,27 @@ export class Acquisition {
   async #keepWaiting(own: KeyValue, until: Millis): Promise<void> {
     const { clock, leases } = this.#deps;
     const lease = leases.of(own);
-    if (lease === null) return this.#nextTurn(until);
-    const ttlMs = leases.ttlMs(this.#wanted.ttlMs);
+    if (lease === null) return this.#waitForWakeup(until);
+    const ttlMs = leases.ttlMs(this.#request.ttlMs);
     if (lease.ttlMs > ttlMs && this.#mayShorten(own)) return this.#replaceLease(own, { ttlMs });
     this.#renewAt ??= (clock.now() + leases.intervalMs(lease)) as Millis;
     if (leases.isRenewable(lease)) {
       const stop = leases.keepAlive(lease, this.#renewAt);
-      await this.#nextTurn(until);
+      await this.#waitForWakeup(until);
       this.#renewAt = stop();
     } else if (clock.now() >= this.#renewAt) await this.#replaceLease(own, lease);
-    else await this.#nextTurn(Math.min(until, this.#renewAt) as Millis);
+    else await this.#waitForWakeup(Math.min(until, this.#renewAt) as Millis);
   }
 
   async #replaceLease(own: KeyValue, { ttlMs }: Pick<Lease, "ttlMs">): Promise<void> {
-    const revision = await this.#putSince(own, { kind: "ttl", ttlMs });
+    const revision = await this.#putIfUnchanged(own, { kind: "ttl", ttlMs });
     if (revision === null) return;
     this.#renewAt = null;
     if (own.modRevision === this.#revision) this.#revision = revision;
   }
 
   /** Resolves when the key may be the oldest or deleted, at `until`, or if the client is gone. */
-  #nextTurn(until: Millis): Promise<void> {
+  #waitForWakeup(until: Millis): Promise<void> {
     const { clock, queues } = this.#deps;
     return new Promise((resolve) => {
       const finish = () => {
@@ -172,7 +172,7 @@ export class Acquisition {
         resolve();
       };
       const stopTimer = clock.after(Math.ceil(until - clock.now()), finish);
-      const stopWaiting = queues.whenTurn(this.#prefix, this.#key, finish);
+      const stopWaiting = queues.whenFirstInQueue(this.#prefix, this.#key, finish);
       const stopListening = this.#call.scope?.onClose(finish);
     });
   }
@@ -183,7 +183,7 @@ export class Acquisition {
    * in the meantime.
    */
   async #claim(own: KeyValue): Promise<boolean> {
-    const { ttlMs, waitMs } = this.#wanted;
+    const { ttlMs, waitMs } = this.#request;
     const mayShorten = this.#mayShorten(own);
     const isLonger = !mayShorten && this.#leftMs(own) >= ttlMs;
     // After a wait this node's state may be old: only a write proves that the key still exists.
@@ -191,7 +191,7 @@ export class Acquisition {
     const hasTtl = mayShorten || isLonger;
     if (isFresh && hasTtl && this.#deps.queues.holderAt(this.#prefix) !== null) return true;
     const lease: LeaseChoice = isLonger ? { kind: "keep" } : { kind: "ttl", ttlMs };
-    return (await this.#putSince(own, lease)) !== null;
+    return (await this.#putIfUnchanged(own, lease)) !== null;
   }
 
   /** Whether no other request relies on the key's TTL. */
@@ -207,9 +207,9 @@ export class Acquisition {
   }
 
   /** Puts the key and returns the revision, or null if it was put since `own` was read. */
-  #putSince(own: KeyValue, lease: LeaseChoice): Promise<number | null> {
+  #putIfUnchanged(own: KeyValue, lease: LeaseChoice): Promise<number | null> {
     const isSame = compareOf(own.key, "modRevision", own.modRevision);
-    return this.#deps.writer.guarded(isSame, putOf(own.key, this.#wanted.owner, lease));
+    return this.#deps.writer.guarded(isSame, putOf(own.key, this.#request.owner, lease));
   }
 
   /** Deletes the key, unless another request of this owner may hold the lock or wait with it. */
@@ -225,7 +225,7 @@ export class Acquisition {
 
   #refuse(): never {
     const { writer, queues } = this.#deps;
-    const { name } = this.#wanted;
+    const { name } = this.#request;
     // The permission may have been revoked during the wait.
     writer.authorizeRead(name);
     const holder = queues.holderAt(this.#prefix);
@@ -235,7 +235,7 @@ export class Acquisition {
 }
 
 /** After an error, the key stays queued and may still get the lock, so the outcome is unknown. */
-function afterEntering(error: unknown): unknown {
+function withUnknownOutcome(error: unknown): unknown {
   if (!(error instanceof ServiceError)) return error;
   const isOver = error.code === "LOCK_HELD" || error.code === "SHUTTING_DOWN";
   if (isOver || error.outcome === "unknown") return error;

@@ -84,7 +84,7 @@ export function tooManyKeys(name: string): ServiceError {
   return new ServiceError("OVERLOADED", `${text}: delete the keys that are not lock requests`);
 }
 
-export function tooManyWait(name: string): ServiceError {
+export function tooManyWaiters(name: string): ServiceError {
   return new ServiceError(
     "OVERLOADED",
     `the queue of the lock "${name}" is full, with ${QUEUE_MAX} requests`,
@@ -131,7 +131,7 @@ export interface LockRequest {
  * The command that adds a request's key to the queue. If the owner's key exists already, it keeps
  * its position and lease, and only gets a new mod revision.
  */
-export function entering(key: Key, owner: string, ttlMs: number): PlainCommand {
+export function enqueueCommand(key: Key, owner: string, ttlMs: number): PlainCommand {
   const success = [putOf(key, owner, { kind: "ttl", ttlMs })];
   const failure = [putOf(key, owner, { kind: "keep" })];
   return { type: "txn", compares: [absent(key)], success, failure };

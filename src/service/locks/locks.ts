@@ -4,7 +4,7 @@
  * when its key expires. The key's create revision is a fencing token, which increases with every
  * holder.
  */
-import type { Freshness } from "../../cluster/read-barrier.ts";
+import type { ReadBarrier } from "../../cluster/read-barrier.ts";
 import type { Key } from "../../kv/mvcc/key.ts";
 import type { KeyValue } from "../../kv/mvcc/version.ts";
 import type { KvStore } from "../../kv/store.ts";
@@ -27,7 +27,7 @@ import {
   removalOf,
   sameEntry,
   tooManyKeys,
-  tooManyWait,
+  tooManyWaiters,
   wasHeld,
 } from "./layout.ts";
 import { LockWriter, type LockWriterDeps } from "./lock-writer.ts";
@@ -38,7 +38,7 @@ export interface LocksDeps extends LockWriterDeps, WaiterLeasesDeps {
   readonly store: KvStore;
   readonly node: LockQueuesDeps["node"];
   readonly scheduler: Scheduler;
-  readonly freshness: Freshness;
+  readonly readBarrier: ReadBarrier;
 }
 
 /** A lock that is held. */
@@ -51,14 +51,14 @@ export interface HeldLock {
 }
 
 /** `isReplay`: this is the result of an earlier request with the same idempotency key. */
-export interface TakenLock extends HeldLock {
+export interface AcquiredLock extends HeldLock {
   readonly isReplay: boolean;
 }
 
 export interface ReleasedLock {
   /** False if the lock was not held with this token. */
   readonly released: boolean;
-  /** See TakenLock. */
+  /** See AcquiredLock. */
   readonly isReplay: boolean;
 }
 
@@ -104,8 +104,8 @@ export class Locks {
    * LOCK_HELD if the wait times out or the client disconnects. The request's key is then deleted,
    * unless another request with the same owner uses it.
    */
-  async acquire(request: LockRequest, call: Call): Promise<TakenLock> {
-    await this.#deps.freshness.admit(call);
+  async acquire(request: LockRequest, call: Call): Promise<AcquiredLock> {
+    await this.#deps.readBarrier.checkForwarding(call);
     const writer = new LockWriter(this.#deps, call);
     writer.authorizeRead(request.name);
     this.#checkQueue(request);
@@ -126,7 +126,7 @@ export class Locks {
 
   /** Renews the lock. Rejects with LOCK_HELD if it is not held with this token. */
   async renew(holding: LockToken, ttlMs: number, call: Call): Promise<HeldLock> {
-    await this.#deps.freshness.admit(call);
+    await this.#deps.readBarrier.checkForwarding(call);
     const writer = new LockWriter(this.#deps, call);
     const held = await this.#find(holding, writer);
     if (held === null) throw notHeld(holding.name);
@@ -140,7 +140,7 @@ export class Locks {
    * and a retry completes a release that the first attempt did not finish.
    */
   async release(holding: LockToken, call: Call): Promise<ReleasedLock> {
-    await this.#deps.freshness.admit(call);
+    await this.#deps.readBarrier.checkForwarding(call);
     const { idempotencyKey } = call;
     const writer = new LockWriter(this.#deps, call);
     if (idempotencyKey === null) {
@@ -160,7 +160,7 @@ export class Locks {
   }
 
   async state(name: string, call: Call): Promise<LockState> {
-    await this.#deps.freshness.catchUp(call);
+    await this.#deps.readBarrier.waitLinearizable(call);
     await takeTurn(this.#deps.scheduler, call);
     new LockWriter(this.#deps, call).authorizeRead(name);
     const { count } = this.#queue(name);
@@ -169,7 +169,7 @@ export class Locks {
 
   /** Lists held locks, starting at the key `from`, or at the first lock if it is null. */
   async list(from: Key | null, limit: number, call: Call): Promise<LockList> {
-    await this.#deps.freshness.catchUp(call);
+    await this.#deps.readBarrier.waitLinearizable(call);
     await takeTurn(this.#deps.scheduler, call, workBytes(limit * LISTED_LOCK_BYTES));
     // Authorize from the cursor: a forged cursor before the lock prefix would reveal other keys.
     const key = from ?? ALL_LOCKS.key;
@@ -180,7 +180,7 @@ export class Locks {
   }
 
   async #find({ name, token }: LockToken, writer: LockWriter): Promise<KeyValue | null> {
-    await this.#deps.freshness.caughtUp(writer.deadline());
+    await this.#deps.readBarrier.waitForReadIndex(writer.deadline());
     writer.authorizeRead(name);
     const { oldest } = this.#queue(name);
     return oldest?.createRevision === token ? oldest : null;
@@ -189,7 +189,7 @@ export class Locks {
   /** Throws OVERLOADED if the queue is full, unless this owner is in it. */
   #checkQueue({ name, owner }: LockRequest): void {
     const isQueued = this.queues.has(keyFor(name, owner));
-    if (this.#queue(name).count >= QUEUE_MAX && !isQueued) throw tooManyWait(name);
+    if (this.#queue(name).count >= QUEUE_MAX && !isQueued) throw tooManyWaiters(name);
   }
 
   /** Throws OVERLOADED if the queue is too long to be read. */

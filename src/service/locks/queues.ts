@@ -90,7 +90,7 @@ export class LockQueues {
    * Calls `done` when the key becomes the oldest in its queue, or is deleted. Spurious wakeups are
    * possible. Returns a cancel function.
    */
-  whenTurn(prefix: Key, key: Key, done: () => void): () => void {
+  whenFirstInQueue(prefix: Key, key: Key, done: () => void): () => void {
     if (this.#waiting.size === 0) {
       this.#seen = this.#deps.store.revision;
       this.#lengths.clear();
@@ -118,12 +118,12 @@ export class LockQueues {
     const { node, store } = this.#deps;
     node.whenReached(asIndex(node.status().applied + 1), () => {
       this.#isWatching = false;
-      if (store.revision > this.#seen) this.#look();
+      if (store.revision > this.#seen) this.#handleChanges();
       this.#watch();
     });
   }
 
-  #look(): void {
+  #handleChanges(): void {
     const { store } = this.#deps;
     const from = this.#seen + 1;
     this.#seen = store.revision;

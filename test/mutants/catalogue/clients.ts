@@ -43,8 +43,8 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: writes,
-        from: "(!this.#isTaken && this.#withdraw());",
-        to: "(!this.#isTaken && (this.#withdraw() || true));",
+        from: "(!this.#isAppended && this.#withdraw());",
+        to: "(!this.#isAppended && (this.#withdraw() || true));",
       },
     ],
     tests: ["test/service"],
@@ -260,7 +260,7 @@ export const clients: readonly Mutation[] = [
     edits: [
       {
         file: writes,
-        from: 'if (reply === "busy") return this.#waitForRoom();',
+        from: 'if (reply === "busy") return this.#backOff();',
         to: 'if (reply === "busy") return this.#finish(overloaded());',
       },
     ],

@@ -10,7 +10,7 @@ const quarantine = "src/server/quarantine.ts";
 const store = "src/kv/store.ts";
 
 const kv = ["test/kv/digest.test.ts"];
-const service = ["test/service/divergence.test.ts"];
+const service = ["test/cluster/divergence.test.ts"];
 const integration = ["test/integration/divergence.full.test.ts"];
 
 export const divergence: readonly Mutation[] = [
@@ -104,8 +104,8 @@ export const divergence: readonly Mutation[] = [
     edits: [
       {
         file: consistencyCheck,
-        from: "if (question.term !== term || question.round !== majority.round) return;",
-        to: "if (question.term !== term) return;",
+        from: "if (request.term !== term || request.round !== majority.round) return;",
+        to: "if (request.term !== term) return;",
       },
     ],
     tests: service,

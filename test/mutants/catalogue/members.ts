@@ -62,7 +62,7 @@ export const members: readonly Mutation[] = [
         to: 'return "committed";',
       },
     ],
-    tests: ["test/service/members.test.ts"],
+    tests: ["test/cluster/members.test.ts"],
   },
   {
     id: "M4-leaver-calls-all-done",
@@ -74,7 +74,7 @@ export const members: readonly Mutation[] = [
         to: 'return "done";',
       },
     ],
-    tests: ["test/service/members.test.ts"],
+    tests: ["test/cluster/members.test.ts"],
   },
   {
     id: "M4-leaver-counts-itself",
@@ -226,7 +226,7 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: "src/cluster/peers.ts",
-        from: "if (tried !== undefined) this.#try(id, [...others, tried]);",
+        from: "if (tried !== undefined) this.#setCandidates(id, [...others, tried]);",
         to: "void [tried, others];",
       },
     ],
@@ -238,8 +238,8 @@ export const members: readonly Mutation[] = [
     edits: [
       {
         file: "src/cluster/peers.ts",
-        from: "    peer.candidates = [];\n    peer.sent = peerUrl",
-        to: "    peer.sent = peerUrl",
+        from: "    peer.candidates = [];\n    peer.advertised = peerUrl",
+        to: "    peer.advertised = peerUrl",
       },
     ],
     tests: ["test/cluster/peers.test.ts"],

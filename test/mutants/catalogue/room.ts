@@ -1,7 +1,7 @@
 /** Planted bugs: where there is no room for more. */
 import type { Mutation } from "../mutation.ts";
 
-const keeper = "src/cluster/quota-keeper.ts";
+const keeper = "src/cluster/quota-manager.ts";
 const quota = "src/kv/quota.ts";
 
 export const room: readonly Mutation[] = [
@@ -65,7 +65,7 @@ export const room: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/writes.ts",
-        from: "freshness.caughtUp(this.#deadline).then(decide);",
+        from: "readBarrier.waitForReadIndex(this.#deadline).then(decide);",
         to: "Promise.resolve().then(decide);",
       },
     ],
@@ -124,7 +124,7 @@ export const room: readonly Mutation[] = [
     id: "Q1-largest-member-decides",
     breaks: "The quota is what the member with the most memory can hold.",
     edits: [{ file: keeper, from: "Math.min(...capacities", to: "Math.max(...capacities" }],
-    tests: ["test/service/quota-keeper.test.ts"],
+    tests: ["test/cluster/quota-manager.test.ts"],
   },
   {
     id: "W4-low-disk-is-forgotten",
@@ -133,7 +133,7 @@ export const room: readonly Mutation[] = [
     edits: [
       { file: keeper, from: "isComplete ? capacities : [...capacities, quota]", to: "capacities" },
     ],
-    tests: ["test/service/quota-keeper.test.ts"],
+    tests: ["test/cluster/quota-manager.test.ts"],
   },
   {
     id: "Q1-leased-keys-count-half",

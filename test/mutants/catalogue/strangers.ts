@@ -4,7 +4,7 @@ import type { Mutation } from "../mutation.ts";
 const plausible = "src/raft/plausibility.ts";
 const transfer = "src/raft/transfer.ts";
 const admission = "src/cluster/admission.ts";
-const proofs = "src/cluster/proofs.ts";
+const proofs = "src/cluster/peer-verifier.ts";
 const recover = "src/bootstrap/recover.ts";
 const peerServer = "src/transport/peer-server.ts";
 const tlsListener = "src/net/tls.ts";
@@ -47,11 +47,11 @@ export const strangers: readonly Mutation[] = [
     edits: [
       {
         file: proofs,
-        from: "answers).then(() => resolve(false)",
-        to: "answers).then(() => resolve(true)",
+        from: "responses).then(() => resolve(false)",
+        to: "responses).then(() => resolve(true)",
       },
     ],
-    tests: ["test/cluster/proofs.test.ts"],
+    tests: ["test/cluster/peer-verifier.test.ts"],
   },
   {
     id: "E15-forged-term-stays",

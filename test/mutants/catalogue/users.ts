@@ -5,7 +5,7 @@ const needs = "src/kv/auth/authorize.ts";
 const users = "src/kv/auth/users.ts";
 const locks = "src/service/locks/locks.ts";
 const judged = ["test/kv/auth.test.ts"];
-const taken = ["test/service/taken-rights.test.ts"];
+const taken = ["test/service/revoked-permissions.test.ts"];
 
 export const userRights: readonly Mutation[] = [
   {
@@ -99,8 +99,8 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/reads.ts",
-        from: "await this.reached(call);",
-        to: "await this.reached(call, ...needs);",
+        from: "await this.waitAndAuthorize(call);",
+        to: "await this.waitAndAuthorize(call, ...needs);",
       },
       {
         file: "src/service/reads.ts",
@@ -124,8 +124,8 @@ export const userRights: readonly Mutation[] = [
     edits: [
       {
         file: "src/service/kv-service.ts",
-        from: "await this.#freshness.catchUp(call);\n    this.permissions",
-        to: "await this.#freshness.admit(call);\n    this.permissions",
+        from: "await this.#readBarrier.waitLinearizable(call);\n    this.permissions",
+        to: "await this.#readBarrier.checkForwarding(call);\n    this.permissions",
       },
     ],
     tests: taken,
@@ -231,9 +231,9 @@ export const userRights: readonly Mutation[] = [
     breaks: "A password that somebody uses can be guessed from anywhere without a limit.",
     edits: [
       {
-        file: "src/service/auth/remembered.ts",
-        from: "[this.#secret, proof]",
-        to: '[this.#secret, proof], ["user", "password"]',
+        file: "src/service/auth/credential-cache.ts",
+        from: "[this.#secret, credential]",
+        to: '[this.#secret, credential], ["user", "password"]',
       },
     ],
     tests: ["test/service/passwords.test.ts"],

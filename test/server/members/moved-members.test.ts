@@ -18,10 +18,10 @@ function configurationOf(...ids: readonly NodeId[]) {
 test("the token for joining does not go to the address of a removed member", async () => {
   const hello = async (id: NodeId) => ({ clientUrl: `http://${id}.test` });
   const peers = new Peers(n1, () => {}, hello);
-  peers.follow(configurationOf(n1, n2, n3), configurationOf(n1, n2, n3));
-  await Promise.all([peers.ask(n2), peers.ask(n3)]);
+  peers.applyConfiguration(configurationOf(n1, n2, n3), configurationOf(n1, n2, n3));
+  await Promise.all([peers.fetchClientUrl(n2), peers.fetchClientUrl(n3)]);
   const configuration = configurationOf(n1, n3);
-  peers.follow(configuration, configuration);
+  peers.applyConfiguration(configuration, configuration);
   const parts = {
     self: { id: n1, cluster: "c" },
     peers,

@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { configurationOf } from "../../src/raft/membership.ts";
 import { asIndex, type NodeId } from "../../src/raft/types.ts";
-import { otherClusterLine } from "../../src/cluster/other-cluster.ts";
-import { showsPutBack } from "../../src/cluster/put-back.ts";
+import { otherClusterMessage } from "../../src/cluster/other-cluster.ts";
+import { provesRollback } from "../../src/cluster/rollback-detection.ts";
 import {
   checkAddress,
   type Identity,
@@ -26,7 +26,7 @@ interface Case {
 }
 
 /** Whether a request from n2, with real headers, makes n1 detect a rollback. */
-function stops({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
+function detectsRollback({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
   const caller = { ...identityOf(n2), epoch };
   const saved = known && { incarnation: founder.incarnation, start: startIn(2), ...known };
   const headers = { ...identityHeaders(caller, n1, null), ...knownPeerHeaders(caller, saved) };
@@ -34,12 +34,12 @@ function stops({ epoch, known = {}, self = {}, voters = [n1] }: Case): boolean {
   if ("code" in sender) throw new Error(sender.text);
   const configuration = configurationOf({ voters });
   const current = { configuration, changedAt: asIndex(CONFIGURED_AT), isCommitted: true };
-  return showsPutBack(sender, { ...founder, ...self }, current);
+  return provesRollback(sender, { ...founder, ...self }, current);
 }
 
 test("a member that joined later, or has seen a later start, reveals the rollback", () => {
-  expect(stops({ epoch: CONFIGURED_AT + 1 })).toBe(true);
-  expect(stops({ epoch: 4, known: { start: startIn(5) } })).toBe(true);
+  expect(detectsRollback({ epoch: CONFIGURED_AT + 1 })).toBe(true);
+  expect(detectsRollback({ epoch: 4, known: { start: startIn(5) } })).toBe(true);
 });
 
 test.each<[string, Case]>([
@@ -50,16 +50,16 @@ test.each<[string, Case]>([
   ["a member, while this node recovers", { epoch: 99, self: { since: null } }],
   ["a member, while this node replays an earlier member's log", { epoch: 99, self: { epoch: 50 } }],
 ])("no rollback is detected from %s", (_, each) => {
-  expect(stops(each)).toBe(false);
+  expect(detectsRollback(each)).toBe(false);
 });
 
 test("when two clusters meet, only the side without a quorum is advised to join", () => {
-  const lineOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
-    otherClusterLine("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
-  const healthy = lineOf(n2, [n1, n2, n3]);
+  const messageOf = (leader: NodeId | null, voters: readonly NodeId[]) =>
+    otherClusterMessage("c2", { id: n1, leader, configuration: configurationOf({ voters }) });
+  const healthy = messageOf(n2, [n1, n2, n3]);
   expect(healthy).toMatch(/different backup.*keep its data/);
   expect(healthy).not.toMatch(/--join|remove/);
-  for (const line of [lineOf(null, [n1, n2, n3]), lineOf(n1, [n1])]) {
+  for (const line of [messageOf(null, [n1, n2, n3]), messageOf(n1, [n1])]) {
     expect(line).toMatch(/different backup.*Only if.*move its data directory aside.*--join/);
   }
 });

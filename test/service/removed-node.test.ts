@@ -8,14 +8,14 @@ import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
 import { eventually } from "../support/eventually.ts";
 
 /** Longer than the test timeout, so only the removal can end a request. */
-const PATIENT_MS = 3_600_000;
+const LONG_TIMEOUT_MS = 3_600_000;
 
 let lab: Lab;
 afterEach(() => lab.close());
 
 function leave({ node, service }: LabNode): void {
   node.retire();
-  service.depart();
+  service.onRemoved();
 }
 
 async function outcomeOf(write: Promise<unknown>): Promise<unknown> {
@@ -29,11 +29,11 @@ test("writes waiting for a leader, and later writes, fail as not applied", async
   const node = await lab.follower();
   for (const { id } of lab.nodes) lab.cut(id);
   await eventually(() => expect(node.service.leadership.leader).toBeNull());
-  const waiting = outcomeOf(node.service.write(putOf("k", "v"), within(PATIENT_MS)));
+  const waiting = outcomeOf(node.service.write(putOf("k", "v"), within(LONG_TIMEOUT_MS)));
   leave(node);
   const expected = { code: "MEMBER_REMOVED", outcome: "not_applied" };
   expect(await waiting).toEqual(expected);
-  expect(await outcomeOf(node.service.write(putOf("k", "v"), within(PATIENT_MS)))).toEqual(
+  expect(await outcomeOf(node.service.write(putOf("k", "v"), within(LONG_TIMEOUT_MS)))).toEqual(
     expected,
   );
 });
@@ -44,7 +44,7 @@ test("appended writes fail promptly with outcome unknown", async () => {
   const node = await lab.follower();
   const isTaken = vi.spyOn(node.node, "whenApplied");
   lab.isLost = ({ type }) => type === "appended"; // So that nothing is committed.
-  const taken = outcomeOf(node.service.write(putOf("k", "v"), within(PATIENT_MS)));
+  const taken = outcomeOf(node.service.write(putOf("k", "v"), within(LONG_TIMEOUT_MS)));
   await eventually(() => expect(isTaken).toHaveBeenCalled());
   leave(node);
   expect(await taken).toEqual({ code: "COMMIT_TIMEOUT", outcome: "unknown" });
@@ -54,10 +54,10 @@ test("a lock waiter fails promptly with outcome unknown", async () => {
   lab = await Lab.start(["n1", "n2", "n3"]);
   const leader = await lab.leader();
   const { locks } = leader.service;
-  const wish = { name: "l", ttlMs: PATIENT_MS, waitMs: 0 };
-  await locks.acquire({ ...wish, owner: "a" }, within());
+  const request = { name: "l", ttlMs: LONG_TIMEOUT_MS, waitMs: 0 };
+  await locks.acquire({ ...request, owner: "a" }, within());
   const node = await lab.follower();
-  const wanted = { ...wish, owner: "b", waitMs: PATIENT_MS };
+  const wanted = { ...request, owner: "b", waitMs: LONG_TIMEOUT_MS };
   const waiting = outcomeOf(node.service.locks.acquire(wanted, within()));
   await eventually(async () => {
     expect(await locks.state("l", within())).toMatchObject({ waiting: 1 });
@@ -73,6 +73,6 @@ test("the leader rejects writes forwarded by a non-member", async () => {
   const proposals = [encodeCommand(putOf("k", "v"))];
   const reply = await acceptForward(leader.node, { from: "n4" as NodeId, proposals });
   expect(reply).toMatchObject({ type: "refused", reason: "not_leader" });
-  await leader.service.write(putOf("other", "v"), within(PATIENT_MS));
+  await leader.service.write(putOf("other", "v"), within(LONG_TIMEOUT_MS));
   expect(leader.store.get(keyFor("k"))).toBeNull();
 });

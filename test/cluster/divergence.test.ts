@@ -6,7 +6,7 @@ import { configurationOf } from "../../src/raft/membership.ts";
 import type { RaftStatus } from "../../src/raft/status.ts";
 import type { Clock, Millis } from "../../src/lib/clock.ts";
 import type { NodeId, Term } from "../../src/raft/types.ts";
-import { type Answered, DivergenceCheck } from "../../src/cluster/divergence.ts";
+import { type MemberDigests, DivergenceCheck } from "../../src/cluster/divergence.ts";
 import { NO_QUOTA } from "../../src/kv/quota.ts";
 import { ConsistencyCheck } from "../../src/cluster/consistency-check.ts";
 import { LeaderWatch } from "../../src/cluster/leader-watch.ts";
@@ -15,7 +15,7 @@ import { apply, chunksOf, compact, put, restore } from "../kv/fixtures.ts";
 import { patch } from "../kv/patch.ts";
 import { Scheduler } from "../../src/lib/scheduler.ts";
 import { timeoutsFor } from "../../src/lib/timeouts.ts";
-import type { DigestQuestion } from "../../src/transport/call-schemas.ts";
+import type { DigestRequest } from "../../src/transport/call-schemas.ts";
 import { PEER_CALLS } from "../../src/transport/peer-calls.ts";
 
 const term = 7 as Term;
@@ -78,8 +78,8 @@ interface Plan {
 class Members {
   readonly nodes: readonly Node[];
   readonly wrong: NodeId[] = [];
-  readonly stalemates: (readonly Answered[])[] = [];
-  readonly questions: DigestQuestion[] = [];
+  readonly stalemates: (readonly MemberDigests[])[] = [];
+  readonly questions: DigestRequest[] = [];
   readonly silent = new Set<NodeId>();
   readonly leaders: LeaderWatch;
   readonly #clock = new TestClock();
@@ -95,7 +95,7 @@ class Members {
         capacity: () => NO_QUOTA,
         timeouts: timeoutsFor(500),
       });
-      consistencyCheck.whenWrong(() => this.wrong.push(id));
+      consistencyCheck.onCorruption(() => this.wrong.push(id));
       return { id, store, consistencyCheck };
     });
     const leader = this.node(n1);
@@ -138,12 +138,12 @@ class Members {
   }
 
   /** Passes the request and reply through the real codecs. */
-  async #ask(peer: NodeId, asked: DigestQuestion) {
+  async #ask(peer: NodeId, asked: DigestRequest) {
     const { request, reply } = PEER_CALLS.digest;
     const question = request.decode(request.encode(asked));
     this.questions.push(question);
     if (this.silent.has(peer)) throw new PeerCallError(peer, "it is silent", { sent: false });
-    const answer = await this.node(peer).consistencyCheck.answer(question);
+    const answer = await this.node(peer).consistencyCheck.respond(question);
     return reply.decode(reply.encode(answer));
   }
 }
@@ -282,10 +282,10 @@ test("majority digests from another round or term are ignored", async () => {
   members.write("key", "a");
   const { consistencyCheck } = members.node(n2);
   const about = { commandCount: 1, start: new Uint8Array(), revision: 2 };
-  const answer = await consistencyCheck.answer({ ...about, term, round: 1, majority: null });
+  const answer = await consistencyCheck.respond({ ...about, term, round: 1, majority: null });
   const other = { chain: "00000000000000ff", page: "00000000000000ff" };
-  const say = (said: Partial<DigestQuestion>, round: number) =>
-    consistencyCheck.answer({ ...about, term, round: 2, majority: { ...other, round }, ...said });
+  const say = (said: Partial<DigestRequest>, round: number) =>
+    consistencyCheck.respond({ ...about, term, round: 2, majority: { ...other, round }, ...said });
   await say({}, 9);
   expect(members.wrong).toEqual([]);
   await say({ term: 8 as Term, round: 3 }, 2);

@@ -9,7 +9,7 @@ import type { NodeId } from "../raft/types.ts";
 import type { Claim } from "../transport/call-schemas.ts";
 import type { Sender } from "../transport/identity.ts";
 
-export interface ProofsDeps {
+export interface PeerVerifierDeps {
   readonly guard: Pick<Guard, "reporter">;
   /** Whether this node can confirm the claim from its own state. */
   knows(claim: Claim): boolean;
@@ -21,45 +21,45 @@ export interface ProofsDeps {
 }
 
 /** The limit on concurrent checks, because unauthenticated peers can send any number of claims. */
-const QUESTIONS_MAX = 16;
+const CHECKS_MAX = 16;
 
-export class Proofs {
-  readonly #deps: ProofsDeps;
+export class PeerVerifier {
+  readonly #deps: PeerVerifierDeps;
   /** The newest incarnation of each node that a peer has confirmed. */
-  readonly #proven = new Map<NodeId, string>();
-  readonly #asking = new Map<string, Promise<boolean>>();
+  readonly #verified = new Map<NodeId, string>();
+  readonly #inFlight = new Map<string, Promise<boolean>>();
 
-  constructor(deps: ProofsDeps) {
+  constructor(deps: PeerVerifierDeps) {
     this.#deps = deps;
   }
 
   /** Whether the sender is already verified. If not, starts a check in the background. */
-  has(sender: Sender): boolean {
+  isVerified(sender: Sender): boolean {
     if (this.#knows(sender)) return true;
-    this.find(sender).catch(this.#deps.guard.reporter("the check of another node"));
+    this.verify(sender).catch(this.#deps.guard.reporter("the check of another node"));
     return false;
   }
 
   /** Resolves to whether the sender is verified. Asks the peers if necessary. */
-  find(sender: Sender): Promise<boolean> {
+  verify(sender: Sender): Promise<boolean> {
     if (this.#knows(sender)) return Promise.resolve(true);
     const key = `${sender.from} ${sender.incarnation}`;
-    const known = this.#asking.get(key);
+    const known = this.#inFlight.get(key);
     if (known !== undefined) return known;
-    if (this.#asking.size >= QUESTIONS_MAX) return Promise.resolve(false);
-    const asking = this.#ask(sender).finally(() => this.#asking.delete(key));
-    this.#asking.set(key, asking);
-    return asking;
+    if (this.#inFlight.size >= CHECKS_MAX) return Promise.resolve(false);
+    const check = this.#checkWithPeers(sender).finally(() => this.#inFlight.delete(key));
+    this.#inFlight.set(key, check);
+    return check;
   }
 
   #knows({ from, incarnation }: Sender): boolean {
-    return this.#proven.get(from) === incarnation || this.#deps.knows({ id: from, incarnation });
+    return this.#verified.get(from) === incarnation || this.#deps.knows({ id: from, incarnation });
   }
 
-  async #ask(sender: Sender): Promise<boolean> {
+  async #checkWithPeers(sender: Sender): Promise<boolean> {
     const { from: id, incarnation } = sender;
     const isTrue = await this.#isVouchedFor({ id, incarnation });
-    if (isTrue) this.#proven.set(id, incarnation);
+    if (isTrue) this.#verified.set(id, incarnation);
     else this.#deps.onUnknown(sender);
     return isTrue;
   }
@@ -69,10 +69,10 @@ export class Proofs {
    */
   #isVouchedFor(claim: Claim): Promise<boolean> {
     return new Promise((resolve, reject) => {
-      const answers = [...this.#deps.peers()].map(async (peer) => {
+      const responses = [...this.#deps.peers()].map(async (peer) => {
         if (await this.#deps.vouch(peer, claim)) resolve(true);
       });
-      Promise.all(answers).then(() => resolve(false), reject);
+      Promise.all(responses).then(() => resolve(false), reject);
     });
   }
 }

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test } from "vitest";
 import { encodeCommand } from "../../src/kv/commands/command.ts";
 import { MalformedError } from "../../src/lib/bytes.ts";
 import { acceptForward, acceptRead } from "../../src/cluster/leader-rpc.ts";
-import { failure, keyFor, Lab, type LabNode, putOf, within } from "./lab.ts";
+import { failure, keyFor, Lab, type LabNode, putOf, within } from "../service/lab.ts";
 import { eventually } from "../support/eventually.ts";
 
 let lab: Lab;
@@ -25,13 +25,13 @@ function proposal(value: string): Uint8Array {
 }
 
 /** Proposals as forwarded by the follower. */
-function asked(...proposals: Uint8Array[]) {
+function forwarded(...proposals: Uint8Array[]) {
   return { from: follower.id, proposals };
 }
 
 test("the leader appends a batch of proposals at consecutive indexes", async () => {
   const { lastIndex, term } = leader.node.status();
-  const reply = await acceptForward(leader.node, asked(proposal("1"), proposal("2")));
+  const reply = await acceptForward(leader.node, forwarded(proposal("1"), proposal("2")));
   const positions = [1, 2].map((offset) => ({ index: lastIndex + offset, term }));
   expect(reply).toEqual({ type: "taken", term, positions });
   await eventually(() => expect(leader.store.get(keyFor("k"))?.version).toBe(2));
@@ -41,7 +41,7 @@ test("a follower rejects a forwarded request, and names the leader", async () =>
   lab.calls.length = 0;
   const { term } = follower.node.status();
   const refused = { type: "refused", reason: "not_leader", leader: leader.id, term };
-  expect(await acceptForward(follower.node, asked(proposal("1")))).toEqual(refused);
+  expect(await acceptForward(follower.node, forwarded(proposal("1")))).toEqual(refused);
   expect(await acceptRead(follower.node, "quorum")).toEqual(refused);
   expect(lab.calls.filter(({ type }) => type === "forward")).toEqual([]);
   expect(leader.store.get(keyFor("k"))).toBeNull();
@@ -50,7 +50,7 @@ test("a follower rejects a forwarded request, and names the leader", async () =>
 test("a command that this version cannot apply is never appended (U4)", async () => {
   const { lastIndex } = leader.node.status();
   for (const bytes of [Uint8Array.of(), Uint8Array.of(1, 99), Uint8Array.of(2, 1)]) {
-    const error = await failure(acceptForward(leader.node, asked(proposal("1"), bytes)));
+    const error = await failure(acceptForward(leader.node, forwarded(proposal("1"), bytes)));
     expect(error).toBeInstanceOf(MalformedError);
   }
   expect(leader.node.status().lastIndex).toBe(lastIndex);

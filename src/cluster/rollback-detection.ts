@@ -9,10 +9,10 @@ import { isJoint, memberOf } from "../raft/membership.ts";
 import type { Identity, Sender } from "../transport/identity.ts";
 
 /** The reason for the quarantine. */
-export const PUT_BACK = "the data directory was put back to an older copy";
+export const ROLLBACK_REASON = "the data directory was put back to an older copy";
 
 /** Whether the sender's request proves that this node once had newer data. */
-export function showsPutBack(
+export function provesRollback(
   sender: Sender,
   self: Pick<Identity, "id" | "epoch" | "since" | "start">,
   { configuration, changedAt }: CurrentConfiguration,

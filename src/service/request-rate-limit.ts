@@ -5,9 +5,9 @@ import type { Actor } from "./auth/permissions.ts";
 import { ServiceError } from "../request/errors.ts";
 
 /** A large request counts as one extra request per this many bytes. */
-const BYTES = 64 * 1024;
+const BYTES_PER_REQUEST = 64 * 1024;
 
-export class RequestLimit {
+export class RequestRateLimit {
   readonly #perSecond: number;
   readonly #clock: Clock;
   readonly #limit: RateLimit;
@@ -25,7 +25,7 @@ export class RequestLimit {
     const who = author === null ? client : `user ${author.user}`;
     const now = this.#clock.now();
     const waitMs = this.#limit.waitMs(who, now);
-    if (waitMs === 0) return this.#limit.take(who, now, 1 + Math.floor(bytes / BYTES));
+    if (waitMs === 0) return this.#limit.take(who, now, 1 + Math.floor(bytes / BYTES_PER_REQUEST));
     const text = `a user or address may make ${this.#perSecond} requests a second on this node`;
     const details = { retry_after_ms: Math.ceil(waitMs) };
     throw new ServiceError("TOO_MANY_REQUESTS", `${text}: try again shortly`, { details });

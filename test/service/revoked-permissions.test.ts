@@ -39,7 +39,7 @@ async function withEve(node: LabNode, prefix: string): Promise<Author> {
   return { user: "eve", authRevision: node.store.users.revision };
 }
 
-async function takeRights(node: LabNode): Promise<void> {
+async function revokePermissions(node: LabNode): Promise<void> {
   await node.service.users.change({ type: "deleteRole", role: "r" }, byRoot(node));
 }
 
@@ -81,7 +81,7 @@ test.each(Object.entries(waiting))(
     const defer = vi.spyOn(nodeClock, "defer").mockImplementation((run) => void held.push(run));
     const asked = failure(ask(node, { ...stale(), ...within(60_000), author }));
     await eventually(() => expect(held).not.toEqual([]));
-    await takeRights(node);
+    await revokePermissions(node);
     await node.service.write(putOf("s/a", "secret"), byRoot(node));
     defer.mockRestore();
     for (const run of held) run();
@@ -108,7 +108,7 @@ describe("a lock", () => {
     const call = { ...by(author), scope };
     const second = failure(locks.acquire(wanted("eve", LONG_MS), call));
     await eventually(() => expect(node.store.get(keyFor("locks/l/eve"))?.version).toBe(2));
-    await takeRights(node);
+    await revokePermissions(node);
     scope.close();
     expect(JSON.stringify(await second)).not.toContain("secret");
     await node.service.write(
@@ -138,7 +138,7 @@ test("a lagging node checks current permissions before it renews a lease", async
   await leader.service.write({ ...putOf("s/a", "v"), lease }, by(author));
   await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author });
   leaveBehind(behind);
-  await takeRights(leader);
+  await revokePermissions(leader);
   const renewed = failure(service.renew(7, by(author)));
   await eventually(() => expect(lab.calls.at(-1)?.from).toBe(behind));
   lab.isLost = () => false;
@@ -152,30 +152,30 @@ describe("a lagging node", () => {
     const { id: behind, service } = await lab.follower();
     await leader.service.write(putOf("s/a", "v"), within());
     await service.reads.get(keyFor("s/a"), null, linearizable());
-    const catchUpOnceAsked = async () => {
+    const reconnectAfterCall = async () => {
       await eventually(() => expect(lab.calls.at(-1)?.from).toBe(behind));
       lab.isLost = () => false;
     };
-    const fallBack = () => leaveBehind(behind);
-    return { leader, service, fallBack, catchUpOnceAsked };
+    const startLagging = () => leaveBehind(behind);
+    return { leader, service, startLagging, reconnectAfterCall };
   }
 
   test("rejects an anonymous compaction once authentication is enabled", async () => {
-    const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
-    fallBack();
+    const { leader, service, startLagging, reconnectAfterCall } = await withOneBehind();
+    startLagging();
     await withEve(leader, "s/");
     const refused = failure(service.write({ type: "compact", revision: 2 }, within()));
-    await catchUpOnceAsked();
+    await reconnectAfterCall();
     expect(await refused).toMatchObject({ code: "AUTH_REQUIRED" });
   });
 
   test("raises no alarm for an anonymous client once authentication is enabled", async () => {
-    const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
-    fallBack();
+    const { leader, service, startLagging, reconnectAfterCall } = await withOneBehind();
+    startLagging();
     await withEve(leader, "s/");
     const alarm = { kind: "corrupt", member: "1", neededBytes: 0, isOn: true } as const;
     const refused = failure(service.alarms.change(alarm, within()));
-    await catchUpOnceAsked();
+    await reconnectAfterCall();
     expect(await refused).toMatchObject({ code: "AUTH_REQUIRED" });
     expect(leader.store.alarms).toEqual([]);
   });
@@ -189,27 +189,27 @@ describe("a lagging node", () => {
     };
 
   test.each(Object.entries(admin))("catches up before it permits %s", async (_, ask) => {
-    const { leader, service, fallBack } = await withOneBehind();
+    const { leader, service, startLagging } = await withOneBehind();
     const author = await withEve(leader, "");
     await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author });
-    fallBack();
-    await takeRights(leader);
+    startLagging();
+    await revokePermissions(leader);
     const refused = failure(ask(service, { ...stale(), ...by(author) }));
     lab.isLost = () => false;
     expect(await refused).toMatchObject(DENIED);
   });
 
   test("accepts a certificate after the user's password has changed", async () => {
-    const { leader, service, fallBack, catchUpOnceAsked } = await withOneBehind();
+    const { leader, service, startLagging, reconnectAfterCall } = await withOneBehind();
     await withEve(leader, "s/");
     await service.reads.get(keyFor("s/a"), null, { ...linearizable(), author: "node" });
-    fallBack();
+    startLagging();
     const change = { type: "putUser", user: "eve", passwordHash: "new", newRoles: null } as const;
     await leader.service.users.change(change, byRoot(leader));
     const proof = { credentials: { certificate: "eve" }, client: "" };
     const author = await service.authenticator.identify(proof);
     const read = service.reads.get(keyFor("s/a"), null, { ...linearizable(), author });
-    await catchUpOnceAsked();
+    await reconnectAfterCall();
     expect(await read).toMatchObject({ found: { key: "s/a" } });
   });
 });

@@ -7,12 +7,12 @@ export type Usage = Pick<KvStore, "usedBytes" | "quota">;
 export const WARNING_SHARE = 0.8;
 
 /** Whether nearly all of the quota for keys and leases is used. */
-export function isQuotaShort({ usedBytes, quota }: Usage): boolean {
+export function isQuotaNearlyFull({ usedBytes, quota }: Usage): boolean {
   return usedBytes >= quota.bytes * WARNING_SHARE;
 }
 
 /** A one-line warning that names the shortage and its remedy; null if there is enough space. */
-export function shortage(usage: Usage): string | null {
+export function spaceWarning(usage: Usage): string | null {
   const { usedBytes, quota } = usage;
   const remedy = quota.keepsHistory ? "delete keys and compact the history" : "delete keys";
   if (quota.isDiskLow) {
@@ -21,7 +21,7 @@ export function shortage(usage: Usage): string | null {
       "or free space on that disk (quorate top names its node)"
     );
   }
-  if (!isQuotaShort(usage)) return null;
+  if (!isQuotaNearlyFull(usage)) return null;
   const percent = Math.floor((100 * usedBytes) / quota.bytes);
   return (
     `${percent} % of the quota of ${quota.bytes} bytes is used, and writes that need more than ` +

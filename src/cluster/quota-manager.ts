@@ -13,7 +13,7 @@ import type { Clock, Millis } from "../lib/clock.ts";
 import type { Timeouts } from "../lib/timeouts.ts";
 import type { NodeId, Term } from "../raft/types.ts";
 
-export interface QuotaKeeperDeps {
+export interface QuotaManagerDeps {
   readonly node: Pick<RaftNode<unknown>, "submit" | "currentMembers">;
   readonly store: Pick<KvStore, "quota" | "format" | "usedBytes" | "commands">;
   readonly clock: Clock;
@@ -39,13 +39,13 @@ export interface MemberCapacity {
 /** The first quota is at least this multiple of the data size, which stays below the warning. */
 const FIRST_QUOTA_FACTOR = 1.5;
 
-export class QuotaKeeper {
-  readonly #deps: QuotaKeeperDeps;
+export class QuotaManager {
+  readonly #deps: QuotaManagerDeps;
   readonly #capacities = new Map<NodeId, { readonly capacity: Quota; readonly at: Millis }>();
   #term: Term | null = null;
   #termStartedAt = 0 as Millis;
 
-  constructor(deps: QuotaKeeperDeps) {
+  constructor(deps: QuotaManagerDeps) {
     this.#deps = deps;
   }
 
@@ -60,15 +60,16 @@ export class QuotaKeeper {
   }
 
   /** Called by the leader in each round, with the responses of all members. */
-  update(term: Term, answers: readonly MemberCapacity[]): void {
-    this.#keepQuota(term, answers);
+  update(term: Term, responses: readonly MemberCapacity[]): void {
+    this.#updateQuota(term, responses);
     // Require a response from every member in this round. An unreachable member may return with an
     // older version, and a new member has not been asked yet.
-    const isHere = (id: NodeId) => answers.some((each) => each.id === id && each.capacity !== null);
-    this.#raiseFormat((id) => (isHere(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
+    const hasResponded = (id: NodeId) =>
+      responses.some((each) => each.id === id && each.capacity !== null);
+    this.#raiseFormat((id) => (hasResponded(id) ? (this.#deps.formatOf(id) ?? 1) : 1));
   }
 
-  #keepQuota(term: Term, answers: readonly MemberCapacity[]): void {
+  #updateQuota(term: Term, responses: readonly MemberCapacity[]): void {
     const { store, clock } = this.#deps;
     const now = clock.now();
     if (term !== this.#term) {
@@ -77,7 +78,7 @@ export class QuotaKeeper {
       this.#termStartedAt = now;
     }
     const capacities: Quota[] = [];
-    for (const { id, capacity } of answers) {
+    for (const { id, capacity } of responses) {
       if (capacity !== null) this.#capacities.set(id, { capacity, at: now });
       const known = this.#capacities.get(id);
       if (known !== undefined && now - known.at < this.#deps.timeouts.absenceMs)
@@ -85,14 +86,16 @@ export class QuotaKeeper {
     }
     // A new leader raises the quota only when it knows the capacity of every member.
     const isComplete =
-      capacities.length === answers.length ||
+      capacities.length === responses.length ||
       now - this.#termStartedAt >= this.#deps.timeouts.absenceMs;
     // A node with corrupt state reports no capacity, not even to itself.
     if (capacities.length === 0) return;
     // The first release exits on a quota command.
     if (mayHaveFirstRelease(store)) return;
     const { quota } = store;
-    const wanted = this.#withInherited(leastOf(isComplete ? capacities : [...capacities, quota]));
+    const wanted = this.#withInherited(
+      smallestCapacity(isComplete ? capacities : [...capacities, quota]),
+    );
     // Members that support only format 1 cannot decode this flag.
     const keepsHistory = this.#deps.keepsHistory && store.format > 1;
     const countsLikeEtcd = this.#deps.countsLikeEtcd === true && store.format >= FORMAT_4;
@@ -140,7 +143,7 @@ export class QuotaKeeper {
   }
 }
 
-function leastOf(capacities: readonly Quota[]): Quota {
+function smallestCapacity(capacities: readonly Quota[]): Quota {
   return {
     bytes: Math.min(...capacities.map(({ bytes }) => bytes)),
     isDiskLow: capacities.some(({ isDiskLow }) => isDiskLow),

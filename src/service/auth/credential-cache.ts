@@ -8,7 +8,7 @@ import type { Password } from "./passwords.ts";
  * A signed token or a password. A password is cached only for the address that sent it, because
  * cache lookups are not rate limited, and other addresses could use them to guess.
  */
-export type Proof = string | (Password & { readonly client: string });
+export type CachedCredential = string | (Password & { readonly client: string });
 
 interface Entry {
   readonly author: Author;
@@ -18,14 +18,14 @@ interface Entry {
 /** Equals the maximum number of users. */
 const COUNT_MAX = 10_000;
 /** When the cache is full, a user with this many entries evicts its own oldest entry. */
-const OWN_MAX = 100;
+const PER_USER_MAX = 100;
 
-export class RememberedProofs {
+export class CredentialCache {
   readonly #clock: Pick<Clock, "now">;
   /** Salts the cache keys, so that a leaked key does not help to guess a password. */
   readonly #secret = newToken();
   /** In LRU order, least recently used first. */
-  readonly #known = new Map<string, Entry>();
+  readonly #entries = new Map<string, Entry>();
   /** Each user's cache keys, also in LRU order. */
   readonly #byUser = new Map<string, Set<string>>();
 
@@ -33,17 +33,17 @@ export class RememberedProofs {
     this.#clock = clock;
   }
 
-  add(proof: Proof, author: Author, forMs = Number.POSITIVE_INFINITY): Author {
-    if (this.#known.size >= COUNT_MAX) this.#forgetOne(author.user);
-    this.#set(this.#hashOf(proof), { author, until: this.#clock.now() + forMs });
+  add(credential: CachedCredential, author: Author, forMs = Number.POSITIVE_INFINITY): Author {
+    if (this.#entries.size >= COUNT_MAX) this.#evictOne(author.user);
+    this.#set(this.#hashOf(credential), { author, until: this.#clock.now() + forMs });
     return author;
   }
 
   /** Returns undefined on a cache miss. */
-  find(proof: Proof): Author | undefined {
-    if (this.#known.size === 0) return undefined;
-    const hash = this.#hashOf(proof);
-    const found = this.#known.get(hash);
+  find(credential: CachedCredential): Author | undefined {
+    if (this.#entries.size === 0) return undefined;
+    const hash = this.#hashOf(credential);
+    const found = this.#entries.get(hash);
     if (found === undefined) return undefined;
     if (found.until <= this.#clock.now()) {
       this.#delete(hash);
@@ -54,28 +54,28 @@ export class RememberedProofs {
   }
 
   /** Eviction ends the streams that use the entry, so one user must not evict everyone else. */
-  #forgetOne(user: string): void {
+  #evictOne(user: string): void {
     const own = this.#byUser.get(user);
-    const [oldest] = own !== undefined && own.size >= OWN_MAX ? own : this.#known.keys();
+    const [oldest] = own !== undefined && own.size >= PER_USER_MAX ? own : this.#entries.keys();
     if (oldest !== undefined) this.#delete(oldest);
   }
 
   #set(hash: string, entry: Entry): void {
     const { user } = entry.author;
     this.#delete(hash);
-    this.#known.set(hash, entry);
+    this.#entries.set(hash, entry);
     this.#byUser.set(user, (this.#byUser.get(user) ?? new Set<string>()).add(hash));
   }
 
   #delete(hash: string): void {
-    const user = this.#known.get(hash)?.author.user;
+    const user = this.#entries.get(hash)?.author.user;
     if (user === undefined) return;
-    this.#known.delete(hash);
+    this.#entries.delete(hash);
     const own = this.#byUser.get(user);
     if (own?.delete(hash) && own.size === 0) this.#byUser.delete(user);
   }
 
-  #hashOf(proof: Proof): string {
-    return hashToken(JSON.stringify([this.#secret, proof]));
+  #hashOf(credential: CachedCredential): string {
+    return hashToken(JSON.stringify([this.#secret, credential]));
   }
 }

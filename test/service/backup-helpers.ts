@@ -28,7 +28,7 @@ export function watchViews(store: KvStore): Views {
   return views;
 }
 
-export async function bytesOfBackup(backup: Backup): Promise<Uint8Array> {
+export async function collectBackup(backup: Backup): Promise<Uint8Array> {
   return Buffer.concat(await Array.fromAsync(backup.pieces()));
 }
 

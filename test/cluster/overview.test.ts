@@ -7,8 +7,8 @@ import type { Overview, Overviews } from "../../src/cluster/overview.ts";
 import { PeerCallError } from "../../src/transport/peer-link.ts";
 import { must } from "../../src/lib/assert.ts";
 import { eventually } from "../support/eventually.ts";
-import { Lab, type LabNode, putOf, within } from "./lab.ts";
-import { overviewsOf } from "./overviews.ts";
+import { Lab, type LabNode, putOf, within } from "../service/lab.ts";
+import { createOverviews } from "../service/overviews.ts";
 
 let lab: Lab;
 let leader: LabNode;
@@ -25,7 +25,7 @@ beforeEach(async () => {
   leader = await lab.leader();
   asked = [];
   silent = [];
-  overviews = overviewsOf(lab.nodes, (peer) => {
+  overviews = createOverviews(lab.nodes, (peer) => {
     asked.push(peer);
     if (silent.includes(peer)) throw new PeerCallError(peer, "no answer", { sent: true });
   });
@@ -33,7 +33,7 @@ beforeEach(async () => {
 
 afterEach(() => lab.close());
 
-function look(at: LabNode): Promise<Overview> {
+function overviewAt(at: LabNode): Promise<Overview> {
   return must(overviews.get(at.id), "every node has one").read();
 }
 
@@ -44,7 +44,7 @@ function others(): readonly LabNode[] {
 describe("a healthy cluster", () => {
   test("has the same overview on all nodes", async () => {
     for (const node of lab.nodes) {
-      const overview = await look(node);
+      const overview = await overviewAt(node);
       expect(overview.health).toEqual({
         state: "healthy",
         text: "3 of 3 voters are available, 1 can fail",
@@ -62,7 +62,7 @@ describe("a healthy cluster", () => {
   });
 
   test("gets one report call per member for concurrent requests", async () => {
-    await Promise.all(Array.from({ length: 5 }, () => look(leader)));
+    await Promise.all(Array.from({ length: 5 }, () => overviewAt(leader)));
     expect(asked.toSorted()).toEqual(
       others()
         .map(({ id }) => id)
@@ -75,7 +75,7 @@ describe("with unreachable voters", () => {
   test("the overview names the unreachable voter, and reports no failure tolerance", async () => {
     const [follower] = others().map(({ id }) => id);
     silent = [follower as NodeId];
-    const { health, members } = await look(leader);
+    const { health, members } = await overviewAt(leader);
     expect(health).toEqual({
       state: "degraded",
       text: `2 of 3 voters are available, no more can fail; ${follower} is unreachable`,
@@ -93,7 +93,7 @@ describe("with unreachable voters", () => {
     silent = [dead];
     await eventually(async () => {
       const next = lab.nodes.find(({ id, node }) => id !== dead && node.status().role === "leader");
-      const { leader: told, members } = await look(must(next, "another one leads"));
+      const { leader: told, members } = await overviewAt(must(next, "another one leads"));
       expect(told).not.toBe(dead);
       expect(members.find(({ name }) => name === dead)).toMatchObject({ lag: null });
     });
@@ -102,7 +102,7 @@ describe("with unreachable voters", () => {
   test("a node that reaches no majority reports no_majority", async () => {
     const [follower] = others();
     silent = lab.nodes.map(({ id }) => id).filter((id) => id !== follower?.id);
-    const { health } = await look(follower as LabNode);
+    const { health } = await overviewAt(follower as LabNode);
     expect(health.state).toBe("no_majority");
     expect(health.text).toBe("this node can reach only 1 of 3 voters");
   });
@@ -113,7 +113,7 @@ test("the overview names the member whose quota is nearly used up", async () => 
   await new Promise((resolve) => leader.node.submit([quota], resolve));
   await leader.service.write(putOf("k", "x".repeat(850)), within());
   await eventually(() => expect(lab.get("n2" as NodeId).store.usedBytes).toBeGreaterThan(800));
-  const { health } = await look(leader);
+  const { health } = await overviewAt(leader);
   expect(health).toMatchObject({
     state: "degraded",
     text: "3 of 3 voters are available, 1 can fail; n2: its quota for keys is nearly used up",
@@ -129,5 +129,5 @@ test("a completed write counts toward the write rate", async () => {
     expect(writes.recent(performance.now()).perSecond).toBeGreaterThan(0);
     expect(writes.count).toBe(1);
   });
-  expect(service.load.writesUnderWay).toBe(0);
+  expect(service.load.writesInFlight).toBe(0);
 });
